@@ -39,19 +39,19 @@ def compare_result_fields(
     failure, its message names the agents and fields that differ.
     """
     wrong = [
-        one
-        for one in fields
-        if _relative_error(results[one.agent].get(one.field), one.value, one.scale) > _FIELD_TOLERANCE
+        field
+        for field in fields
+        if _relative_error(results[field.agent].get(field.field), field.value, field.scale) > _FIELD_TOLERANCE
     ]
     flaws = [flaw] if flaw else []
     count = len(wrong) + len(flaws)
-    for name in dict.fromkeys(one.field for one in wrong):
-        first, *more = (one for one in wrong if one.field == name)
-        got, expected = reprlib.repr(results[first.agent].get(name)), reprlib.repr(first.value)
+    for name in dict.fromkeys(field.field for field in wrong):
+        first, *rest = (field for field in wrong if field.field == name)
+        reported, expected = reprlib.repr(results[first.agent].get(name)), reprlib.repr(first.value)
         source = f" from {first.source}" if first.source else ""
-        others = ", ".join(one.agent for one in more[:10]) + (" ..." if more[10:] else "")
-        also = f" (also wrong: {others})" if more else ""
-        flaws.append(f"{first.agent} reports {name} = {got}, expected {expected}{source}{also}")
+        others = ", ".join(field.agent for field in rest[:10]) + (" ..." if rest[10:] else "")
+        also = f" (also wrong: {others})" if rest else ""
+        flaws.append(f"{first.agent} reports {name} = {reported}, expected {expected}{source}{also}")
     reason = (
         f"fields of agents' results that differ from their recomputed value by more than {_FIELD_TOLERANCE:g}"
     )

@@ -38,11 +38,14 @@ class SealedMechanism(DirectMechanism[T]):
         if not holds:
             raise invalid(f"mechanism.{key}", f"got {getattr(self, key)!r}", expected)
 
-    def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
-        configured = instantiate_mechanism(self.rules(spec))
+    def _prepare_inputs(self, scenario: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
+        configured = instantiate_mechanism(self.rules(scenario))
         assert isinstance(configured, SealedMechanism)
         configured._validate({i: inputs[i]["value"] for i in sorted(inputs)})
-        return {i: {**own, "secret": derive_secret(spec.seed, i)} for i, own in inputs.items()}
+        return {
+            i: {**private_input, "secret": derive_secret(scenario.seed, i)}
+            for i, private_input in inputs.items()
+        }
 
     def _exchange(
         self, name: str, value: object, routes: Routes, accepts: Callable[[Any], bool]
@@ -54,15 +57,17 @@ class SealedMechanism(DirectMechanism[T]):
             config.agent, value, routes.agents, routes.diameter, secret, context, accepts
         )
         if opened.broken:
-            raise AgentError(f"{name}: " + "; ".join(f"agent {i} {why}" for i, why in opened.broken.items()))
+            raise AgentError(
+                f"{name}: " + "; ".join(f"agent {i} {reason}" for i, reason in opened.broken.items())
+            )
         return opened.values
 
 
 def require_matching_digests(digests: Mapping[str, object], what: str) -> None:
     """Raise an error that names the agents whose digest differs from the most common one."""
     usual = Counter(digests.values()).most_common(1)[0][0]
-    if odd := [i for i, digest in digests.items() if digest != usual]:
+    if differing := [i for i, digest in digests.items() if digest != usual]:
         raise AgentError(
-            f"{what} differs between agent {', '.join(odd)} and the others; "
+            f"{what} differs between agent {', '.join(differing)} and the others; "
             "expected the same deterministic code at every agent"
         )

@@ -50,7 +50,9 @@ class ScoresAdapter(StandingAdapter):
                 f"got {format_for_error(scores)}",
                 f"one number for each of {format_name_list(names)}",
             )
-        table = {i: own["scores"] for i, own in self._placeholders.items()} | {member: scores}
+        table = {i: private_input["scores"] for i, private_input in self._placeholders.items()} | {
+            member: scores
+        }
         alone = {"environment.alone": {member: values["alone"]}} if "alone" in values else {}
         return self.build_private_inputs(self.scenario_with_changes({"environment.scores": table, **alone}))[
             member

@@ -41,13 +41,13 @@ if TYPE_CHECKING:
 _MAX_BID = 4000
 
 
-def _used_total_rule(found: Result) -> bool:
-    return "tie" in found.numbers
+def _used_total_rule(result: Result) -> bool:
+    return "tie" in result.numbers
 
 
-def _get_token_budgets(spec: Scenario) -> Mapping[str, float] | None:
+def _get_token_budgets(scenario: Scenario) -> Mapping[str, float] | None:
     """Return ``mechanism.token_budgets``, which the section of a user's subclass may lack."""
-    return getattr(spec.mechanism, "token_budgets", None)
+    return getattr(scenario.mechanism, "token_budgets", None)
 
 
 class ApexMechanismBase(Mechanism):
@@ -181,20 +181,26 @@ class ApexMechanismBase(Mechanism):
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Report agents that have no influence because all their scores are equal."""
         if game.rules.get("rule") == TOTAL_RULE:
-            for i, own in typed_inputs(game.private).items():
-                if (size := max(map(abs, [*own["scores"], own.get("alone", 0.0)]))) > MAX_SCORE:
+            for i, private_input in typed_inputs(game.private).items():
+                if (
+                    size := max(map(abs, [*private_input["scores"], private_input.get("alone", 0.0)]))
+                ) > MAX_SCORE:
                     expected = f'at most {MAX_SCORE:g} with the rule "total"'
                     return Precheck(refuse=f"environment.scores.{i}: got {size:g}; expected {expected}")
-        inert = [
+        indifferent = [
             i
-            for i, own in typed_inputs(game.private).items()
-            if not any(normalise_scores([*own["scores"], own.get("alone", min(own["scores"]))]))
+            for i, private_input in typed_inputs(game.private).items()
+            if not any(
+                normalise_scores(
+                    [*private_input["scores"], private_input.get("alone", min(private_input["scores"]))]
+                )
+            )
         ]
-        if not inert:
+        if not indifferent:
             return None
         return Precheck(
-            facts={"indifferent": format_name_list(inert)},
-            remark=f"{format_name_list(inert)}: equal scores throughout, so they favour no outcome",
+            facts={"indifferent": format_name_list(indifferent)},
+            remark=f"{format_name_list(indifferent)}: equal scores throughout, so they favour no outcome",
         )
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
@@ -204,8 +210,8 @@ class ApexMechanismBase(Mechanism):
 
         if run.game.rules.get("rule") == TOTAL_RULE:
             return evaluate_total_run(run)
-        again: ReplayFactory = import_object(self.again)
-        return evaluate_run(run, again)
+        replay_factory: ReplayFactory = import_object(self.again)
+        return evaluate_run(run, replay_factory)
 
     def checks(self, found: Result) -> Iterable[Check]:
         """Return the checks of the bidding, or those of the rule ``total``."""
@@ -225,11 +231,13 @@ class ApexMechanismBase(Mechanism):
         from vicinal.mechanisms.apex._evaluation.judge import REPORTS_CHECK
         from vicinal.mechanisms.apex._evaluation.result_fields import find_wrong_diameter
 
-        for law in self.plugin_hooks.checks(evidence.judged()):
+        for check in self.plugin_hooks.checks(evidence.judged()):
             flaw = (
-                find_wrong_diameter(evidence) if law.name == REPORTS_CHECK and law.verdict == "pass" else None
+                find_wrong_diameter(evidence)
+                if check.name == REPORTS_CHECK and check.verdict == "pass"
+                else None
             )
-            yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
+            yield check if flaw is None else replace(check, verdict="fail", flaw=flaw)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: bounds on the gain from deviating, outcomes, bids and charges."""
@@ -283,14 +291,14 @@ class Voting(ApexMechanismBase):
         """Check that the graph is valid, and that the sum of all agents' bids fits in 63 bits."""
         super().check_graph(spec, graph, directed)
         cap, n = explicit_setting(spec.mechanism, "cap"), len(graph)
-        most = (2**63 - 1) / UNIT / UNIT / n
+        max_cap = (2**63 - 1) / UNIT / UNIT / n
         if spec.defaults > 1:
             # Agents divide their bids by the budget before summing them, so a budget above 1 allows larger
             # bids without overflow. A budget below 1 needs no stricter check here, because the agents then
             # lower the maximum bid themselves if necessary.
-            most = max(most, most * spec.mechanism.budget)
-        if cap is not None and cap > most:
-            expected = f"at most {most:.6g}: sums have 63 bits"
+            max_cap = max(max_cap, max_cap * spec.mechanism.budget)
+        if cap is not None and cap > max_cap:
+            expected = f"at most {max_cap:.6g}: sums have 63 bits"
             raise Invalid(Problem("mechanism.cap", f"got {format_for_error(cap)} for {n} agents", expected))
 
     def _default_bid_cap(self, rules: Rules) -> float:
@@ -365,4 +373,4 @@ class Matching(ItemAllocation):
 def add_inapplicable_checks(laws: Iterator[Check]) -> Iterator[Check]:
     """Yield the given checks. Then yield a "not applicable" entry for each standard check that APEX skips."""
     yield from laws
-    yield from (inapplicable(name, why) for name, why in ApexMechanismBase.not_applicable.items())
+    yield from (inapplicable(name, reason) for name, reason in ApexMechanismBase.not_applicable.items())

@@ -80,10 +80,12 @@ class GoodsAdapter(StandingAdapter):
             self.list_capacities()
             solver_settings.require_price_search(self.spec, "fallback", "given")
         placeholders = self.build_private_inputs(self.spec)
-        for own in placeholders.values() if self.network.pooled else ():
-            if min(own["floor"]) < 0.0:
+        for private_input in placeholders.values() if self.network.pooled else ():
+            if min(private_input["floor"]) < 0.0:
                 expected = "at least 0 with [fallback]: a limit cannot oblige a member to supply"
-                raise invalid("environment.floor", f"got {format_for_error(own['floor'])}", expected)
+                raise invalid(
+                    "environment.floor", f"got {format_for_error(private_input['floor'])}", expected
+                )
 
     def public_settings(self) -> dict[str, object]:
         return {key: x for key, x in super().public_settings().items() if key not in ("floors", "ceilings")}
@@ -110,14 +112,16 @@ class GoodsAdapter(StandingAdapter):
         return {"class": str(values["class"])} if "class" in values else {}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        own = self._read_utility(member, {key: x for key, x in values.items() if key not in _BOUND_KEYS})
+        private_input = self._read_utility(
+            member, {key: x for key, x in values.items() if key not in _BOUND_KEYS}
+        )
         bounds = self._read_bounds(member, values)
         needs_separable = bounds or self.rules.get("at_most") or self.rules.get("solver") == "price-search"
-        if (needs_separable or self.vcg_rule) and not utilities.build(own).separable:
+        if (needs_separable or self.vcg_rule) and not utilities.build(private_input).separable:
             users = "fallback shares, bounds and the price search" if needs_separable else "VCG payments"
             expected = f"a sum over single goods, which {users} need"
             raise invalid("family", "the goods depend on each other", expected)
-        if 0.0 in own.get("theta", ()):
+        if 0.0 in private_input.get("theta", ()):
             solver_settings.require_price_search(self.spec, "theta", "got 0")
         if self.network.pooled:
             if np.greater(bounds["floor"], fallback).any():
@@ -126,17 +130,17 @@ class GoodsAdapter(StandingAdapter):
             # Round the slopes of linear utilities to 12 digits, so that near ties such as 0.3 and 0.1 + 0.2
             # become exact. The price search cannot tell such slopes apart, so its shares could otherwise fail
             # the accuracy check.
-            for k, theta in enumerate(own.get("theta", ())):
+            for k, theta in enumerate(private_input.get("theta", ())):
                 if theta == 0.0:
-                    own["sigma"][k] = float(f"{own['sigma'][k]:.12g}")
-        return own | bounds
+                    private_input["sigma"][k] = float(f"{private_input['sigma'][k]:.12g}")
+        return private_input | bounds
 
     def create_mechanism_run(
-        self, member: str, private: PrivateInput, occasion: DecisionContext
+        self, member: str, private: PrivateInput, context: DecisionContext
     ) -> MechanismRun:
         if not self.network.pooled:
-            return super().create_mechanism_run(member, private, occasion)
-        bid = _GoodsBid(self.rules, private, occasion, self.step, self.price_cap)
+            return super().create_mechanism_run(member, private, context)
+        bid = _GoodsBid(self.rules, private, context, self.step, self.price_cap)
         return bid if self.vcg_rule is None else VcgBid(bid, bid.compute_vcg_payment, self.vcg_rule)
 
     def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
@@ -189,10 +193,10 @@ class GoodsAdapter(StandingAdapter):
                     raise invalid(key, got, f"a number, or a list of {section.goods} with one per good")
                 if self.network.pooled and min(numbers) < 0:
                     raise invalid(key, got, "at least 0")
-            if given := [
+            if limits := [
                 np.full(section.goods, x, float) for x in (public, values.get(key)) if x is not None
             ]:
-                bounds[key] = narrower(given, axis=0).tolist()
+                bounds[key] = narrower(limits, axis=0).tolist()
         if np.greater(bounds.get("floor", -math.inf), bounds.get("ceiling", math.inf)).any():
             expected = f"at least the floor, {format_for_error(bounds['floor'])}"
             raise invalid("ceiling", f"got {format_for_error(bounds['ceiling'])}", expected)
@@ -212,7 +216,7 @@ def _round_common_price(price: float, response: float, step: float) -> float:
 
 
 class _GoodsBid(MechanismRun):
-    """One member's part in a decision that pools the participants' fallback shares of each good and
+    """One member's role in a decision that pools the participants' fallback shares of each good and
     reallocates them. A fallback share is what a member may use without a decision.
 
     With a price ``cap``, no marginal utility counts for more than the cap. A good whose demand at that price
@@ -223,13 +227,13 @@ class _GoodsBid(MechanismRun):
         self,
         rules: Rules,
         private: PrivateInput,
-        occasion: DecisionContext,
+        context: DecisionContext,
         step: float,
         cap: float | None = None,
     ) -> None:
         self._rules = rules
         self._private = private
-        self._occasion = occasion
+        self._context = context
         self._step = step
         self._masked = MASKED_SUMS in rules
         self._utility = utility = utilities.build(private)
@@ -245,29 +249,29 @@ class _GoodsBid(MechanismRun):
         self._cap, self._demand_at_cap = cap, np.zeros((0, utility.goods))
         if cap is not None:
             demand = np.minimum(utility.demand(np.full(utility.goods, cap)), self._wanted)
-            kept = np.minimum(demand, occasion.fallback)
+            kept = np.minimum(demand, context.fallback)
             self._demand_at_cap = np.array([kept, demand - kept])
         self.terms = AggregationTerms(
             (*self._wanted.tolist(), *self._response.tolist(), *self._demand_at_cap.ravel().tolist()),
             () if self._masked else (float(self._linear.any()), *self._slope.tolist()),
         )
-        self.fingerprint = hash_json_data(rules, private, occasion.fallback, step)
+        self.fingerprint = hash_json_data(rules, private, context.fallback, step)
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        wanted, response, *at_cap = np.reshape(roll.totals.sums, (-1, len(roll.pool)))
-        rationed = np.sum(at_cap, axis=0) > np.array(roll.pool)
-        scarce = (wanted > roll.pool) & ~rationed
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
+        wanted, response, *at_cap = np.reshape(roll_call.totals.sums, (-1, len(roll_call.pool)))
+        rationed = np.sum(at_cap, axis=0) > np.array(roll_call.pool)
+        scarce = (wanted > roll_call.pool) & ~rationed
         share = self._wanted
         price = np.zeros(len(scarce))
         converged = True
         if scarce.any():
-            rules = {**remove_vcg_rules(self._rules), "capacities": list(roll.pool)}
+            rules = {**remove_vcg_rules(self._rules), "capacities": list(roll_call.pool)}
             bundled = rules["mechanism"] in _SEARCHING_MECHANISMS and "life" not in rules
-            on_tree = bundled and roll.tree is not None
+            on_tree = bundled and roll_call.tree is not None
             result = yield from (
-                self._search_price(roll, rules)
+                self._search_price(roll_call, rules)
                 if on_tree
-                else run_mechanism(config, self._occasion.number, rules, self._private)
+                else run_mechanism(config, self._context.number, rules, self._private)
             )
             share = np.where(scarce, np.clip(result.allocation, self._low, self._high), share)
             if on_tree or self._masked:
@@ -280,26 +284,29 @@ class _GoodsBid(MechanismRun):
                 # Remove the search's rounding error from a share that is the demand at a round price.
                 exact = self._utility.demand(agreed)
                 share = np.where(
-                    scarce & (np.abs(exact - share) <= 1e-13 * np.array(roll.pool)), exact, share
+                    scarce & (np.abs(exact - share) <= 1e-13 * np.array(roll_call.pool)), exact, share
                 )
             # Otherwise the members' prices may differ in the last digits. Rounding makes them equal without
             # further messages, but is safe only if no demand is sensitive to those digits.
-            elif roll.totals.maxima[0] or (1e-9 * response * roll.totals.maxima[1:] > self._step).any():
-                agreed = yield from self._agree_on_price(config.agent, share, result.price, roll.members)
+            elif (
+                roll_call.totals.maxima[0]
+                or (1e-9 * response * roll_call.totals.maxima[1:] > self._step).any()
+            ):
+                agreed = yield from self._agree_on_price(config.agent, share, result.price, roll_call.members)
             else:
-                agreed = np.array([max(0.0, float(f"{own:.12g}")) for own in result.price])
+                agreed = np.array([max(0.0, float(f"{local_price:.12g}")) for local_price in result.price])
             price, converged = np.where(scarce, agreed, 0.0), result.satisfied
         if self._cap is not None:
-            share = np.where(rationed, self._ration(roll.pool, *at_cap), share)
+            share = np.where(rationed, self._ration(roll_call.pool, *at_cap), share)
             price = np.where(rationed, self._cap, np.minimum(price, self._cap))
-        payment = float(price @ (share - self._occasion.fallback)) + 0.0
+        payment = float(price @ (share - self._context.fallback)) + 0.0
         demand, distance = self._demand_and_distance_bound(share, price)
         # At the cap, every share up to the demand is equally good for the capped utility.
         demand, distance = np.where(rationed, share, demand), np.where(rationed, 0.0, distance)
         # The masked search gives all members the same prices, so the vote needs only their signs.
         prices = 1.0 * (price > 0.0) if self._masked else np.r_[price, -price]
         return Proposal(
-            steps=count_rounding_units(share, self._step, roll.members),
+            steps=count_rounding_units(share, self._step, roll_call.members),
             price=tuple(price.tolist()),
             payment=payment,
             terms=AggregationTerms(
@@ -309,36 +316,40 @@ class _GoodsBid(MechanismRun):
             result={"allocation": share.tolist()},
         )
 
-    def _search_price(self, roll: RollCall, rules: Rules) -> Generator[Say, Heard, AllocationResult]:
+    def _search_price(self, roll_call: RollCall, rules: Rules) -> Generator[Say, Heard, AllocationResult]:
         """Run the price search on the roll call's tree. Unlike a single run, it needs neither a set-up phase
         nor the final exchange of equilibrium messages, because the vote checks the outcome.
         """
-        assert roll.tree is not None
+        assert roll_call.tree is not None
         with catch_user_errors():
-            if roll.masked_tree is not None:
-                return (yield from search_price_masked(roll.masked_tree, goods_rules(rules), self._utility))
+            if roll_call.masked_tree is not None:
+                return (
+                    yield from search_price_masked(roll_call.masked_tree, goods_rules(rules), self._utility)
+                )
             # No price exceeds the highest marginal utility. A demand has about one kink, so with four prices
             # a member, the first bracket usually contains none. Interpolation then ends the search next time.
-            highest = np.array([slope if slope > 0.0 else 1.0 for slope in roll.totals.maxima[1:]])
-            prices = np.linspace(0.0, highest, np.clip(4 * roll.members, 24, 256) + 1)
+            highest = np.array([slope if slope > 0.0 else 1.0 for slope in roll_call.totals.maxima[1:]])
+            prices = np.linspace(0.0, highest, np.clip(4 * roll_call.members, 24, 256) + 1)
             return (
-                yield from search_price_on_tree(roll.tree, goods_rules(rules), self._utility, highest, prices)
+                yield from search_price_on_tree(
+                    roll_call.tree, goods_rules(rules), self._utility, highest, prices
+                )
             )
 
-    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+    def verify_outcome(self, roll_call: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
         demand, distance = np.reshape(totals.sums[1:], (2, -1))
         highest, *negated = np.reshape(totals.maxima[1:], (-1, len(demand)))
         spread = highest + negated[0] if negated else 0.0 * highest
-        disagreement = 2 * spread * roll.totals.sums[len(demand) : 2 * len(demand)]
-        excess = demand - roll.pool
+        disagreement = 2 * spread * roll_call.totals.sums[len(demand) : 2 * len(demand)]
+        excess = demand - roll_call.pool
         unbalanced = np.where(highest > 0.0, np.abs(excess), np.maximum(excess, 0.0))
         error = float((distance + unbalanced + disagreement).max())
         return verify_accuracy(
-            error, totals.sums[0], roll.members * self._step, converged=not totals.maxima[0]
+            error, totals.sums[0], roll_call.members * self._step, converged=not totals.maxima[0]
         )
 
     def compute_vcg_payment(
-        self, config: AgentConfig, roll: RollCall, proposal: Proposal
+        self, config: AgentConfig, roll_call: RollCall, proposal: Proposal
     ) -> Generator[Say, Heard, VcgPayment]:
         """Compute this member's VCG payment for the market's proposal."""
         assert proposal.result is not None
@@ -350,12 +361,12 @@ class _GoodsBid(MechanismRun):
         missed = None if self._cap is None else np.maximum(self._demand_at_cap.sum(axis=0) - share, 0.0)
         return vcg.compute_vcg_payment(
             config.agent,
-            {**self._rules, "capacities": list(roll.pool)},
+            {**self._rules, "capacities": list(roll_call.pool)},
             utility,
             share,
             np.array(proposal.price),
             solved=True,  # the vote rejects a market that did not converge
-            endowment=np.array(self._occasion.fallback),
+            endowment=np.array(self._context.fallback),
             missed=missed,
         )
 
@@ -368,7 +379,7 @@ class _GoodsBid(MechanismRun):
         return np.asarray(kept + room * extra / np.where(total_extra > 0.0, total_extra, 1.0))
 
     def _agree_on_price(
-        self, member: str, share: Array, own: Vector, members: int
+        self, member: str, share: Array, local_price: Vector, members: int
     ) -> Generator[Say, Heard, Array]:
         """Agree with the other members on one price per good. Their local prices differ slightly because
         of rounding errors.
@@ -377,11 +388,13 @@ class _GoodsBid(MechanismRun):
         explains the member's share.
         """
         margin = 0.01 * self._step / members
-        least = np.where(self._linear & (share < self._high - margin), np.maximum(own, self._slope), own)
-        most = np.where(self._linear & (share > self._low + margin), self._slope, MAX_INPUT_MAGNITUDE)
-        found = yield from convergecast(member, maxima=[*least, *-most])
-        least, negated = np.reshape(found.maxima, (2, -1))
-        return np.asarray(np.maximum(np.minimum(least, -negated), 0.0) + 0.0)
+        lower = np.where(
+            self._linear & (share < self._high - margin), np.maximum(local_price, self._slope), local_price
+        )
+        upper = np.where(self._linear & (share > self._low + margin), self._slope, MAX_INPUT_MAGNITUDE)
+        aggregate = yield from convergecast(member, maxima=[*lower, *-upper])
+        lower, negated = np.reshape(aggregate.maxima, (2, -1))
+        return np.asarray(np.maximum(np.minimum(lower, -negated), 0.0) + 0.0)
 
     def _demand_and_distance_bound(self, share: Array, price: Array) -> tuple[Array, Array]:
         """Return the member's demand at ``price``, and an upper bound on the distance between that demand

@@ -108,14 +108,16 @@ class GoodsMechanism(Mechanism):
             raise Invalid(problem)
         if not getattr(spec.environment, "bounded", False):
             return
-        for key, got, wanted in (
+        for key, got, required in (
             ("learning.dynamics", spec.learning.dynamics, "cournot"),
             ("synchrony.mode", spec.synchrony.mode, "rounds"),
         ):
-            if got != wanted:
-                why = "shares have a floor or ceiling: accuracy is proved only for best response in rounds"
+            if got != required:
+                reason = "shares have a floor or ceiling: accuracy is proved only for best response in rounds"
                 raise Invalid(
-                    Problem(key, f"got {format_for_error(got)}", f"{format_for_error(wanted)}, because {why}")
+                    Problem(
+                        key, f"got {format_for_error(got)}", f"{format_for_error(required)}, because {reason}"
+                    )
                 )
 
     judge = lazy_method("vicinal.mechanisms.goods._evaluation.judge:judge")
@@ -148,23 +150,23 @@ class GoodsMechanism(Mechanism):
         from vicinal.node.utilities import UtilityError
 
         private = "features" not in game.rules
-        kind = PrivateGoodsEnvironment if private else PublicGoodsEnvironment
+        environment_class = PrivateGoodsEnvironment if private else PublicGoodsEnvironment
         try:
-            return _allocation_quantity(private, {}, kind().optimum(game))
+            return _allocation_quantity(private, {}, environment_class().optimum(game))
         except UtilityError:
             return None
 
 
 def _allocation_quantity(private: bool, values: Amounts, targets: Amounts) -> Quantity:
-    each = "good" if private else "feature"
+    entry_kind = "good" if private else "feature"
     return Quantity(
         "allocation",
         "allocations",
         "Allocations",
-        f"units of the {each}",
+        f"units of the {entry_kind}",
         values,
         targets,
-        each=each,
+        each=entry_kind,
         distance="allocation error (relative)",
         share=private,
     )

@@ -28,18 +28,20 @@ class NeedsAdapter(StandingAdapter):
         self._public = self.build_private_inputs(self.spec)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        own = dict(self._public[member])
-        check_input_keys(values, (), ["needs"] if own["needs"] and not self.spec.environment.informed else [])
+        private_input = dict(self._public[member])
+        check_input_keys(
+            values, (), ["needs"] if private_input["needs"] and not self.spec.environment.informed else []
+        )
         if "needs" not in values:
-            return own
-        needs, allowed = values["needs"], list(own["needs"])
+            return private_input
+        needs, allowed = values["needs"], list(private_input["needs"])
         if not isinstance(needs, list) or not all(link in allowed for link in needs):
             raise invalid(
                 "needs", f"got {format_for_error(needs)}", f"a list with any of {format_name_list(allowed)}"
             )
-        for key in own.keys() & {"needs", "coefficients", "opening"}:
-            own[key] = {link: value for link, value in own[key].items() if link in needs}
+        for key in private_input.keys() & {"needs", "coefficients", "opening"}:
+            private_input[key] = {link: value for link, value in private_input[key].items() if link in needs}
         if not needs:
-            own.pop("reach", None)
-            own["idle"] = True
-        return own
+            private_input.pop("reach", None)
+            private_input["idle"] = True
+        return private_input

@@ -34,7 +34,7 @@ MAX_LOG_PRICE = 300.0
 # The welfare exponent rho must stay at least this far below 1. Demand is price^(-1 / (1 - rho)), which would
 # otherwise leave the range of doubles in the early rounds.
 MIN_RHO_GAP = 0.005
-# To avoid underflow, two agents' shares of a link may differ by a factor of at most exp(_WIDEST).
+# To avoid underflow, two agents' shares of a link may differ by a factor of at most e to this power.
 _MAX_LOG_SHARE_RATIO = 400.0
 
 
@@ -78,17 +78,19 @@ class TradingPost(Mechanism):
         if spec.synchrony.mode != "free":
             return
         response, relaxation = spec.mechanism.response, spec.mechanism.relaxation
-        why = 'because synchrony.mode = "free": longer steps overshoot when bids respond to stale prices'
+        reason = 'because synchrony.mode = "free": longer steps overshoot when bids respond to stale prices'
         if response not in ("auto", "price", "curvature"):
             raise Invalid(
                 Problem(
                     "mechanism.response",
                     f"got {format_for_error(response)}",
-                    f'"price" or "curvature", {why}',
+                    f'"price" or "curvature", {reason}',
                 )
             )
         if relaxation != 1.0:
-            raise Invalid(Problem("mechanism.relaxation", f"got {format_for_error(relaxation)}", f"1, {why}"))
+            raise Invalid(
+                Problem("mechanism.relaxation", f"got {format_for_error(relaxation)}", f"1, {reason}")
+            )
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know, with the price update rule (``response``) filled in."""
@@ -106,14 +108,14 @@ class TradingPost(Mechanism):
         rho, (links, needs) = spec.mechanism.rho, resolve_links_and_needs(spec.environment, spec.seed)
         logs, tables = [math.log(supply) for supply in links.values()], spec.environment.amounts_per_job()
         sizes: dict[str, list[float]] = {}
-        for i, own in needs.items():
-            for link in own:
+        for i, needed in needs.items():
+            for link in needed:
                 size = math.log(tables.get(i, {}).get(link, 1.0))
                 sizes.setdefault(link, []).append(size)
                 logs += [size, math.log(links[link]) - size]
         # A user's share of a link is proportional to need^(-1 / (1 - rho)), where rho is the welfare
         # exponent. To avoid underflow, require rho to be further from 1 when the users' needs differ widely.
-        spread = max(max(own) - min(own) for own in sizes.values())
+        spread = max(max(values) - min(values) for values in sizes.values())
         nearest = max(MIN_RHO_GAP, math.ceil(1000.0 * spread / _MAX_LOG_SHARE_RATIO) / 1000.0)
         # An agent's bandwidth can be as small as a link's capacity divided by the number of agents, so check
         # that value for overflow too.
@@ -156,7 +158,7 @@ class TradingPost(Mechanism):
             "loads",
             "Loads of links",
             "fraction of the supply",
-            {j: [part] for j, part in found.used.items()},
+            {j: [load] for j, load in found.used.items()},
             of="link",
             read=plot_series.link_load_series,
         )
@@ -207,4 +209,4 @@ def bandwidth_quantity(values: Amounts, targets: Amounts) -> Quantity:
 
 def inapplicable_checks() -> Iterator[Check]:
     """Yield a "not applicable" entry, with its reason, for each check that the trading post does not have."""
-    yield from (inapplicable(name, why) for name, why in TradingPost.not_applicable.items())
+    yield from (inapplicable(name, reason) for name, reason in TradingPost.not_applicable.items())

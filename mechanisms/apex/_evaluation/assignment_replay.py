@@ -55,28 +55,28 @@ class AssignmentReplay:
     ) -> None:
         self.agents = sorted(own)
         first = own[self.agents[0]]
-        self._wishes = tuple(normalised_preferences(i, own[i]) for i in self.agents)
+        self._preferences = tuple(normalised_preferences(i, own[i]) for i in self.agents)
         self.two_sided = matching_sides(first) is not None
         self.terms = derive_bidding_parameters(rules, two_sided=self.two_sided)
         self._shares = [budget_share(rules, i) for i in self.agents]
         self._incomes = [self.terms.budget * share for share in self._shares]
-        self.market = build_market(rules, first, self._wishes)
-        self._mark = extend_running_hash(
-            start_running_hash(serialise_public_parameters(rules, first)), 0, self._wishes
+        self.market = build_market(rules, first, self._preferences)
+        self._initial_hash = extend_running_hash(
+            start_running_hash(serialise_public_parameters(rules, first)), 0, self._preferences
         )
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
-        self._kept = select_certificate_rounds(rules, self.market.size)
-        self.certified, self.beta = len(self._kept), 0.0
-        self._said = list(zip(*(bids[i] for i in self.agents), strict=True))
+        self._certificate_rounds = select_certificate_rounds(rules, self.market.size)
+        self.certified, self.beta = len(self._certificate_rounds), 0.0
+        self._bids_by_round = list(zip(*(bids[i] for i in self.agents), strict=True))
         self._replay_rounds(rules)
 
     def _replay_rounds(self, rules: ApexRules) -> None:
-        self._history = history = BiddingHistory.of_all_agents(self.market, self._kept)
+        self._history = history = BiddingHistory.of_all_agents(self.market, self._certificate_rounds)
         self._charges, self._utilities = np.empty((2, self.terms.rounds, len(self.agents)))
-        for t, said in enumerate(self._said):
+        for t, round_bids in enumerate(self._bids_by_round):
             if t == self.terms.rounds // 2:
                 self._early_chances = history.chances.copy()
-            self._charges[t], self._utilities[t] = history.add_round(said)
+            self._charges[t], self._utilities[t] = history.add_round(round_bids)
 
     @property
     def budget(self) -> float:
@@ -85,10 +85,10 @@ class AssignmentReplay:
 
     def expected_hash(self) -> str:
         """Return the hash of the rules, the preferences and all bids. Every agent must report this hash."""
-        mark = self._mark
-        for t, said in enumerate(self._said):
-            mark = extend_running_hash(mark, t, said)
-        return mark.hex()
+        running_hash = self._initial_hash
+        for t, round_bids in enumerate(self._bids_by_round):
+            running_hash = extend_running_hash(running_hash, t, round_bids)
+        return running_hash.hex()
 
     def utilities(self, agent: str) -> Vector:
         """Return an agent's utility for each partner or item, scaled to [0, 1], by matrix index."""
@@ -104,7 +104,9 @@ class AssignmentReplay:
 
     def sample_outcome(self, agent: str, number: float) -> int:
         """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
-        return self.market.to_outcome_index(agent, self.market.draw_matrix_index(self._said, number, agent))
+        return self.market.to_outcome_index(
+            agent, self.market.draw_matrix_index(self._bids_by_round, number, agent)
+        )
 
     def identical_groups(self) -> list[list[str]]:
         """Return the groups of agents that have the same preferences and the same budget."""
@@ -130,8 +132,11 @@ class AssignmentReplay:
         Both cover only the rounds sampled to bound that gain.
         """
         k = self.agents.index(agent)
-        utility = float(self._utilities[self._kept, k].sum())
-        return utility, max(self._incomes[k] * len(self._kept), math.fsum(self._charges[self._kept, k]))
+        utility = float(self._utilities[self._certificate_rounds, k].sum())
+        return utility, max(
+            self._incomes[k] * len(self._certificate_rounds),
+            math.fsum(self._charges[self._certificate_rounds, k]),
+        )
 
     def bound_deviation_gain(self, agent: str) -> GainCertificate:
         """Return the bounds on an agent's gain from deviating."""
@@ -145,17 +150,17 @@ class AssignmentReplay:
         """
         menu = self.deviation_menu(agent)
         true = self.utilities(agent)
-        had, budget = self.realised_utility_and_budget(agent)
-        rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
-        rows = [*only, *(1.0 - only)][: tries // 2]
+        realised_utility, budget = self.realised_utility_and_budget(agent)
+        rng, identity = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
+        rows = [*identity, *(1.0 - identity)][: tries // 2]
         while len(rows) < tries:
             rows.append(true + rng.normal(size=len(true)) * rng.choice((0.001, 0.01, 0.1, 0.5)))
         best = -math.inf
         for row in rows:
-            places, cost = menu.best_choices_and_cost(row, menu.budget_shadow_price(row, budget))
+            choices, cost = menu.best_choices_and_cost(row, menu.budget_shadow_price(row, budget))
             if cost <= budget:
-                best = max(best, float(true[places].sum()) - had)
-        return best / len(self._kept)
+                best = max(best, float(true[choices].sum()) - realised_utility)
+        return best / len(self._certificate_rounds)
 
     def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return an agent's true utility per round if it misreports according to ``strategy``.
@@ -190,14 +195,18 @@ class AssignmentReplay:
         bids[: len(self.agents)] = self._bids[:, half:].mean(axis=1) / UNIT
         utilities = self.market.own / UNIT
         chances = self.second_half_lotteries()
-        there = len(self.agents)
+        agent_count = len(self.agents)
         weights, places = bids[:, None] * utilities, self.market.places
         prices = vcg_prices(weights, places) / self.terms.budget
-        found = distance_from_equilibrium(utilities[:there], chances, prices, np.array(self._shares))
+        distance = distance_from_equilibrium(utilities[:agent_count], chances, prices, np.array(self._shares))
         units = np.round(weights * WEIGHT_SCALE).astype(np.int64)
         best = int(units[np.arange(n), solve_assignment(units, None, places).column].sum()) / WEIGHT_SCALE
-        missed = (best - float((weights[:there] * chances).sum())) / n
-        return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
+        welfare_gap = (best - float((weights[:agent_count] * chances).sum())) / n
+        return {
+            "delta": distance.delta,
+            "price_scale": distance.scale,
+            "support": self.terms.unit * welfare_gap,
+        }
 
     def second_half_lotteries(self) -> Matrix:
         """Return each agent's probability of each matrix index in the second half of the run."""
@@ -215,11 +224,11 @@ class RegularisedReplay(AssignmentReplay):
         count = len(self.agents)
         self._lotteries = np.empty((self.terms.rounds, count, self.market.size))
         self._charges = np.empty((self.terms.rounds, count))
-        for t, said in enumerate(self._said):
-            found = solve_regularised_round(self.market, said, self._kind, self._betas.at(t))
+        for t, round_bids in enumerate(self._bids_by_round):
+            solution = solve_regularised_round(self.market, round_bids, self._kind, self._betas.at(t))
             for k, agent in enumerate(self.agents):
-                self._lotteries[t, k] = found.lottery(self.market, agent)
-                self._charges[t, k] = found.charges[agent]
+                self._lotteries[t, k] = solution.lottery(self.market, agent)
+                self._charges[t, k] = solution.charges[agent]
 
     def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean lottery over all rounds."""
@@ -233,15 +242,19 @@ class RegularisedReplay(AssignmentReplay):
 
     def sample_outcome(self, agent: str, number: float) -> int:
         """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
-        return sample_regularised_outcome(self.market, self._said, number, agent, (self._kind, self._betas))
+        return sample_regularised_outcome(
+            self.market, self._bids_by_round, number, agent, (self._kind, self._betas)
+        )
 
     def deviation_menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
         """Return the lotteries that an agent could have obtained by bidding differently.
 
         They cover only the rounds sampled to bound its gain from deviating.
         """
-        said = self._bids[:, self._kept].T.tolist()
-        return RegularisedMenu(self.market, agent, said, self._kind, self._betas.over(self._kept))
+        sampled_bids = self._bids[:, self._certificate_rounds].T.tolist()
+        return RegularisedMenu(
+            self.market, agent, sampled_bids, self._kind, self._betas.over(self._certificate_rounds)
+        )
 
     def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
         """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
@@ -249,8 +262,11 @@ class RegularisedReplay(AssignmentReplay):
         Both cover only the rounds sampled to bound that gain.
         """
         k = self.agents.index(agent)
-        utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
-        return utility, max(self._incomes[k] * len(self._kept), math.fsum(self._charges[self._kept, k]))
+        utility = float((self._lotteries[self._certificate_rounds, k] @ self.utilities(agent)).sum())
+        return utility, max(
+            self._incomes[k] * len(self._certificate_rounds),
+            math.fsum(self._charges[self._certificate_rounds, k]),
+        )
 
     def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return an agent's true utility per round if it misreports according to ``strategy``.
@@ -268,18 +284,18 @@ class RegularisedReplay(AssignmentReplay):
         """
         menu = self.deviation_menu(agent)
         true = self.utilities(agent)
-        had, budget = self.realised_utility_and_budget(agent)
+        realised_utility, budget = self.realised_utility_and_budget(agent)
         rng, best = np.random.default_rng([seed, self.agents.index(agent)]), -math.inf
         for _ in range(tries):
             row = np.clip(true + rng.normal(size=len(true)) * rng.choice((0.01, 0.1, 0.5)), 0.0, 1.0)
             lottery, _ = menu.lotteries_and_charges(row, menu.largest_affordable_bid(row, budget))
-            best = max(best, float((lottery @ true).sum()) - had)
-        return best / len(self._kept)
+            best = max(best, float((lottery @ true).sum()) - realised_utility)
+        return best / len(self._certificate_rounds)
 
     def second_half_lotteries(self) -> Matrix:
         """Return each agent's probability of each matrix index in the second half of the run."""
-        found: Matrix = self._lotteries[self.terms.rounds // 2 :].mean(axis=0)
-        return found
+        lotteries: Matrix = self._lotteries[self.terms.rounds // 2 :].mean(axis=0)
+        return lotteries
 
 
 def replay_assignment(

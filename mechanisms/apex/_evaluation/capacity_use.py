@@ -17,13 +17,13 @@ def measure_capacity_use(game: Game, results: Results) -> dict[str, tuple[float,
     """Return a dict from each item to (expected number of recipients, capacity). Only the agents in
     ``results`` count as recipients.
     """
-    first = next(iter(typed_inputs(game.private).values()))
-    names = first["names"]
-    places = first.get("capacities", [1] * len(names))
+    first_input = next(iter(typed_inputs(game.private).values()))
+    names = first_input["names"]
+    capacities = first_input.get("capacities", [1] * len(names))
     return {
         f"item {name}": (
             math.fsum(result["allocation"][k] for result in typed_results(results).values()),
-            places[k],
+            capacities[k],
         )
         for k, name in enumerate(names)
     }

@@ -29,12 +29,12 @@ def vcg_prices(weights: Matrix, places: IntegerArray | None = None) -> Vector:
     """
     # Use the finest integer scale at which sums are still exact in float64.
     scale = math.ldexp(1.0, 51 - (len(weights) + 1).bit_length()) / (float(weights.max()) or 1.0)
-    found = solve_assignment(np.round(weights * scale).astype(np.int64), None, places)
+    assignment = solve_assignment(np.round(weights * scale).astype(np.int64), None, places)
     # An item's price is the loss that its owner causes the other agents.
-    own = vcg_prices_for_rows(found.loss, np.zeros_like(found.loss))
-    column = found.column
+    row_prices = vcg_prices_for_rows(assignment.loss, np.zeros_like(assignment.loss))
+    column = assignment.column
     prices = np.empty(weights.shape[1])
-    prices[column] = own[np.arange(len(column)), column] / scale
+    prices[column] = row_prices[np.arange(len(column)), column] / scale
     return prices
 
 
@@ -49,8 +49,8 @@ def best_affordable_utilities(utilities: Matrix, prices: Vector, income: float =
     below, above = np.flatnonzero(cheap), np.flatnonzero(~cheap)
     best: Vector = utilities[:, below].max(axis=1)
     for k in above:
-        part = (income - prices[below]) / (prices[k] - prices[below])
-        mixed = utilities[:, below] + part * (utilities[:, k, None] - utilities[:, below])
+        fraction = (income - prices[below]) / (prices[k] - prices[below])
+        mixed = utilities[:, below] + fraction * (utilities[:, k, None] - utilities[:, below])
         best = np.maximum(best, mixed.max(axis=1))
     return best
 
@@ -77,19 +77,22 @@ def distance_from_equilibrium(
     factor of at most 1, chosen to minimise the distance while every agent can afford its own lottery.
     """
     incomes = np.ones(len(utilities)) if incomes is None else incomes
-    had = (utilities * chances).sum(axis=1)
+    realised_utility = (utilities * chances).sum(axis=1)
     cost = float((chances @ prices / incomes).max())
     groups = {float(income): incomes == income for income in np.unique(incomes)}
-    found = EquilibriumDistance(np.inf, np.nan)
+    closest = EquilibriumDistance(np.inf, np.nan)
     for k in range(round(1 / PRICE_SCALE_STEP), 0, -1):
         scale = k * PRICE_SCALE_STEP
         if scale * cost <= 1.0:
             delta = max(
                 float(
-                    (best_affordable_utilities(utilities[group], scale * prices, income) - had[group]).max()
+                    (
+                        best_affordable_utilities(utilities[group], scale * prices, income)
+                        - realised_utility[group]
+                    ).max()
                 )
                 for income, group in groups.items()
             )
-            if delta < found.delta:
-                found = EquilibriumDistance(delta, scale)
-    return found
+            if delta < closest.delta:
+                closest = EquilibriumDistance(delta, scale)
+    return closest

@@ -51,27 +51,32 @@ def voting_gain_history(
     if not rounds.size:
         return None
     rules = typed_rules(game.rules)
-    terms, first_beta = derive_voting_parameters(rules, part.size if part is not None else len(game.private))
-    betas = _read_betas(record, BetaSchedule.from_rules(rules, first_beta), terms.unit)
-    found: NDArray[np.float64] = np.full((rounds.size, len(agents)), np.nan)
+    parameters, first_beta = derive_voting_parameters(
+        rules, part.size if part is not None else len(game.private)
+    )
+    betas = _read_betas(record, BetaSchedule.from_rules(rules, first_beta), parameters.unit)
+    bounds: NDArray[np.float64] = np.full((rounds.size, len(agents)), np.nan)
     weights = _rounds_per_sample(record, rounds)
     for k, agent in enumerate(agents):
-        known = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
-        own = typed_inputs(game.private)[agent]
-        true = np.array(candidate_utilities(own)) / UNIT
-        if not known.any() or not true.any():
+        recorded = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
+        private_input = typed_inputs(game.private)[agent]
+        true = np.array(candidate_utilities(private_input)) / UNIT
+        if not recorded.any() or not true.any():
             continue
-        lottery, bid = chances[known, k].take(list_candidates(own), axis=1), bids[known, k] / terms.unit
-        beta = first_beta if betas is None else betas[known, k]
-        income = terms.budget * budget_share(rules, agent)
+        lottery, bid = (
+            chances[recorded, k].take(list_candidates(private_input), axis=1),
+            bids[recorded, k] / parameters.unit,
+        )
+        beta = first_beta if betas is None else betas[recorded, k]
+        income = parameters.budget * budget_share(rules, agent)
         totals = np.reshape(beta, (-1, 1)) * np.log(np.maximum(lottery, MIN_PROBABILITY)) * float(UNIT) ** 2
         menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
         search = ConstantBidMenus(totals, bid[None] * UNIT, true[None] * UNIT, true[None], beta)
-        price = 1.0 / search.find_affordable_bids(income * known.sum(), bid[-1:])[0].item()
+        price = 1.0 / search.find_affordable_bids(income * recorded.sum(), bid[-1:])[0].item()
         best, costs = menu.lotteries_and_charges(true, 1.0 / price)
         gains = best @ true - price * costs - lottery @ true
-        found[known, k] = _running_mean(gains, weights[known]) + price * income
-    return rounds, found, agents
+        bounds[recorded, k] = _running_mean(gains, weights[recorded]) + price * income
+    return rounds, bounds, agents
 
 
 def assignment_gain_history(
@@ -85,44 +90,50 @@ def assignment_gain_history(
     rules = typed_rules(game.rules)
     rounds, bids, agents = record.series("bid")
     utilities, charges = record.series("utility")[1], record.series("charge")[1]
-    own = {i: typed_inputs(game.private)[i] for i in (part.agents if part is not None else game.private)}
-    known = ~np.isnan(bids).any(axis=1) if rounds.size else np.zeros(0, bool)
-    if tuple(agents) != tuple(sorted(own)) or not known.any():
+    private_inputs = {
+        i: typed_inputs(game.private)[i] for i in (part.agents if part is not None else game.private)
+    }
+    recorded = ~np.isnan(bids).any(axis=1) if rounds.size else np.zeros(0, bool)
+    if tuple(agents) != tuple(sorted(private_inputs)) or not recorded.any():
         return None
-    market = build_market(rules, own[agents[0]], tuple(normalised_preferences(i, own[i]) for i in agents))
+    market = build_market(
+        rules, private_inputs[agents[0]], tuple(normalised_preferences(i, private_inputs[i]) for i in agents)
+    )
     unit = tokens_per_unit(rules)
     bids, charges = bids / unit, charges / unit
-    at = np.flatnonzero(known)
+    sampled = np.flatnonzero(recorded)
     # Sample the rounds at random instead of evenly, because assignments may be periodic.
-    smooth = regulariser_settings(rules)
-    most = MAX_REPLAYED_ROUNDS if smooth is None else MAX_REGULARISED_ROUNDS
-    at = np.sort(np.random.default_rng(0).choice(at, min(most, at.size), replace=False))
-    units = np.round(bids[at] * UNIT).astype(np.int64).tolist()
-    history = BiddingHistory.of_all_agents(market, range(at.size))
-    for said in units if smooth is None else ():
-        history.add_round(tuple(said))
-    found: NDArray[np.float64] = np.full((at.size, len(agents)), np.nan)
-    weights = _rounds_per_sample(record, rounds)[at]
-    betas = None if smooth is None else _read_betas(record, smooth[1], unit)
+    regulariser = regulariser_settings(rules)
+    max_rounds = MAX_REPLAYED_ROUNDS if regulariser is None else MAX_REGULARISED_ROUNDS
+    sampled = np.sort(np.random.default_rng(0).choice(sampled, min(max_rounds, sampled.size), replace=False))
+    units = np.round(bids[sampled] * UNIT).astype(np.int64).tolist()
+    history = BiddingHistory.of_all_agents(market, range(sampled.size))
+    for round_bids in units if regulariser is None else ():
+        history.add_round(tuple(round_bids))
+    bounds: NDArray[np.float64] = np.full((sampled.size, len(agents)), np.nan)
+    weights = _rounds_per_sample(record, rounds)[sampled]
+    betas = None if regulariser is None else _read_betas(record, regulariser[1], unit)
     for k, agent in enumerate(agents):
         true = market.utilities(agent) / UNIT
         income = rules["budget"] / unit * budget_share(rules, agent)
-        if smooth is not None:
-            kind, schedule = smooth
+        if regulariser is not None:
+            kind, schedule = regulariser
             menu = RegularisedMenu(
-                market, agent, units, kind, schedule.first if betas is None else betas[at, k]
+                market, agent, units, kind, schedule.first if betas is None else betas[sampled, k]
             )
-            bid = menu.largest_affordable_bid(true, max(income * at.size, float(charges[at, k].sum())))
+            bid = menu.largest_affordable_bid(
+                true, max(income * sampled.size, float(charges[sampled, k].sum()))
+            )
             lottery, costs = menu.lotteries_and_charges(true, bid)
-            gains = lottery @ true - costs / bid - utilities[at, k]
-            found[:, k] = _running_mean(gains, weights) + income / bid
+            gains = lottery @ true - costs / bid - utilities[sampled, k]
+            bounds[:, k] = _running_mean(gains, weights) + income / bid
             continue
         prices = history.prices(agent)
-        budget = max(income * at.size, float(charges[at, k].sum()))
+        budget = max(income * sampled.size, float(charges[sampled, k].sum()))
         price = AssignmentMenu(prices).budget_shadow_price(true, budget)
-        gains = (true - price * prices).max(axis=1) - utilities[at, k]
-        found[:, k] = _running_mean(gains, weights) + price * budget / at.size
-    return rounds[at], found, agents
+        gains = (true - price * prices).max(axis=1) - utilities[sampled, k]
+        bounds[:, k] = _running_mean(gains, weights) + price * budget / sampled.size
+    return rounds[sampled], bounds, agents
 
 
 def _read_betas(record: Record, schedule: BetaSchedule, unit: float) -> NDArray[np.float64] | None:

@@ -150,8 +150,8 @@ def _summarise_reports(run: FinishedRun) -> dict[str, object]:
     """Return the numbers that need no replay, and None for those that do."""
     results = typed_results(run.results)
     rules = typed_rules(run.game.rules)
-    terms = _bidding_parameters(run, run.finished_components[0].size)
-    budget = rules["budget"] * terms.rounds
+    parameters = _bidding_parameters(run, run.finished_components[0].size)
+    budget = rules["budget"] * parameters.rounds
 
     def collect(field: str) -> dict[str, Any]:
         return {i: result[field] for i, result in run.results.items()}
@@ -181,7 +181,7 @@ def _summarise_reports(run: FinishedRun) -> dict[str, object]:
         **dict.fromkeys(("optimal_welfare", "differing", "mistaken", "gain", "excess", "delta")),
         **dict.fromkeys(("mistake", "inequality", "unequal")),
         "drawn_names": name_drawn_outcomes(run),
-        "max_gain": _max_accepted_gain(rules, terms),
+        "max_gain": _max_accepted_gain(rules, parameters),
         "tried": 0,
     }
 
@@ -190,17 +190,17 @@ def _describe_invalid_bids(run: FinishedRun) -> dict[str, object] | None:
     """Return the numbers of a run whose bids cannot be replayed, or None if all bids are valid."""
     results = typed_results(run.results)
     for component in run.finished_components:
-        terms = _bidding_parameters(run, component.size)
-        if mistake := find_invalid_bids({i: results[i] for i in component.agents}, terms):
+        parameters = _bidding_parameters(run, component.size)
+        if mistake := find_invalid_bids({i: results[i] for i in component.agents}, parameters):
             return {"differing": list(component.agents), "mistaken": 1.0, "mistake": mistake}
     return None
 
 
-def _replay_component(run: FinishedRun, agents: Sequence[str], replay: ReplayFactory) -> BidReplay:
+def _replay_component(run: FinishedRun, agents: Sequence[str], replay_factory: ReplayFactory) -> BidReplay:
     private = typed_inputs(run.game.private)
     results = typed_results(run.results)
     bids = {i: results[i]["bids"] for i in agents}
-    return replay(typed_rules(run.game.rules), {i: private[i] for i in agents}, bids)
+    return replay_factory(typed_rules(run.game.rules), {i: private[i] for i in agents}, bids)
 
 
 def _compare_with_replays(run: FinishedRun, replays: Sequence[BidReplay]) -> dict[str, object]:
@@ -227,9 +227,9 @@ def _compare_with_replays(run: FinishedRun, replays: Sequence[BidReplay]) -> dic
     return numbers
 
 
-def _find_disagreeing_agents(again: BidReplay, results: Mapping[str, ApexResultData]) -> list[str]:
-    mark = again.expected_hash()
-    return [i for i in again.agents if results[i]["mark"] != mark]
+def _find_disagreeing_agents(replay: BidReplay, results: Mapping[str, ApexResultData]) -> list[str]:
+    expected_hash = replay.expected_hash()
+    return [i for i in replay.agents if results[i]["mark"] != expected_hash]
 
 
 def _bidding_parameters(run: FinishedRun, agents: int) -> BiddingParameters:
@@ -241,81 +241,85 @@ def _bidding_parameters(run: FinishedRun, agents: int) -> BiddingParameters:
     )
 
 
-def _max_accepted_gain(rules: ApexRules, terms: BiddingParameters) -> float | None:
+def _max_accepted_gain(rules: ApexRules, parameters: BiddingParameters) -> float | None:
     """Return the largest gain per round from deviating that the ``certificate`` check accepts, or
     None if the rules set no meaningful limit.
     """
     if "max_gain" in rules:
         return float(rules["max_gain"])
-    limit = _GAIN_FACTOR * math.sqrt(terms.lag / terms.rounds)
+    limit = _GAIN_FACTOR * math.sqrt(parameters.lag / parameters.rounds)
     return (
         min(limit, _MAX_GAIN_LIMIT)
-        if uses_current_revision(rules) and terms.rounds >= _MIN_ROUNDS_FOR_LIMIT
+        if uses_current_revision(rules) and parameters.rounds >= _MIN_ROUNDS_FOR_LIMIT
         else None
     )
 
 
 def name_drawn_outcomes(run: FinishedRun) -> dict[str, str | None]:
     """Return the name of each agent's alternative, item or partner, or None if it has no partner."""
-    found = {}
-    for part in run.finished_components:
-        for agent in part.reported:
-            own = typed_inputs(run.game.private)[agent]
-            names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
-            if "sides" in own and not uses_current_revision(typed_rules(run.game.rules)):
+    drawn_names = {}
+    for component in run.finished_components:
+        for agent in component.reported:
+            private_input = typed_inputs(run.game.private)[agent]
+            names = (
+                private_input["sides"][agent in private_input["sides"][0]]
+                if "sides" in private_input
+                else private_input.get("names", ())
+            )
+            if "sides" in private_input and not uses_current_revision(typed_rules(run.game.rules)):
                 # Results identify a partner by its index in a list of candidates. In results from version
                 # 0.1, that list holds only the agents in the same connected component of the network.
-                names = [i for i in names if i in part.agents]
-            found[agent] = dict(enumerate(names)).get(typed_results(run.results)[agent]["drawn"])
-    return found
+                names = [i for i in names if i in component.agents]
+            drawn_names[agent] = dict(enumerate(names)).get(typed_results(run.results)[agent]["drawn"])
+    return drawn_names
 
 
-def _measure_unequal_treatment(played: Sequence[BidReplay]) -> Iterator[tuple[float, list[str]]]:
+def _measure_unequal_treatment(replays: Sequence[BidReplay]) -> Iterator[tuple[float, list[str]]]:
     """Measure how unequally identical agents were treated.
 
     For each group of identical agents, yield the largest difference between two agents' probabilities of the
     same outcome, and the ids of these two agents.
     """
-    for one in played:
-        for group in one.identical_groups():
-            lotteries = np.array([one.mean_lottery(agent) for agent in group])
+    for replay in replays:
+        for group in replay.identical_groups():
+            lotteries = np.array([replay.mean_lottery(agent) for agent in group])
             chances = lotteries[:, np.ptp(lotteries, axis=0).argmax()]
             order = np.argsort(chances, kind="stable")
             yield float(np.ptp(chances)), [group[order[0]], group[order[-1]]]
 
 
-def _check_certificates(found: Result, group: str) -> Check:
-    limit = found.numbers.get("max_gain")
+def _check_certificates(result: Result, group: str) -> Check:
+    limit = result.numbers.get("max_gain")
     if limit is None:
-        why = (
+        reason = (
             f"no default limit below {_MIN_ROUNDS_FOR_LIMIT} rounds or with defaults = 1; "
             "set mechanism.max_gain"
         )
-        return replace(unchecked(_CERTIFICATE, why, found.bound), group=group)
+        return replace(unchecked(_CERTIFICATE, reason, result.bound), group=group)
     flaw = None
-    if found.bound > limit:
+    if result.bound > limit:
         flaw = (
-            f"agent {max(found.bounds, key=found.bounds.get)} might have gained {found.bound:.2g} per "
+            f"agent {max(result.bounds, key=result.bounds.get)} might have gained {result.bound:.2g} per "
             f"round, more than {limit:.2g}; raise mechanism.rounds, and leave cap, eta and rule at their "
             "defaults"
         )
     text = "the bound, compared with a limit fixed before the run"
-    return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
+    return measured(_CERTIFICATE, result.bound, limit, text, flaw, group=group)
 
 
-def _check_tally(found: Result) -> Check:
-    if found.inversion is None:
+def _check_tally(result: Result) -> Check:
+    if result.inversion is None:
         return unchecked(TALLY_CHECK, "the voters have unequal budgets, so fewer votes may weigh more")
     flaw = None
-    if found.inversion > REPLAY_TOLERANCE:
+    if result.inversion > REPLAY_TOLERANCE:
         flaw = (
-            f'{found.inverted}; set mechanism.rule = "steady" with lag = 1 and the default eta, start and '
+            f'{result.inverted}; set mechanism.rule = "steady" with lag = 1 and the default eta, start and '
             'beta, or "total" for no lottery'
         )
     text = "largest lead in chance over an alternative with more votes; only rounding is allowed"
     return measured(
         TALLY_CHECK,
-        found.inversion,
+        result.inversion,
         REPLAY_TOLERANCE,
         text,
         flaw,
@@ -323,19 +327,22 @@ def _check_tally(found: Result) -> Check:
     )
 
 
-def _search_profitable_misreports(played: Sequence[BidReplay]) -> dict[str, object]:
+def _search_profitable_misreports(replays: Sequence[BidReplay]) -> dict[str, object]:
     """Search for profitable misreports of utilities. The search is limited to about ``TOTAL_MISREPORTS``
     attempts, so in a large group it examines only an evenly spaced subset of the agents.
     """
-    every = [(one, i) for one in played for i in one.agents]
-    looked = every[:: max(1, -(-len(every) * MIN_MISREPORTS_PER_AGENT // TOTAL_MISREPORTS))]
-    tries = -(-TOTAL_MISREPORTS // len(looked))
-    gains = [(one.best_misreport_gain(i, tries, 0), one.bound_deviation_gain(i).bound) for one, i in looked]
+    candidates = [(replay, i) for replay in replays for i in replay.agents]
+    examined = candidates[:: max(1, -(-len(candidates) * MIN_MISREPORTS_PER_AGENT // TOTAL_MISREPORTS))]
+    tries = -(-TOTAL_MISREPORTS // len(examined))
+    gains = [
+        (replay.best_misreport_gain(i, tries, 0), replay.bound_deviation_gain(i).bound)
+        for replay, i in examined
+    ]
     return {
         "gain": max(gain for gain, _ in gains),
         "excess": max(gain - bound for gain, bound in gains),
-        "tried": tries * len(looked),
-        "tried_agents": len(looked),
+        "tried": tries * len(examined),
+        "tried_agents": len(examined),
     }
 
 
@@ -368,10 +375,10 @@ def list_checks(found: Result) -> Iterator[Check]:
     if current:
         yield _check_certificates(found, group)
     if found.excess is not None:
-        whose = f"{found.numbers.get('tried_agents', 'some')} of {len(found.allocation):,} agents"
+        examined = f"{found.numbers.get('tried_agents', 'some')} of {len(found.allocation):,} agents"
         text = (
-            f"largest excess over the certificate among {found.tried} misreports by {whose} (the best gains "
-            f"{found.gain:.2g}); only rounding is allowed"
+            f"largest excess over the certificate among {found.tried} misreports by {examined} "
+            f"(the best gains {found.gain:.2g}); only rounding is allowed"
         )
         yield measured(DEVIATION, found.excess, REPLAY_TOLERANCE, text, group=group)
     group = "guarantees"
@@ -419,11 +426,11 @@ def list_checks(found: Result) -> Iterator[Check]:
         )
     flaw = None if found.alarm is None else describe_alarm(found.alarm)
     if found.differing is None:
-        why = "some agents did not report, so their bids are unknown"
+        reason = "some agents did not report, so their bids are unknown"
         yield (
-            unchecked(AGREEMENT_CHECK, why)
+            unchecked(AGREEMENT_CHECK, reason)
             if flaw is None
-            else measured(AGREEMENT_CHECK, 1.0, 0.0, why, flaw, group=group)
+            else measured(AGREEMENT_CHECK, 1.0, 0.0, reason, flaw, group=group)
         )
         return
     if flaw is None and found.differing:
@@ -453,12 +460,12 @@ def list_checks(found: Result) -> Iterator[Check]:
 
 def describe_alarm(alarm: Sequence[int | str]) -> str:
     """Return a sentence that says which two agents disagree about the sum of bids, and in which round."""
-    round_, kind, one, other = alarm
+    round_, kind, first, second = alarm
     if kind == ALARM_FALSE:
         return (
-            f"agent {one} altered the sum of round {round_}: the sum it sent to {other} differs from its "
+            f"agent {first} altered the sum of round {round_}: the sum it sent to {second} differs from its "
             "own copy"
         )
     if kind == ALARM_ALTERED:
-        return f"agents {one} and {other} disagree on what one sent the other in round {round_}"
-    return f"agents {one} and {other} hold different sums since round {round_}"
+        return f"agents {first} and {second} disagree on what one sent the other in round {round_}"
+    return f"agents {first} and {second} hold different sums since round {round_}"

@@ -21,28 +21,34 @@ def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> lis
     agent's utility and the tokens that it spent. The rule ``total`` has a score instead of the last three.
     """
     rules = typed_rules(game.rules)
-    first = next(iter(typed_inputs(game.private).values()))
-    if "sides" in first:
-        one, other = map(list, first["sides"])
-        partners = {i: other if i in one else one for i in game.private}
+    first_input = next(iter(typed_inputs(game.private).values()))
+    if "sides" in first_input:
+        first_side, second_side = map(list, first_input["sides"])
+        partners = {i: second_side if i in first_side else first_side for i in game.private}
         # Results identify a partner by its index in a list of candidates. In results from version 0.1, that
         # list holds only the agents in the same connected component of the network.
         if not uses_current_revision(rules):
-            partners |= {i: [j for j in partners[i] if j in part] for part in components for i in part}
+            partners |= {
+                i: [j for j in partners[i] if j in component] for component in components for i in component
+            }
         drawn = ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)
     elif rules["mechanism"] == "apex-voting":
-        drawn = ColumnLayout("winner", "drawn", "winner", list(first["names"]))
+        drawn = ColumnLayout("winner", "drawn", "winner", list(first_input["names"]))
     else:
-        drawn = ColumnLayout(first.get("heading", "item"), "drawn", "choice", list(first.get("names", ())))
+        drawn = ColumnLayout(
+            first_input.get("heading", "item"), "drawn", "choice", list(first_input.get("names", ()))
+        )
     rank = [ColumnLayout("rank", "ranks")] if drawn.kind == "choice" else []
     if rules["rule"] == TOTAL_RULE:
         return [drawn, *rank, ColumnLayout("score", "scores")]
     chance = replace(drawn, name="chance", key="allocation", kind="lottery")
-    if "sides" in first and "forbidden" in first:  # show the chance of staying unmatched even if it is 0
+    if (
+        "sides" in first_input and "forbidden" in first_input
+    ):  # show the chance of staying unmatched even if it is 0
         chance = replace(chance, own_names={i: [*names, UNMATCHED] for i, names in drawn.own_names.items()})
     return [
         drawn,
-        *(rank if "stated_ranks" in first else ()),
+        *(rank if "stated_ranks" in first_input else ()),
         chance,
         ColumnLayout("utility", "utilities"),
         ColumnLayout("tokens_spent", "spent"),

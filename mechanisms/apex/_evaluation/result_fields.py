@@ -20,16 +20,16 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.recorded_run import RecordedRun
 
 
-def find_invalid_bids(results: Mapping[str, ApexResultData], terms: BiddingParameters) -> str | None:
+def find_invalid_bids(results: Mapping[str, ApexResultData], parameters: BiddingParameters) -> str | None:
     """Check that each agent reported one bid per round, and that each bid is an integer in the allowed
     range. Return an error message for the first agent that fails, or None.
     """
-    most = terms.cap * UNIT
+    max_bid = parameters.cap * UNIT
     for agent, result in results.items():
         bids = result["bids"]
-        complete = isinstance(bids, list | tuple) and len(bids) == terms.rounds
-        if not complete or set(map(type, bids)) != {int} or min(bids) < 0 or max(bids) > most:
-            return f"agent {agent}, bids: expected {terms.rounds} integers from 0 to {most:.0f}"
+        complete = isinstance(bids, list | tuple) and len(bids) == parameters.rounds
+        if not complete or set(map(type, bids)) != {int} or min(bids) < 0 or max(bids) > max_bid:
+            return f"agent {agent}, bids: expected {parameters.rounds} integers from 0 to {max_bid:.0f}"
     return None
 
 
@@ -41,16 +41,16 @@ def find_differing_fields(
 
     Certificates are slow to recompute and are compared only if ``thorough``.
     """
-    terms, mark = replay.terms, replay.expected_hash()
-    number = shared_random_number(bytes.fromhex(mark), rules["draw"])
+    parameters, expected_hash = replay.terms, replay.expected_hash()
+    number = shared_random_number(bytes.fromhex(expected_hash), rules["draw"])
     for agent in replay.agents:
-        budget = terms.unit * terms.budget * budget_share(rules, agent) * terms.rounds
+        budget = parameters.unit * parameters.budget * budget_share(rules, agent) * parameters.rounds
         result = results[agent]
         exact = {
             "drawn": replay.sample_outcome(agent, number),
             "certified": replay.certified,
             "agents": len(replay.agents),
-            "play_rounds": terms.rounds,
+            "play_rounds": parameters.rounds,
             "satisfied": result["alarm"] is None,
             "tax": 0.0,
         }
@@ -59,14 +59,14 @@ def find_differing_fields(
         close: dict[str, tuple[Any, float]] = {
             "allocation": (replay.mean_lottery(agent).tolist(), 1.0),
             "utility": (replay.mean_utility(agent), 1.0),
-            "spent": (terms.unit * replay.total_charge(agent), budget),
+            "spent": (parameters.unit * replay.total_charge(agent), budget),
             "budget": (budget, budget),
-            "beta": (terms.unit * replay.beta, rules["budget"]),
+            "beta": (parameters.unit * replay.beta, rules["budget"]),
         }
         if thorough:
             certificate = replay.bound_deviation_gain(agent)
             close["regret"], close["bound"] = (certificate.regret, 1.0), (certificate.bound, 1.0)
-            close["best"] = terms.unit * certificate.bid, rules["budget"]
+            close["best"] = parameters.unit * certificate.bid, rules["budget"]
         reported: Mapping[str, Any] = result  # looked up by the names above
         for field, expected in exact.items():
             if reported[field] != expected:
@@ -81,17 +81,17 @@ def find_differing_fields(
                 yield error, _describe_mismatch(agent, field, reported[field], value)
 
 
-def find_wrong_diameter(evidence: RecordedRun) -> str | None:
+def find_wrong_diameter(run: RecordedRun) -> str | None:
     """Rebuild the spanning tree and compare its diameter with the one that each agent reported. Return a
     message about the first mismatch, or None.
     """
-    accounts = evidence.accounts
-    near = {
-        i: tuple(j for j in sorted(evidence.graph[i]) if j in accounts and j not in account.get("absent", ()))
-        for i, account in accounts.items()
+    reports = run.accounts
+    neighbours = {
+        i: tuple(j for j in sorted(run.graph[i]) if j in reports and j not in report.get("absent", ()))
+        for i, report in reports.items()
     }
-    trees = lockstep.run({i: tree_sum(i, ()) for i in near}, near).results
-    for agent, result in typed_results(evidence.results).items():
+    trees = lockstep.run({i: tree_sum(i, ()) for i in neighbours}, neighbours).results
+    for agent, result in typed_results(run.results).items():
         if result["diameter"] != trees[agent].diameter:
             return _describe_mismatch(agent, "diameter", result["diameter"], trees[agent].diameter)
     return None

@@ -34,9 +34,9 @@ def summarise_decision(run: FinishedRun) -> dict[str, object]:
     """
     private = typed_inputs(run.game.private)
     if typed_rules(run.game.rules)["mechanism"] == "apex-voting":
-        part = run.finished_components[0]
-        chances = run.results[part.reported[0]]["allocation"] if part.reported else ()
-        return _summarise_vote([private[i] for i in part.agents], chances)
+        component = run.finished_components[0]
+        chances = run.results[component.reported[0]]["allocation"] if component.reported else ()
+        return _summarise_vote([private[i] for i in component.agents], chances)
     labels = {i: _describe_rank(private[i], result["drawn"]) for i, result in run.results.items()}
     counts = dict(sorted(Counter(labels.values()).items(), key=lambda pair: (len(pair[0]), pair[0])))
     text = ", ".join(f"{f'rank {k}' if k.isdecimal() else k}: {count}" for k, count in counts.items())
@@ -47,19 +47,21 @@ def summarise_decision(run: FinishedRun) -> dict[str, object]:
     }
 
 
-def _describe_rank(own: ApexInput, drawn: int) -> str:
-    if not 0 <= drawn < len(own["scores"]) or ("names" in own and own["names"][drawn] == NO_ITEM):
+def _describe_rank(private_input: ApexInput, drawn: int) -> str:
+    if not 0 <= drawn < len(private_input["scores"]) or (
+        "names" in private_input and private_input["names"][drawn] == NO_ITEM
+    ):
         return "nothing"
-    rank = (own.get("stated_ranks") or rank_scores(own["scores"]))[drawn]
+    rank = (private_input.get("stated_ranks") or rank_scores(private_input["scores"]))[drawn]
     return str(rank) if rank else "not ranked"
 
 
 def count_single_choices(voters: Sequence[ApexInput]) -> list[int] | None:
     """Return each alternative's votes, or None if some voter scores several above its lowest score."""
     votes = [0] * len(voters[0]["scores"])
-    for own in voters:
-        lowest = min(own["scores"])
-        chosen = [k for k, score in enumerate(own["scores"]) if score > lowest]
+    for private_input in voters:
+        lowest = min(private_input["scores"])
+        chosen = [k for k, score in enumerate(private_input["scores"]) if score > lowest]
         if len(chosen) > 1:
             return None
         for k in chosen:
@@ -69,9 +71,9 @@ def count_single_choices(voters: Sequence[ApexInput]) -> list[int] | None:
 
 def _is_single_choice_vote(voters: Sequence[ApexInput]) -> bool:
     """Return whether each voter named one alternative at most. Scores such as 5, 4, 4 are no such ballot."""
-    if all("stated_ranks" in own for own in voters):
-        return all(sum(own["stated_ranks"]) <= 1 for own in voters)
-    ballots = {tuple(sorted(own["scores"], reverse=True)) for own in voters}
+    if all("stated_ranks" in private_input for private_input in voters):
+        return all(sum(private_input["stated_ranks"]) <= 1 for private_input in voters)
+    ballots = {tuple(sorted(private_input["scores"], reverse=True)) for private_input in voters}
     one_ranked = tuple(ranking_to_scores(((0,),), len(voters[0]["scores"]), "linear"))
     return ballots == {one_ranked} or all(first in (0, 1) and not any(rest) for first, *rest in ballots)
 
@@ -84,7 +86,7 @@ def _summarise_vote(voters: Sequence[ApexInput], chances: Sequence[float]) -> di
         tally = dict(zip(names, votes, strict=True))
         lines = [f"votes: {_format_tally(tally)}"]
     else:
-        totals = _sum_by_alternative(names, [own["scores"] for own in voters])
+        totals = _sum_by_alternative(names, [private_input["scores"] for private_input in voters])
         # Scores near the limit of float64 have no finite sum, and JSON has no infinity.
         tally = {name: total for name, total in totals.items() if math.isfinite(total)}
         lines = _describe_scores(voters, names, tally)
@@ -111,12 +113,12 @@ def _describe_scores(
     voters: Sequence[ApexInput], names: Sequence[str], tally: Mapping[str, float]
 ) -> list[str]:
     """Return the lines that summarise ballots with scores, in the terms of their kind of vote."""
-    ballots = [own["scores"] for own in voters]
+    ballots = [private_input["scores"] for private_input in voters]
     if all(score in (0, 1) for ballot in ballots for score in ballot):
         return [f"approvals: {_format_tally(tally)}"]
     totals = f"total scores: {_format_tally(tally)}"
     if _states_only_first_ranks(voters):
-        approvals = _sum_by_alternative(names, [own["stated_ranks"] for own in voters])
+        approvals = _sum_by_alternative(names, [private_input["stated_ranks"] for private_input in voters])
         return [f"approvals: {_format_tally(approvals)}", totals]
     if _is_yes_maybe_no_poll(ballots):
         return [
@@ -130,7 +132,10 @@ def _describe_scores(
 
 def _states_only_first_ranks(voters: Sequence[ApexInput]) -> bool:
     """Return whether every voter ticked alternatives without ordering them."""
-    return all("stated_ranks" in own and set(own["stated_ranks"]) <= {0, 1} for own in voters)
+    return all(
+        "stated_ranks" in private_input and set(private_input["stated_ranks"]) <= {0, 1}
+        for private_input in voters
+    )
 
 
 def _is_yes_maybe_no_poll(ballots: Sequence[Sequence[float]]) -> bool:
@@ -144,16 +149,18 @@ def _is_yes_maybe_no_poll(ballots: Sequence[Sequence[float]]) -> bool:
 
 
 def _count_score(names: Sequence[str], ballots: Sequence[Sequence[float]], score: float) -> Counter[str]:
-    return Counter(names[k] for ballot in ballots for k, given in enumerate(ballot) if given == score)
+    return Counter(
+        names[k] for ballot in ballots for k, ballot_score in enumerate(ballot) if ballot_score == score
+    )
 
 
 def _find_wasted_chances(voters: Sequence[ApexInput], chances: Sequence[float]) -> dict[int, float]:
     """Return the positive chances of the alternatives that every voter ranks last, unless all are tied."""
     alternatives = len(voters[0]["scores"])
     last = set(range(alternatives))
-    for own in voters:
-        lowest = min(own["scores"])
-        last = {k for k in last if own["scores"][k] == lowest}
+    for private_input in voters:
+        lowest = min(private_input["scores"])
+        last = {k for k in last if private_input["scores"][k] == lowest}
     if len(last) == alternatives:
         return {}
     return {k: chance for k, chance in enumerate(chances) if k in last and chance}
@@ -165,9 +172,9 @@ def _format_tally(tally: Mapping[str, float]) -> str:
     return _join([entry.format(name, tally[name]) for name in sorted(tally, key=lambda name: -tally[name])])
 
 
-def _join(parts: Sequence[str]) -> str:
-    more = len(parts) - _MAX_LISTED
-    return ", ".join(parts[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
+def _join(entries: Sequence[str]) -> str:
+    more = len(entries) - _MAX_LISTED
+    return ", ".join(entries[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
 
 
 def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
@@ -183,15 +190,15 @@ def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
         return {}
     private = typed_inputs(run.game.private)
     leads: list[tuple[float, str | None]] = []
-    for part in run.finished_components:
-        voters = [private[i] for i in part.agents]
-        if not part.reported or (votes := count_single_choices(voters)) is None:
+    for component in run.finished_components:
+        voters = [private[i] for i in component.agents]
+        if not component.reported or (votes := count_single_choices(voters)) is None:
             continue
         if len({votes[k] for k in list_candidates(voters[0])}) == 1:
             continue  # equal votes have no order to invert
         if "budget_shares" in run.game.rules:
             return {"inversion": None, "inverted": None}
-        chances = dict(enumerate(run.results[part.reported[0]]["allocation"]))
+        chances = dict(enumerate(run.results[component.reported[0]]["allocation"]))
         names = _name_alternatives(voters[0])
         leads.append((0.0, None))
         # In this order, an alternative is more likely than an earlier one only if it has fewer votes.

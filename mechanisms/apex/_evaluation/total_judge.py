@@ -57,7 +57,7 @@ def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
     vote = rules["mechanism"] == "apex-voting"
     scores = {i: dict(enumerate(list_scores(private[i]))).get(r["drawn"], 0.0) for i, r in results.items()}
     alarms = sorted(tuple(r["alarm"]) for r in results.values() if r["alarm"] is not None)
-    found: dict[str, Any] = {
+    numbers: dict[str, Any] = {
         **summarise_decision(run),
         "drawn_names": name_drawn_outcomes(run),
         "scores": scores,
@@ -66,28 +66,38 @@ def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
         "alarm": list(alarms[0]) if alarms else None,
         **dict.fromkeys(("optimal_welfare", "infeasible", "misreported")),
     }
-    if found["tie"]:
-        found["outcome_summary"].append(_describe_tie(run, vote))
-    found["outcome_summary"].append(f"the highest total score decides; {_MANIPULATION}")
-    if any(part.unheard for part in run.finished_components):
-        return found
-    found |= {"optimal_welfare": 0.0, "resolution": 0.0, "infeasible": [], "misreported": []}
-    for part in run.finished_components:
-        own = {i: private[i] for i in part.agents}
-        players = {i: create_participant(vote, i, own[i]) for i in own}
-        first = players[part.agents[0]]
-        total = first.finalise_total(first.merge_partials([p.next_contribution() for p in players.values()]))
-        for i, player in players.items():
-            drawn, tied = player.choose(total, rules["draw"])
-            expected = drawn, tied, tuple(float(k == drawn) for k in range(len(list_scores(own[i]))))
+    if numbers["tie"]:
+        numbers["outcome_summary"].append(_describe_tie(run, vote))
+    numbers["outcome_summary"].append(f"the highest total score decides; {_MANIPULATION}")
+    if any(component.unheard for component in run.finished_components):
+        return numbers
+    numbers |= {"optimal_welfare": 0.0, "resolution": 0.0, "infeasible": [], "misreported": []}
+    for component in run.finished_components:
+        private_inputs = {i: private[i] for i in component.agents}
+        participants = {i: create_participant(vote, i, private_inputs[i]) for i in private_inputs}
+        first = participants[component.agents[0]]
+        total = first.finalise_total(
+            first.merge_partials([p.next_contribution() for p in participants.values()])
+        )
+        for i, participant in participants.items():
+            drawn, tied = participant.choose(total, rules["draw"])
+            expected = (
+                drawn,
+                tied,
+                tuple(float(k == drawn) for k in range(len(list_scores(private_inputs[i])))),
+            )
             result = results[i]
             if (result["drawn"], tuple(result["tied"]), tuple(result["allocation"])) != expected:
-                found["misreported"].append(i)
-        best, resolution = _best_alternative_total(own) if vote else _best_assignment_total(own, total)
-        found["optimal_welfare"] += best
-        found["resolution"] += resolution
-        found["infeasible"] += _find_infeasible(own, {i: results[i]["drawn"] for i in own}, vote)
-    return found
+                numbers["misreported"].append(i)
+        best, resolution = (
+            _best_alternative_total(private_inputs) if vote else _best_assignment_total(private_inputs, total)
+        )
+        numbers["optimal_welfare"] += best
+        numbers["resolution"] += resolution
+        numbers["infeasible"] += _find_infeasible(
+            private_inputs, {i: results[i]["drawn"] for i in private_inputs}, vote
+        )
+    return numbers
 
 
 def _describe_tie(run: FinishedRun, vote: bool) -> str:
@@ -100,71 +110,81 @@ def _describe_tie(run: FinishedRun, vote: bool) -> str:
     return f"a tie was drawn with seed {seed} among {format_name_list(names)}"
 
 
-def _rounding_allowance(own: Mapping[str, ApexInput]) -> float:
-    return 2 * TIE_TOLERANCE * math.fsum(max(map(abs, list_scores(one))) for one in own.values())
+def _rounding_allowance(private_inputs: Mapping[str, ApexInput]) -> float:
+    return (
+        2
+        * TIE_TOLERANCE
+        * math.fsum(max(map(abs, list_scores(private_input))) for private_input in private_inputs.values())
+    )
 
 
-def _best_alternative_total(own: Mapping[str, ApexInput]) -> tuple[float, float]:
-    candidates = list_candidates(next(iter(own.values())))
-    best = max(math.fsum(one["scores"][k] for one in own.values()) for k in candidates)
-    return best, _rounding_allowance(own)
+def _best_alternative_total(private_inputs: Mapping[str, ApexInput]) -> tuple[float, float]:
+    candidates = list_candidates(next(iter(private_inputs.values())))
+    best = max(
+        math.fsum(private_input["scores"][k] for private_input in private_inputs.values()) for k in candidates
+    )
+    return best, _rounding_allowance(private_inputs)
 
 
-def _best_assignment_total(own: Mapping[str, ApexInput], rows: Aggregate) -> tuple[float, float]:
+def _best_assignment_total(private_inputs: Mapping[str, ApexInput], rows: Aggregate) -> tuple[float, float]:
     """Return the highest total of the unrounded scores, and the agents' rounding error.
 
     The solver's answer counts only if its prices confirm it: by weak duality, any prices of the columns bound
     the total from above. Otherwise that bound is returned, which fails the check.
     """
-    market, step = build_integer_market(rows, next(iter(own.values())))
+    market, step = build_integer_market(rows, next(iter(private_inputs.values())))
     weights, offset = np.zeros(market.own.shape), 0.0
     for i, (side, k) in market.seats.items():
-        scores = np.array(list_scores(own[i]))
+        scores = np.array(list_scores(private_inputs[i]))
         outcomes = [market.to_outcome_index(i, j) for j in range(len(market.places))]
         (weights.T if side else weights)[k] += scores[outcomes] - scores.min()
         offset += scores.min()
     if market.allowed is not None:
         weights[~market.allowed] = -np.inf
-    found = solve_assignment(market.own + market.theirs, market.allowed, market.places)
-    best, prices = math.fsum(weights[np.arange(market.size), found.column]), step * found.prices
+    assignment = solve_assignment(market.own + market.theirs, market.allowed, market.places)
+    best, prices = math.fsum(weights[np.arange(market.size), assignment.column]), step * assignment.prices
     bound = math.fsum([*(weights - prices).max(axis=1), *(prices * market.places)])
-    error = len(own) * step + _rounding_allowance(own)
+    error = len(private_inputs) * step + _rounding_allowance(private_inputs)
     return float(offset + (best if bound <= best + error else bound)), error
 
 
-def _find_infeasible(own: Mapping[str, ApexInput], drawn: Mapping[str, int], vote: bool) -> Iterator[str]:
+def _find_infeasible(
+    private_inputs: Mapping[str, ApexInput], drawn: Mapping[str, int], vote: bool
+) -> Iterator[str]:
     """Yield the agents with another winner than the first agent's, an overfull item, a partner that is not
     mutual, or a forbidden pair.
     """
     taken = Counter(drawn.values())
     for i, k in drawn.items():
-        one = own[i]
-        if not 0 <= k < len(list_scores(one)):
+        private_input = private_inputs[i]
+        if not 0 <= k < len(list_scores(private_input)):
             possible = False
         elif vote:
-            possible = k == next(iter(drawn.values())) and k in list_candidates(one)
-        elif "sides" in one:
-            mine, theirs = one["sides"] if i in one["sides"][0] else one["sides"][::-1]
-            possible = k == len(theirs) or drawn.get(theirs[k]) == mine.index(i)
+            possible = k == next(iter(drawn.values())) and k in list_candidates(private_input)
+        elif "sides" in private_input:
+            own_side, other_side = (
+                private_input["sides"] if i in private_input["sides"][0] else private_input["sides"][::-1]
+            )
+            possible = k == len(other_side) or drawn.get(other_side[k]) == own_side.index(i)
         else:
-            possible = taken[k] <= (one["capacities"][k] if "capacities" in one else 1)
-        if not possible or k in one.get("forbidden", {}).get(i, ()):
+            possible = taken[k] <= (private_input["capacities"][k] if "capacities" in private_input else 1)
+        if not possible or k in private_input.get("forbidden", {}).get(i, ()):
             yield i
 
 
-def list_total_checks(found: Result) -> Iterator[Check]:
+def list_total_checks(result: Result) -> Iterator[Check]:
     """Yield the checks that the outcome is possible, has the highest total, and is the one drawn."""
-    alarm = None if found.alarm is None else describe_alarm(found.alarm)
+    alarm = None if result.alarm is None else describe_alarm(result.alarm)
     text = "whether two agents hold different sums"
     yield measured(AGREEMENT_CHECK, float(alarm is not None), 0.0, text, alarm)
-    if found.optimal_welfare is None:
+    if result.optimal_welfare is None:
         yield unchecked(EFFICIENCY, "some agents did not report, so their outcomes are unknown")
         return
-    text = f"distance from the highest total score, {found.optimal_welfare:.9g}; only rounding is allowed"
-    yield measured(EFFICIENCY, abs(found.optimal_welfare - found.welfare), found.resolution, text)
+    text = f"distance from the highest total score, {result.optimal_welfare:.9g}; only rounding is allowed"
+    yield measured(EFFICIENCY, abs(result.optimal_welfare - result.welfare), result.resolution, text)
     for name, agents, text in (
-        (FEASIBILITY, found.infeasible, "number of agents with an impossible or forbidden outcome"),
-        (REPORTS_CHECK, found.misreported, "number of agents whose outcome differs from a recomputation"),
+        (FEASIBILITY, result.infeasible, "number of agents with an impossible or forbidden outcome"),
+        (REPORTS_CHECK, result.misreported, "number of agents whose outcome differs from a recomputation"),
     ):
         yield measured(name, float(len(agents)), 0.0, text, format_name_list(agents) if agents else None)
     yield inapplicable(DEVIATION, _MANIPULATION)

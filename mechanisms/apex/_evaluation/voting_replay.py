@@ -107,15 +107,15 @@ class VotingReplay:
 
     def expected_hash(self) -> str:
         """Return the hash of the rules and of every round's sum of bids. Every agent must report it."""
-        mark = start_running_hash(json.dumps(self._rules, sort_keys=True))
+        running_hash = start_running_hash(json.dumps(self._rules, sort_keys=True))
         for t, total in enumerate(self._totals.tolist()):
-            mark = extend_running_hash(mark, t, tuple(total))
-        return mark.hex()
+            running_hash = extend_running_hash(running_hash, t, tuple(total))
+        return running_hash.hex()
 
     def utilities(self, agent: str) -> Vector:
         """Return an agent's utility for each alternative, scaled to lie between 0 and 1."""
-        found: Vector = self._rows[self._index[agent]] / UNIT
-        return found
+        utilities: Vector = self._rows[self._index[agent]] / UNIT
+        return utilities
 
     def deviation_menu(self, agent: str) -> VotingMenu:
         """Return the lotteries that an agent could have obtained by bidding differently, while the other
@@ -169,9 +169,9 @@ class VotingReplay:
         """
         menu = self.deviation_menu(agent)
         true = self.utilities(agent)
-        had = self.realised_utility(agent)
-        rng, only = np.random.default_rng([seed, self._index[agent]]), np.eye(len(true))
-        rows = [*only, *(1.0 - only)]
+        realised_utility = self.realised_utility(agent)
+        rng, identity = np.random.default_rng([seed, self._index[agent]]), np.eye(len(true))
+        rows = [*identity, *(1.0 - identity)]
         while len(rows) < tries:
             rows.append(true + rng.normal(size=len(true)) * rng.choice((0.01, 0.1, 0.5, 2.0)))
         best = -np.inf
@@ -181,5 +181,5 @@ class VotingReplay:
                 lottery, _ = menu.lotteries_and_charges(
                     row, menu.largest_affordable_bid(row, self._budget_of(agent))
                 )
-                best = max(best, float((lottery @ true).sum()) - had)
+                best = max(best, float((lottery @ true).sum()) - realised_utility)
         return best / self.terms.rounds

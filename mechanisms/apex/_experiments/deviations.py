@@ -26,7 +26,7 @@ class ApexDeviations(DeviationModel):
     """
 
     def __init__(self, life: str, again: str) -> None:
-        self.protocol, self._again = life, again  # type: ignore[misc]  # set per instance
+        self.protocol, self._replay_class = life, again  # type: ignore[misc]  # set per instance
 
     @property
     def strategies(self) -> Mapping[str, type[ApexStrategy]]:
@@ -50,12 +50,12 @@ class ApexDeviations(DeviationModel):
         The agent reports the strategy's preferences and makes the best affordable bids, while the others
         repeat their bids.
         """
-        own = {i: game.private[i] for i in results}
+        private_inputs = {i: game.private[i] for i in results}
         bids = {i: r["bids"] for i, r in typed_results(results).items()}
-        again = import_object(self._again)(game.rules, own, bids)
+        replay = import_object(self._replay_class)(game.rules, private_inputs, bids)
 
         def payoff_function(agent: str) -> Payoff:
-            return lambda strategy, round_: again.deviation_payoff(
+            return lambda strategy, round_: replay.deviation_payoff(
                 agent, strategy if isinstance(strategy, ApexStrategy) else ApexStrategy(0.0)
             )
 

@@ -22,15 +22,15 @@ if TYPE_CHECKING:
 
 
 def _sample_vote(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    wide, alternatives = len(graph) > 31, rng.randint(2, 5)
+    is_large, alternatives = len(graph) > 31, rng.randint(2, 5)
     rules: Rules = {
         "mechanism": "apex-voting",
         "life": "vicinal.mechanisms.apex._protocol.voting:voting",
-        "rounds": rng.randint(1, 20) if wide else rng.randint(1, 30),
+        "rounds": rng.randint(1, 20) if is_large else rng.randint(1, 30),
         "budget": rng.choice((1.0, 0.5)),
         "cap": 50.0,
         "rule": rng.choice(("add", "mult", "rem", "dual", "root")),
-        "lag": 50 if wide else rng.choice((1, 1, 2, 5, 20)),
+        "lag": 50 if is_large else rng.choice((1, 1, 2, 5, 20)),
         "draw": rng.randrange(10),
         "stopping": {"tolerance": 1e-6},
         "revision": 2,
@@ -43,11 +43,11 @@ def _assignment_sampler(
     name: str,
 ) -> Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[str, PrivateInput]]]:
     def sample_instance(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-        agents, wide = sorted(graph), len(graph) > 10
+        agents, is_large = sorted(graph), len(graph) > 10
         rules: Rules = {
             "mechanism": name,
             "life": "vicinal.mechanisms.apex._protocol.assignment_protocol:placing",
-            "rounds": rng.randint(1, 6) if wide else rng.randint(1, 30),
+            "rounds": rng.randint(1, 6) if is_large else rng.randint(1, 30),
             "budget": 1.0,
             "cap": 50.0,
             "rule": rng.choice(("add", "mult", "rem", "pace")),
@@ -61,17 +61,17 @@ def _assignment_sampler(
             return rules, {
                 i: {"family": "scores", "scores": _sample_integer_scores(rng, len(agents))} for i in agents
             }
-        one = rng.sample(agents, rng.randint(1, len(agents) - 1))
-        sides = [sorted(one), [i for i in agents if i not in one]]
-        own = {
+        first_side = rng.sample(agents, rng.randint(1, len(agents) - 1))
+        sides = [sorted(first_side), [i for i in agents if i not in first_side]]
+        private_inputs = {
             i: {
                 "family": "scores",
-                "scores": _sample_integer_scores(rng, len(sides[i in one])),
+                "scores": _sample_integer_scores(rng, len(sides[i in first_side])),
                 "sides": sides,
             }
             for i in agents
         }
-        return rules, own
+        return rules, private_inputs
 
     return sample_instance
 
@@ -91,8 +91,8 @@ def check_simulated_results(
         yield f"N = {first.agents}, expected {len(parts)}"
     shared = typed_rules(next(iter(parts.values())).rules)["mechanism"] == "apex-voting"
     for name in ("mark", "beta", "play_rounds", *(("drawn", "allocation") if shared else ())):
-        if len(said := {getattr(result, name) for result in results.values()}) > 1:
-            yield f"agents differ in {name}: {sorted(said)}"
+        if len(values := {getattr(result, name) for result in results.values()}) > 1:
+            yield f"agents differ in {name}: {sorted(values)}"
     if first.alarm is not None:
         yield f"an alarm although all agents were honest: {first.alarm}"
     # The instances test the protocol with a few rounds of arbitrary bidding rules. Those may invert a tally

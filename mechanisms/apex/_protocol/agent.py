@@ -96,31 +96,34 @@ def run_apex_agent(
         tree = yield from tree_sum(decision.part.agent, ())
         if tree.agents < 2:
             raise ComponentTooSmall("no other agent is left in its component; a decision needs 2 agents")
-        known, inner = (yield from decision.set_up(tree)), None
+        exchanged, bidding_snapshot = (yield from decision.set_up(tree)), None
     else:
         tree = ConvergecastResult.unpack(resume[0])
-        known = resume[1]
-        inner = resume[2]
-    play, before = decision.run_bidding(tree, known, inner), (tree.pack(), known)
+        exchanged = resume[1]
+        bidding_snapshot = resume[2]
+    bidding, snapshot_prefix = (
+        decision.run_bidding(tree, exchanged, bidding_snapshot),
+        (tree.pack(), exchanged),
+    )
     # Drive the bidding generator by hand instead of using `yield from`. The generator's restart snapshots
     # lack the spanning tree and the data exchanged before bidding, and this loop must add them.
-    say = next(play)
+    say = next(bidding)
     while True:
         if say.snapshot is not None:
-            say.snapshot = (*before, say.snapshot)
+            say.snapshot = (*snapshot_prefix, say.snapshot)
         heard = yield say
         try:
-            say = play.send(heard)
+            say = bidding.send(heard)
         except StopIteration as stop:
-            return decision.build_result(tree, known, stop.value)
+            return decision.build_result(tree, exchanged, stop.value)
 
 
 def sample_lottery(lottery: Sequence[float], number: float) -> int:
     """Sample an outcome from a lottery, given a uniform number in [0, 1)."""
-    reached = 0.0
+    cumulative = 0.0
     for k, x in enumerate(lottery):
-        reached += x
-        if number < reached:
+        cumulative += x
+        if number < cumulative:
             return k
     # Rounding left the sum of the probabilities below 1, so fall back to the most likely outcome.
     return max(range(len(lottery)), key=lottery.__getitem__)

@@ -33,15 +33,15 @@ class PreferenceReporter:
     """One agent's role in the initial round, which collects all preferences over the spanning tree."""
 
     def __init__(self, wish: AgentPreferences, width: int) -> None:
-        self._wish, self._width = wish, width
+        self._preferences, self._width = wish, width
 
     def next_contribution(self) -> tuple[AgentPreferences, ...]:
         """Return this agent's preferences."""
-        return (self._wish,)
+        return (self._preferences,)
 
     def merge_partials(self, parts: Sequence[tuple[AgentPreferences, ...]]) -> tuple[AgentPreferences, ...]:
         """Concatenate the preferences from the subtrees."""
-        return tuple(wish for part in parts for wish in part)
+        return tuple(preferences for aggregate in parts for preferences in aggregate)
 
     def finalise_total(self, part: tuple[AgentPreferences, ...]) -> tuple[AgentPreferences, ...]:
         """Sort all preferences by agent id."""
@@ -55,8 +55,12 @@ class PreferenceReporter:
 
     def is_valid_partial(self, part: object, agents: int) -> bool:
         """Return whether ``part`` holds valid preferences of exactly ``agents`` distinct agents."""
-        wishes = many(row(ID, integer(0, 1), many(integer(0, UNIT), 1, self._width)), agents, agents)
-        return isinstance(part, tuple) and wishes(part) and len({wish[0] for wish in part}) == agents
+        has_valid_shape = many(row(ID, integer(0, 1), many(integer(0, UNIT), 1, self._width)), agents, agents)
+        return (
+            isinstance(part, tuple)
+            and has_valid_shape(part)
+            and len({preferences[0] for preferences in part}) == agents
+        )
 
     is_valid_total = is_valid_partial
 
@@ -67,35 +71,45 @@ class BiddingHistory:
     Args:
         agents: the positions of these agents in ``market.agents``.
         true: for each of them, its true utility of each matrix index, from 0 to 1.
-        kept: the rounds that the certificates will cover.
+        certificate_rounds: the rounds that the certificates will cover.
 
     Attributes:
         chances: each agent's lotteries, summed over all rounds.
     """
 
-    def __init__(self, market: AssignmentMarket, agents: slice, true: Matrix, kept: Sequence[int]) -> None:
+    def __init__(
+        self, market: AssignmentMarket, agents: slice, true: Matrix, certificate_rounds: Sequence[int]
+    ) -> None:
         self._market = market
         self._agents = agents
         self._true = true
-        self._names, self._kept = market.agents[agents], {t: k for k, t in enumerate(kept)}
-        self._prices = np.empty((len(kept), *true.shape))
+        self._names, self._certificate_rounds = (
+            market.agents[agents],
+            {t: k for k, t in enumerate(certificate_rounds)},
+        )
+        self._prices = np.empty((len(certificate_rounds), *true.shape))
         self.bids: list[FixedPointRow] = []
         self.chances = np.zeros(true.shape)
 
     @classmethod
-    def of_all_agents(cls, market: AssignmentMarket, kept: Sequence[int]) -> BiddingHistory:
+    def of_all_agents(cls, market: AssignmentMarket, certificate_rounds: Sequence[int]) -> BiddingHistory:
         """Return an empty history of all agents, with the utilities that they reported."""
-        return cls(market, slice(None), np.array([market.utilities(i) for i in market.agents]) / UNIT, kept)
+        return cls(
+            market,
+            slice(None),
+            np.array([market.utilities(i) for i in market.agents]) / UNIT,
+            certificate_rounds,
+        )
 
     def add_round(self, bids: FixedPointRow) -> tuple[Sequence[float], Vector]:
         """Settle the next round, and return each agent's charge and utility."""
-        found = solve_round(self._market, bids)
-        if (k := self._kept.get(len(self.bids))) is not None:
-            self._prices[k] = found.row_prices[self._agents] / WEIGHT_SCALE
+        solution = solve_round(self._market, bids)
+        if (k := self._certificate_rounds.get(len(self.bids))) is not None:
+            self._prices[k] = solution.row_prices[self._agents] / WEIGHT_SCALE
         self.bids.append(bids)
-        lotteries = found.lotteries[self._agents]
+        lotteries = solution.lotteries[self._agents]
         self.chances += lotteries
-        return found.charges[self._agents], (lotteries * self._true).sum(axis=1)
+        return solution.charges[self._agents], (lotteries * self._true).sum(axis=1)
 
     def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean probability of each item or partner."""
@@ -132,7 +146,7 @@ class AssignmentBidder:
         self._true = true
         self.purse = purse
         self._number, self._agents = market.agents.index(agent), len(market.agents)
-        self._most, self._kept = math.ceil(cap * UNIT), kept
+        self._max_bid, self._certificate_rounds = math.ceil(cap * UNIT), kept
         self.history = BiddingHistory(market, slice(self._number, self._number + 1), true[None], kept)
 
     def next_contribution(self) -> FixedPointRow:
@@ -141,7 +155,7 @@ class AssignmentBidder:
 
     def merge_partials(self, parts: Sequence[FixedPointRow]) -> FixedPointRow:
         """Concatenate the (index, bid) pairs from the subtrees."""
-        return tuple(number for part in parts for number in part)
+        return tuple(number for aggregate in parts for number in aggregate)
 
     def finalise_total(self, part: FixedPointRow) -> FixedPointRow:
         """Return all bids, ordered by agent id."""
@@ -161,7 +175,7 @@ class AssignmentBidder:
         if type(part) is not tuple or len(part) != 2 * agents:
             return False
         return all(type(v) is int for v in part) and all(
-            0 <= k < self._agents and 0 <= bid <= self._most
+            0 <= k < self._agents and 0 <= bid <= self._max_bid
             for k, bid in zip(part[::2], part[1::2], strict=True)
         )
 
@@ -170,13 +184,13 @@ class AssignmentBidder:
         return (
             type(whole) is tuple
             and len(whole) == agents
-            and all(type(bid) is int and 0 <= bid <= self._most for bid in whole)
+            and all(type(bid) is int and 0 <= bid <= self._max_bid for bid in whole)
         )
 
     def mean_lottery(self) -> list[float]:
         """Return the agent's mean probability of each item or partner."""
-        found: list[float] = self.history.mean_lottery(self._agent).tolist()
-        return found
+        lottery: list[float] = self.history.mean_lottery(self._agent).tolist()
+        return lottery
 
     def sample_outcome(self, number: float) -> int:
         """Return the agent's outcome in the round selected by ``number`` in [0, 1).
@@ -210,15 +224,15 @@ class RegularisedBidder(AssignmentBidder):
         super().__init__(agent, market, true, purse, cap, kept)
         self._kind, self._betas = regulariser
         self._lotteries: list[Vector] = []
-        self._said: list[FixedPointRow] = []
+        self._bids_by_round: list[FixedPointRow] = []
 
     def process_total(self, total: FixedPointRow) -> Mapping[str, float]:
         """Record this agent's lottery and charge for one round."""
-        t = len(self._said)
-        found = solve_regularised_round(self._market, total, self._kind, self._betas.at(t))
-        lottery, cost = found.lottery(self._market, self._agent), found.charges[self._agent]
+        t = len(self._bids_by_round)
+        solution = solve_regularised_round(self._market, total, self._kind, self._betas.at(t))
+        lottery, cost = solution.lottery(self._market, self._agent), solution.charges[self._agent]
         utility = float(lottery @ self._true)
-        self._said.append(total)
+        self._bids_by_round.append(total)
         self._lotteries.append(lottery)
         self.purse.record_charge(cost, utility)
         unit = self.purse.unit
@@ -227,17 +241,17 @@ class RegularisedBidder(AssignmentBidder):
 
     def mean_lottery(self) -> list[float]:
         """Return the agent's mean lottery over all rounds."""
-        found: list[float] = self._market.lottery_in_outcome_order(
+        lottery: list[float] = self._market.lottery_in_outcome_order(
             self._agent, np.mean(self._lotteries, axis=0)
         ).tolist()
-        return found
+        return lottery
 
     def sample_outcome(self, number: float) -> int:
         """Sample a round, then sample an assignment from that round's lottery. Return the agent's item or
         partner in that assignment.
         """
         return sample_regularised_outcome(
-            self._market, self._said, number, self._agent, (self._kind, self._betas)
+            self._market, self._bids_by_round, number, self._agent, (self._kind, self._betas)
         )
 
     def deviation_menu(self) -> AssignmentMenu | RegularisedMenu:
@@ -245,5 +259,7 @@ class RegularisedBidder(AssignmentBidder):
 
         They cover only the rounds sampled to bound its gain from deviating.
         """
-        said = [self._said[t] for t in self._kept]
-        return RegularisedMenu(self._market, self._agent, said, self._kind, self._betas.over(self._kept))
+        sampled_bids = [self._bids_by_round[t] for t in self._certificate_rounds]
+        return RegularisedMenu(
+            self._market, self._agent, sampled_bids, self._kind, self._betas.over(self._certificate_rounds)
+        )

@@ -38,8 +38,8 @@ class AssignmentMenu:
             dear: whether to break ties towards the most expensive choice instead of the cheapest.
         """
         costs = self._price_best_choices(row, price, -np.inf if dear else np.inf)
-        places = costs.argmax(axis=1) if dear else costs.argmin(axis=1)
-        return places, float(self._prices[np.arange(len(places)), places].sum())
+        choices = costs.argmax(axis=1) if dear else costs.argmin(axis=1)
+        return choices, float(self._prices[np.arange(len(choices)), choices].sum())
 
     def _price_best_choices(self, row: Vector, price: float, otherwise: float) -> Matrix:
         net = row - price * self._prices
@@ -73,19 +73,19 @@ class AssignmentMenu:
             factor: a multiplier of the bids. Above 1 the tokens run out early, leaving only free choices.
         """
         price, rounds = self.budget_shadow_price(row, budget), len(self._prices)
-        (cheap, low), (dear, high) = (
+        (cheap, low), (expensive, high) = (
             self.best_choices_and_cost(row, price),
             self.best_choices_and_cost(row, price, dear=True),
         )
         # Several choices may be equally good after subtracting their cost. Randomise between the cheapest and
         # the most expensive of them, so that the agent spends its budget exactly.
         if factor == 1.0:
-            part = min(1.0, (budget - low) / (high - low)) if high > low else 0.0
-            return float((1.0 - part) * true[cheap].sum() + part * true[dear].sum()) / rounds
-        places, _ = self.best_choices_and_cost(row, price / factor)
-        over = np.cumsum(self._prices[np.arange(rounds), places]) > budget
-        places[over] = self._prices[over].argmin(axis=1)
-        return float(true[places].sum()) / rounds
+            fraction = min(1.0, (budget - low) / (high - low)) if high > low else 0.0
+            return float((1.0 - fraction) * true[cheap].sum() + fraction * true[expensive].sum()) / rounds
+        choices, _ = self.best_choices_and_cost(row, price / factor)
+        over = np.cumsum(self._prices[np.arange(rounds), choices]) > budget
+        choices[over] = self._prices[over].argmin(axis=1)
+        return float(true[choices].sum()) / rounds
 
     def bound_deviation_gain(self, row: Vector, had: float, budget: float, cap: float) -> GainCertificate:
         """Return bounds on the utility per round that the agent could have gained by deviating.
@@ -98,6 +98,10 @@ class AssignmentMenu:
             return GainCertificate(0.0, 0.0, 0.0)
         price = self.budget_shadow_price(row, budget)
         bound = float((row - price * self._prices).max(axis=1).sum()) + price * budget
-        within = max(price, 1.0 / cap)
-        best = bound if within == price else float(row[self.best_choices_and_cost(row, within)[0]].sum())
-        return GainCertificate((best - had) / rounds, (bound - had) / rounds, 1.0 / within)
+        capped_price = max(price, 1.0 / cap)
+        best = (
+            bound
+            if capped_price == price
+            else float(row[self.best_choices_and_cost(row, capped_price)[0]].sum())
+        )
+        return GainCertificate((best - had) / rounds, (bound - had) / rounds, 1.0 / capped_price)

@@ -108,20 +108,22 @@ def _serialise(rules: str, public: dict[str, Any]) -> str:
     return json.dumps(shared, sort_keys=True)
 
 
-def build_market(rules: ApexRules, own: ApexInput, wishes: tuple[AgentPreferences, ...]) -> AssignmentMarket:
-    """Build the assignment problem from all agents' preferences (``wishes``).
+def build_market(
+    rules: ApexRules, private_input: ApexInput, preferences: tuple[AgentPreferences, ...]
+) -> AssignmentMarket:
+    """Build the assignment problem from all agents' preferences.
 
-    ``own`` may be any agent's input, because only its public entries are read.
+    ``private_input`` may be any agent's input, because only its public entries are read.
     """
-    capacities = tuple(own["capacities"]) if "capacities" in own else None
-    forbidden = tuple((i, k) for i, indices in own.get("forbidden", {}).items() for k in indices)
+    capacities = tuple(private_input["capacities"]) if "capacities" in private_input else None
+    forbidden = tuple((i, k) for i, indices in private_input.get("forbidden", {}).items() for k in indices)
     return get_cached_market(
-        wishes,
-        matching_sides(own),
+        preferences,
+        matching_sides(private_input),
         capacities,
         uses_current_revision(rules),
         forbidden,
-        own.get("complete", False),
+        private_input.get("complete", False),
         "regulariser" in rules,
     )
 
@@ -149,10 +151,10 @@ def select_certificate_rounds(rules: ApexRules, size: int) -> list[int]:
     The sample is random instead of evenly spaced, because assignments may be periodic.
     """
     rounds = count_bidding_rounds(rules)
-    most = CERTIFICATE_SAMPLE_ROUNDS if "regulariser" in rules else max(100, MAX_STORED_PRICES // size)
-    if rounds <= most:
+    max_rounds = CERTIFICATE_SAMPLE_ROUNDS if "regulariser" in rules else max(100, MAX_STORED_PRICES // size)
+    if rounds <= max_rounds:
         return list(range(rounds))
-    return sorted(random.Random(f"{rules['draw']} {rounds}").sample(range(rounds), most))
+    return sorted(random.Random(f"{rules['draw']} {rounds}").sample(range(rounds), max_rounds))
 
 
 class AssignmentSteps:
@@ -163,8 +165,8 @@ class AssignmentSteps:
         self._rules, self._private = typed_rules(part.rules), typed_input(part.private)
         agent, side, true = normalised_preferences(part.agent, self._private)
         self._true = true
-        self._wish = (agent, side, true if strategy is None else strategy.report(true))
-        self._bend = () if strategy is None else (strategy.price,)
+        self._reported_preferences = (agent, side, true if strategy is None else strategy.report(true))
+        self._bid_deviation = () if strategy is None else (strategy.price,)
         self._sides = matching_sides(self._private)
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Exchanged]:
@@ -172,78 +174,97 @@ class AssignmentSteps:
         tampering was detected.
         """
         width = max(map(len, self._sides)) + 1 if self._sides is not None else len(self._true)
-        schedule, player = (
+        timetable, reporter = (
             BiddingTimetable(1, 1, tree.depth, last=False),
-            PreferenceReporter(self._wish, width),
+            PreferenceReporter(self._reported_preferences, width),
         )
-        said = serialise_public_parameters(self._rules, self._private)
-        summed = yield from aggregate_rounds(
-            self.part.agent, tree, schedule, said, player, {}, kind="apex-wishes"
+        public_parameters = serialise_public_parameters(self._rules, self._private)
+        wave_totals = yield from aggregate_rounds(
+            self.part.agent, tree, timetable, public_parameters, reporter, {}, kind="apex-wishes"
         )
-        return summed.totals[0], summed.mark, summed.alarm
+        return wave_totals.totals[0], wave_totals.mark, wave_totals.alarm
 
     def create_bidder(self, wishes: tuple[AgentPreferences, ...]) -> AssignmentBidder:
         """Return the agent's role in the bidding, given all agents' preferences."""
         rules = self._rules
         sides = self._sides
-        terms = self.terms = derive_bidding_parameters(
+        parameters = self.terms = derive_bidding_parameters(
             rules, two_sided=sides is not None, agent=self.part.agent
         )
         self.market = build_market(rules, self._private, wishes)
         true = self.market.utilities(self.part.agent)
-        if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
+        if (
+            self._reported_preferences[2] != self._true
+        ):  # a misreporting agent evaluates outcomes by its true utilities
             true = self.market.utilities_in_matrix_order(self.part.agent, self._true)
-        self._worth = true / UNIT
-        purse = TokenBudget(
-            terms, create_bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend
+        self._true_utilities = true / UNIT
+        token_budget = TokenBudget(
+            parameters,
+            create_bidder(rules["rule"]),
+            lambda bid: bid,
+            lambda tokens: tokens,
+            *self._bid_deviation,
         )
         self.kept = select_certificate_rounds(rules, self.market.size)
-        seat = self.part.agent, self.market, self._worth, purse, terms.cap, self.kept
-        self._regulariser = regulariser_settings(rules)
-        self._seat = (
-            RegularisedBidder(*seat, self._regulariser) if self._regulariser else AssignmentBidder(*seat)
+        arguments = (
+            self.part.agent,
+            self.market,
+            self._true_utilities,
+            token_budget,
+            parameters.cap,
+            self.kept,
         )
-        return self._seat
+        self._regulariser = regulariser_settings(rules)
+        self._bidder = (
+            RegularisedBidder(*arguments, self._regulariser)
+            if self._regulariser
+            else AssignmentBidder(*arguments)
+        )
+        return self._bidder
 
     def run_bidding(
         self, tree: ConvergecastResult, known: Exchanged, resume: AggregationSnapshot | None
     ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds."""
-        wishes, mark, alarm = known
-        bidder, terms = self.create_bidder(wishes), self.terms
-        facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
-        schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
-        return aggregate_rounds(self.part.agent, tree, schedule, mark, bidder, facts, resume, alarm)
+        preferences, running_hash, alarm = known
+        bidder, parameters = self.create_bidder(preferences), self.terms
+        constants = {"N": float(tree.agents), "diameter": float(tree.diameter)}
+        timetable = BiddingTimetable(parameters.rounds, parameters.lag, tree.depth, parameters.warm_up_rounds)
+        return aggregate_rounds(
+            self.part.agent, tree, timetable, running_hash, bidder, constants, resume, alarm
+        )
 
     def build_result(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
         """Compute the agent's mean lottery, its sampled outcome and the bounds on its gain from deviating."""
-        terms = self.terms
-        seat = self._seat
-        purse = self._seat.purse
-        had = math.fsum(purse.utilities[t] for t in self.kept)
-        spent = math.fsum(purse.charges[t] for t in self.kept)
+        parameters = self.terms
+        bidder = self._bidder
+        token_budget = self._bidder.purse
+        realised_utility = math.fsum(token_budget.utilities[t] for t in self.kept)
+        spent = math.fsum(token_budget.charges[t] for t in self.kept)
         # The agent's gain from deviating may be evaluated on only a sample of the rounds. In that evaluation,
         # the agent may spend the budget of the sampled rounds, or what it actually spent in them if that is
         # more.
-        budget = max(terms.budget * len(self.kept), spent)
-        found = seat.deviation_menu().bound_deviation_gain(self._worth, had, budget, terms.cap)
+        budget = max(parameters.budget * len(self.kept), spent)
+        certificate = bidder.deviation_menu().bound_deviation_gain(
+            self._true_utilities, realised_utility, budget, parameters.cap
+        )
         return ApexResult(
-            allocation=tuple(seat.mean_lottery()),
-            drawn=seat.sample_outcome(shared_random_number(summed.mark, self._rules["draw"])),
-            utility=math.fsum(purse.utilities) / terms.rounds,
-            spent=terms.unit * purse.spent,
-            budget=terms.unit * terms.budget * terms.rounds,
-            regret=found.regret,
-            bound=found.bound,
-            best=terms.unit * found.bid,
+            allocation=tuple(bidder.mean_lottery()),
+            drawn=bidder.sample_outcome(shared_random_number(summed.mark, self._rules["draw"])),
+            utility=math.fsum(token_budget.utilities) / parameters.rounds,
+            spent=parameters.unit * token_budget.spent,
+            budget=parameters.unit * parameters.budget * parameters.rounds,
+            regret=certificate.regret,
+            bound=certificate.bound,
+            best=parameters.unit * certificate.bid,
             certified=len(self.kept),
-            bids=tuple(purse.bids),
-            beta=terms.unit * self._regulariser[1].first if self._regulariser else 0.0,
+            bids=tuple(token_budget.bids),
+            beta=parameters.unit * self._regulariser[1].first if self._regulariser else 0.0,
             mark=summed.mark.hex(),
             alarm=summed.alarm,
             agents=tree.agents,
             diameter=tree.diameter,
-            play_rounds=terms.rounds,
+            play_rounds=parameters.rounds,
             satisfied=summed.alarm is None,
         )
 

@@ -38,7 +38,7 @@ def certify_voters(
     reported: Matrix,
     true: Matrix,
     realised: Sequence[float],
-    terms: BiddingParameters,
+    parameters: BiddingParameters,
     beta: float | Vector,
     *,
     revised: bool,
@@ -53,21 +53,21 @@ def certify_voters(
         beta: the weight of the entropy, for all rounds or for each.
         revised: False selects the slower search of version 0.1, which reproduces its results exactly.
     """
-    budget, size = terms.budget * terms.rounds, max(1, _BATCH_ENTRIES // totals.size)
+    budget, size = parameters.budget * parameters.rounds, max(1, _BATCH_ENTRIES // totals.size)
     if not revised:
-        for k, had in enumerate(realised):
+        for k, realised_utility in enumerate(realised):
             menu = VotingMenu(totals, np.multiply.outer(bids[k], reported[k]), beta)
-            yield menu.bound_deviation_gain(true[k] / UNIT, had, budget, terms.cap)
+            yield menu.bound_deviation_gain(true[k] / UNIT, realised_utility, budget, parameters.cap)
         return
     for first in range(0, len(bids), size):
         batch = slice(first, first + size)
         menus = ConstantBidMenus(totals, bids[batch], reported[batch], true[batch] / UNIT, beta)
         bid, utility, cost = menus.find_affordable_bids(budget, np.median(bids[batch], axis=1) / UNIT)
-        bound = (utility + (budget - cost) / bid - realised[batch]) / terms.rounds
-        capped = bid > terms.cap
-        bid[capped] = terms.cap
+        bound = (utility + (budget - cost) / bid - realised[batch]) / parameters.rounds
+        capped = bid > parameters.cap
+        bid[capped] = parameters.cap
         utility[capped] = menus.utility_and_charge(capped, bid[capped])[0]
-        fields = np.column_stack(((utility - realised[batch]) / terms.rounds, bound, bid))
+        fields = np.column_stack(((utility - realised[batch]) / parameters.rounds, bound, bid))
         fields[~true[batch].any(axis=1)] = 0.0
         yield from (GainCertificate(*row) for row in fields.tolist())
 
@@ -99,10 +99,10 @@ class ConstantBidMenus:
         weights += true * (bid[:, None] / self._beta)[:, None, :]
         top = weights.max(axis=1)
         weights -= top[:, None]
-        whole = np.exp(weights, out=weights).sum(axis=1)
-        mean = np.multiply(weights, true, out=weights).sum(axis=1) / whole
-        variance = np.multiply(weights, true, out=weights).sum(axis=1) / whole - mean * mean
-        costs = self._beta * (self._log_sums[voters] - top - np.log(whole)) + bid[:, None] * mean
+        weight_sums = np.exp(weights, out=weights).sum(axis=1)
+        mean = np.multiply(weights, true, out=weights).sum(axis=1) / weight_sums
+        variance = np.multiply(weights, true, out=weights).sum(axis=1) / weight_sums - mean * mean
+        costs = self._beta * (self._log_sums[voters] - top - np.log(weight_sums)) + bid[:, None] * mean
         if isinstance(self._beta, np.ndarray):
             slope = (variance / self._beta).sum(axis=1) * bid
         else:
@@ -131,9 +131,9 @@ class ConstantBidMenus:
             usable = (
                 (below <= newton) & (newton <= above) & (spent > 0.01 * budget) & (steps < _MAX_NEWTON_STEPS)
             )
-            following = np.where(usable, newton, np.sqrt(below * above))
-            moving = np.abs(following - bid) > _BID_PRECISION * bid
+            next_bid = np.where(usable, newton, np.sqrt(below * above))
+            moving = np.abs(next_bid - bid) > _BID_PRECISION * bid
             active = active[moving]
-            bid = following[moving]
+            bid = next_bid[moving]
             steps = steps + 1
         return best, utility, cost

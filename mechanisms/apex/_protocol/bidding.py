@@ -147,8 +147,8 @@ class SquareRootBidder(Bidder):
         The next bid is ``bid * (target / charge) ** (step / 2)``. The target is the remaining tokens per
         round, clipped to between 0.5 and 2 times the budget per round.
         """
-        aim = min(max(seen.left, 0.5 * seen.budget), 2.0 * seen.budget)
-        factor = math.pow(aim / max(seen.charge, 1e-9 * aim), 0.5 * seen.step)
+        target = min(max(seen.left, 0.5 * seen.budget), 2.0 * seen.budget)
+        factor = math.pow(target / max(seen.charge, 1e-9 * target), 0.5 * seen.step)
         return seen.bid * min(2.0, max(0.5, factor))
 
 
@@ -171,8 +171,8 @@ class PacingBidder(Bidder):
         The next bid is ``bid * exp(step * (target - charge) / budget)``. The target is ``budget + saved /
         20``, clipped to between 0.5 and 2 times the budget per round.
         """
-        aim = min(max(1.0 + seen.saved / seen.budget / self.horizon, 0.5), 2.0)
-        return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (aim - seen.charge / seen.budget))))
+        target = min(max(1.0 + seen.saved / seen.budget / self.horizon, 0.5), 2.0)
+        return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (target - seen.charge / seen.budget))))
 
 
 class _HoldingBidder(PacingBidder):
@@ -190,8 +190,8 @@ class _HoldingBidder(PacingBidder):
         return min(bid, seen.bid) if seen.utility > 1.0 - 0.5 / UNIT else bid
 
 
-def _bid_scale_factor(seen: BidContext, aim: float) -> float:
-    return math.exp(min(1.0, max(-1.0, seen.step * (1.0 - seen.charge / aim))))
+def _bid_scale_factor(context: BidContext, target: float) -> float:
+    return math.exp(min(1.0, max(-1.0, context.step * (1.0 - context.charge / target))))
 
 
 BIDDING_RULES: Mapping[str, type[Bidder]] = {
@@ -216,13 +216,13 @@ def create_bidder(name: str) -> Bidder:
         return BIDDING_RULES[name]()
     if ":" not in name:
         raise ValueError(f"unknown rule {name!r}; expected {', '.join(BIDDING_RULES)} or module:Class")
-    kind: Any = import_object(name)
-    if not (isinstance(kind, type) and issubclass(kind, Bidder)):
+    bidder_class: Any = import_object(name)
+    if not (isinstance(bidder_class, type) and issubclass(bidder_class, Bidder)):
         raise ValueError(
             f"{name!r} is not a bidding rule; expected a class derived from "
             "vicinal.mechanisms.apex.bidding.Bidder"
         )
-    return kind()
+    return bidder_class()
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,7 +268,7 @@ class BiddingParameters:
 
 
 class TokenBudget:
-    """An agent's token account, which produces its bids and records its charges.
+    """An agent's token budget, which produces its bids and records its charges.
 
     To prevent overspending, each bid is reduced until the remaining tokens cover its worst-case charge and
     those of all outstanding bids.
@@ -288,11 +288,11 @@ class TokenBudget:
         highest: Callable[[float], float],
         bend: Callable[[float, int], float] = lambda bid, round_: bid,
     ) -> None:
-        self._terms = terms
+        self._parameters = terms
         self._rule = rule
         self._ceiling = ceiling
         self._highest = highest
-        self._bend = bend
+        self._alter_bid = bend
         # Choose the unit of the amounts that the bidding rule sees. Built-in rules work in multiples of the
         # per-round budget, and custom rules work in tokens. The built-in rule `dual` also works in tokens if
         # the scenario sets its step size, because that setting depends on the unit.
@@ -303,11 +303,11 @@ class TokenBudget:
         self.unit = terms.unit
         self._eta = rule.eta if terms.eta is None else terms.eta
         self._wanted = min(max(terms.start, MIN_BID), terms.cap)
-        self._known, self._counted = 0.0, 0  # sum and number of the charges processed so far
+        self._counted_charges, self._counted = 0.0, 0  # sum and number of the charges processed so far
         self.bids: list[int] = []
         self.charges: list[float] = []
         self.utilities: list[float] = []
-        self._most: list[float] = []
+        self._max_charges: list[float] = []
 
     @property
     def spent(self) -> float:
@@ -320,17 +320,17 @@ class TokenBudget:
         Raises:
             ValueError: if the rule returns NaN.
         """
-        terms, t = self._terms, len(self.bids)
-        budget, lag = terms.budget * terms.rounds, terms.feedback_delay(t)
+        parameters, t = self._parameters, len(self.bids)
+        budget, lag = parameters.budget * parameters.rounds, parameters.feedback_delay(t)
         if t - lag >= self._counted:
             counting = self._counted
             charge = self.charges[counting]
-            self._known += charge
+            self._counted_charges += charge
             self._counted = count = counting + 1
-            half, power = self._rule.fading or (terms.half, terms.power)
+            half, power = self._rule.fading or (parameters.half, parameters.power)
             step = max(self._rule.least, self._eta / math.pow(1.0 + count / lag / half, power))
-            if terms.damped:
-                step = min(step, terms.budget / self._wanted)
+            if parameters.damped:
+                step = min(step, parameters.budget / self._wanted)
             scale = self._scale
             wanted = self._rule.next(
                 BidContext(
@@ -341,23 +341,23 @@ class TokenBudget:
                     # Reduce the bidding rule's step size when charges arrive several rounds late, so that
                     # bids do not overshoot.
                     step=step / lag,
-                    budget=scale * terms.budget,
-                    left=scale * max(0.0, budget - self._known) / (terms.rounds - count),
-                    saved=scale * (terms.budget * count - self._known),
+                    budget=scale * parameters.budget,
+                    left=scale * max(0.0, budget - self._counted_charges) / (parameters.rounds - count),
+                    saved=scale * (parameters.budget * count - self._counted_charges),
                 )
             )
             if math.isnan(wanted):
                 raise ValueError(f"round {t}: the rule bids {wanted}; expected a number")
-            self._wanted = min(max(wanted / scale, MIN_BID), terms.cap)
-        bid = min(max(0.0, self._bend(self._wanted, t)), terms.cap)
+            self._wanted = min(max(wanted / scale, MIN_BID), parameters.cap)
+        bid = min(max(0.0, self._alter_bid(self._wanted, t)), parameters.cap)
         # Rounds overlap, so up to `lag` bids may be unpaid at once. Let each bid cost at most 1/lag of the
         # remaining tokens, so that some are left for the following bids.
-        left = budget - self._known
-        left = min(left - math.fsum(self._most[self._counted :]), left / lag)
-        whole = math.floor(min(bid, self._highest(left)) * UNIT) if left > 0.0 else 0
-        self.bids.append(whole)
-        self._most.append(self._ceiling(whole / UNIT))
-        return whole
+        left = budget - self._counted_charges
+        left = min(left - math.fsum(self._max_charges[self._counted :]), left / lag)
+        fixed_point_bid = math.floor(min(bid, self._highest(left)) * UNIT) if left > 0.0 else 0
+        self.bids.append(fixed_point_bid)
+        self._max_charges.append(self._ceiling(fixed_point_bid / UNIT))
+        return fixed_point_bid
 
     def record_charge(self, charge: float, utility: float) -> None:
         """Record the agent's charge and utility for one round. Calls must be in round order."""

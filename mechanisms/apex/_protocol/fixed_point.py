@@ -43,13 +43,13 @@ def extend_running_hash(mark: bytes, round_: int, total: tuple[object, ...]) -> 
 
     Only integers are hashed, so machines whose exponentials differ in the last bit still agree.
     """
-    said = f"{round_}:{','.join(map(str, total))}"
-    return hashlib.blake2b(mark + said.encode(), digest_size=16).digest()
+    text = f"{round_}:{','.join(map(str, total))}"
+    return hashlib.blake2b(mark + text.encode(), digest_size=16).digest()
 
 
 def shared_random_number(mark: bytes, draw: int) -> float:
     """Derive a random number in [0, 1) that all agents share from ``mark``, the hash of all rounds. No agent
     knows that hash until the last round.
     """
-    drawn = hashlib.blake2b(mark + str(draw).encode(), digest_size=8).digest()
-    return (int.from_bytes(drawn, "big") >> 11) / (1 << 53)
+    digest = hashlib.blake2b(mark + str(draw).encode(), digest_size=8).digest()
+    return (int.from_bytes(digest, "big") >> 11) / (1 << 53)

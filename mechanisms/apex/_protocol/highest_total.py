@@ -75,10 +75,10 @@ class TotalResult:
     beta: float = 0.0
 
 
-def list_scores(own: ApexInput) -> list[float]:
+def list_scores(private_input: ApexInput) -> list[float]:
     """Return an agent's score for each outcome. In a matching, the last one is for staying unmatched."""
-    alone = [own.get("alone", min(own["scores"]))] if "sides" in own else []
-    return [float(score) for score in (*own["scores"], *alone)]
+    alone = [private_input.get("alone", min(private_input["scores"]))] if "sides" in private_input else []
+    return [float(score) for score in (*private_input["scores"], *alone)]
 
 
 class ScoreAdder:
@@ -87,46 +87,46 @@ class ScoreAdder:
     Sums are exact fractions of the scores' decimal forms, so they do not depend on the shape of the tree.
     """
 
-    def __init__(self, agent: str, own: ApexInput) -> None:
+    def __init__(self, agent: str, private_input: ApexInput) -> None:
         self._agent = agent
-        self._own = own
-        self._scores = list_scores(own)
+        self._private_input = private_input
+        self._scores = list_scores(private_input)
 
     def next_contribution(self) -> Aggregate:
         """Return this voter's scores."""
         return tuple(str(Fraction(repr(score))) for score in self._scores)
 
-    def merge_partials(self, parts: Sequence[Aggregate]) -> Aggregate:
+    def merge_partials(self, partials: Sequence[Aggregate]) -> Aggregate:
         """Add the scores of each alternative."""
-        if len(parts) == 1:
-            return parts[0]
-        return tuple(str(sum(map(Fraction, column))) for column in zip(*parts, strict=True))
+        if len(partials) == 1:
+            return partials[0]
+        return tuple(str(sum(map(Fraction, column))) for column in zip(*partials, strict=True))
 
-    def finalise_total(self, part: Aggregate) -> Aggregate:
+    def finalise_total(self, aggregate: Aggregate) -> Aggregate:
         """Return the root's sum unchanged."""
-        return part
+        return aggregate
 
     def process_total(self, total: Aggregate) -> Mapping[str, float]:
         """Return no measurements."""
         return {}
 
-    def is_valid_partial(self, part: object, agents: int) -> bool:
-        """Return whether ``part`` has one fraction per alternative."""
+    def is_valid_partial(self, aggregate: object, agents: int) -> bool:
+        """Return whether ``aggregate`` has one fraction per alternative."""
         return (
-            type(part) is tuple
-            and len(part) == len(self._scores)
-            and all(type(text) is str and _FRACTION.fullmatch(text) for text in part)
+            type(aggregate) is tuple
+            and len(aggregate) == len(self._scores)
+            and all(type(text) is str and _FRACTION.fullmatch(text) for text in aggregate)
         )
 
-    def is_valid_total(self, whole: object, agents: int) -> bool:
-        """Return whether ``whole`` is a valid aggregate of all agents."""
-        return self.is_valid_partial(whole, agents)
+    def is_valid_total(self, total: object, agents: int) -> bool:
+        """Return whether ``total`` is a valid aggregate of all agents."""
+        return self.is_valid_partial(total, agents)
 
     def choose(self, total: Aggregate, draw: int) -> tuple[int, tuple[int, ...]]:
         """Return this agent's outcome, and all outcomes that tie with it."""
-        sums = {k: Fraction(total[k]) for k in list_candidates(self._own)}
-        least = max(sums.values()) - Fraction(TIE_TOLERANCE) * max(map(abs, sums.values()))
-        tied = tuple(k for k, score in sums.items() if score >= least)
+        sums = {k: Fraction(total[k]) for k in list_candidates(self._private_input)}
+        threshold = max(sums.values()) - Fraction(TIE_TOLERANCE) * max(map(abs, sums.values()))
+        tied = tuple(k for k, score in sums.items() if score >= threshold)
         return tied[int(random.Random(f"{draw} {total}").random() * len(tied))], tied
 
 
@@ -137,30 +137,36 @@ class ScoreCollector(ScoreAdder):
 
     def next_contribution(self) -> Aggregate:
         """Return this agent's row."""
-        sides = matching_sides(self._own)
+        sides = matching_sides(self._private_input)
         return ((self._agent, int(sides is not None and self._agent in sides[1]), tuple(self._scores)),)
 
-    def merge_partials(self, parts: Sequence[Aggregate]) -> Aggregate:
+    def merge_partials(self, partials: Sequence[Aggregate]) -> Aggregate:
         """Concatenate the rows."""
-        return tuple(entry for part in parts for entry in part)
+        return tuple(entry for aggregate in partials for entry in aggregate)
 
-    def finalise_total(self, part: Aggregate) -> Aggregate:
+    def finalise_total(self, aggregate: Aggregate) -> Aggregate:
         """Sort the rows by agent id."""
-        return tuple(sorted(part))
+        return tuple(sorted(aggregate))
 
-    def is_valid_partial(self, part: object, agents: int) -> bool:
-        """Return whether ``part`` holds complete rows of exactly ``agents`` distinct agents."""
-        sides = matching_sides(self._own)
+    def is_valid_partial(self, aggregate: object, agents: int) -> bool:
+        """Return whether ``aggregate`` holds complete rows of exactly ``agents`` distinct agents."""
+        sides = matching_sides(self._private_input)
         rows = many(row(ID, integer(0, int(sides is not None)), _is_score_row), agents, agents)
-        if not (isinstance(part, tuple) and rows(part) and len({entry[0] for entry in part}) == agents):
+        if not (
+            isinstance(aggregate, tuple)
+            and rows(aggregate)
+            and len({entry[0] for entry in aggregate}) == agents
+        ):
             return False
         if sides is None:
-            return all(len(scores) == len(self._scores) for _, _, scores in part)
-        return all(i in sides[side] and len(scores) == len(sides[1 - side]) + 1 for i, side, scores in part)
+            return all(len(scores) == len(self._scores) for _, _, scores in aggregate)
+        return all(
+            i in sides[side] and len(scores) == len(sides[1 - side]) + 1 for i, side, scores in aggregate
+        )
 
     def choose(self, total: Aggregate, draw: int) -> tuple[int, tuple[int, ...]]:
         """Return this agent's item or partner, and all that it gets in some optimal assignment."""
-        public = {key: value for key, value in self._own.items() if key in PUBLIC_INPUT_KEYS}
+        public = {key: value for key, value in self._private_input.items() if key in PUBLIC_INPUT_KEYS}
         return _assign(total, public, draw)[self._agent]
 
 
@@ -198,52 +204,62 @@ def _assign(rows: Aggregate, public: dict[str, object], draw: int) -> dict[str, 
     }
 
 
-def build_integer_market(rows: Aggregate, own: ApexInput) -> tuple[AssignmentMarket, float]:
+def build_integer_market(rows: Aggregate, private_input: ApexInput) -> tuple[AssignmentMarket, float]:
     """Return the assignment problem with scores rounded to integers, and the score that 1 stands for.
 
     All agents share one scale, and each agent's lowest score becomes 0. The scale keeps decimals exact, as
     far as the solver's 53 bits allow.
     """
     span = max(max(scores) - min(scores) for _, _, scores in rows)
-    size = max(len(rows), sum(min(c, len(rows)) for c in own.get("capacities", [1] * len(rows[0][2]))))
+    size = max(
+        len(rows), sum(min(c, len(rows)) for c in private_input.get("capacities", [1] * len(rows[0][2])))
+    )
     room = MAX_EXACT_WEIGHT / (4 * (size + 1) * min(size + 1, 1025)) / _COMMON_DENOMINATOR
     scale = _COMMON_DENOMINATOR * 10.0 ** math.floor(math.log10(room / max(span, 1 / MAX_SCORE)))
-    wishes = []
+    preferences = []
     for agent, side, scores in rows:
         lowest = Fraction(repr(min(scores)))
-        wishes.append((agent, side, tuple(round(float(Fraction(repr(x)) - lowest) * scale) for x in scores)))
-    return build_market(typed_rules({"revision": 2}), own, tuple(wishes)), 1.0 / scale
+        preferences.append(
+            (agent, side, tuple(round(float(Fraction(repr(x)) - lowest) * scale) for x in scores))
+        )
+    return build_market(typed_rules({"revision": 2}), private_input, tuple(preferences)), 1.0 / scale
 
 
-def create_participant(vote: bool, agent: str, own: ApexInput) -> ScoreAdder:
+def create_participant(vote: bool, agent: str, private_input: ApexInput) -> ScoreAdder:
     """Return an agent's role in the wave."""
-    return (ScoreAdder if vote else ScoreCollector)(agent, own)
+    return (ScoreAdder if vote else ScoreCollector)(agent, private_input)
 
 
-def choose_highest_total(part: AgentConfig, resume: None = None) -> Generator[Say, Heard, TotalResult]:
+def choose_highest_total(config: AgentConfig, resume: None = None) -> Generator[Say, Heard, TotalResult]:
     """Run one agent's protocol. It takes no snapshots: a restarted agent replays the few messages.
 
     Raises:
         ComponentTooSmall: if the agent is alone in its component.
     """
-    rules, own = typed_rules(part.rules), typed_input(part.private)
-    tree = yield from tree_sum(part.agent, ())
+    rules, private_input = typed_rules(config.rules), typed_input(config.private)
+    tree = yield from tree_sum(config.agent, ())
     if tree.agents < 2:
         raise ComponentTooSmall("no other agent is left in its component; a decision needs 2 agents")
-    player = create_participant(rules["mechanism"] == "apex-voting", part.agent, own)
-    public, schedule = serialise_public_parameters(rules, own), BiddingTimetable(1, 1, tree.depth)
-    wave = aggregate_rounds(part.agent, tree, schedule, public, player, {}, kind="apex-total")
-    say = next(wave)
+    participant = create_participant(rules["mechanism"] == "apex-voting", config.agent, private_input)
+    public, timetable = serialise_public_parameters(rules, private_input), BiddingTimetable(1, 1, tree.depth)
+    aggregation = aggregate_rounds(config.agent, tree, timetable, public, participant, {}, kind="apex-total")
+    say = next(aggregation)
     while True:
         say.snapshot = None
         heard = yield say
         try:
-            say = wave.send(heard)
+            say = aggregation.send(heard)
         except StopIteration as stop:
-            summed = stop.value
+            wave_totals = stop.value
             break
-    drawn, tied = player.choose(summed.totals[0], rules["draw"])
-    allocation = tuple(float(k == drawn) for k in range(len(list_scores(own))))
+    drawn, tied = participant.choose(wave_totals.totals[0], rules["draw"])
+    allocation = tuple(float(k == drawn) for k in range(len(list_scores(private_input))))
     return TotalResult(
-        drawn, allocation, tied, summed.alarm, tree.agents, tree.diameter, satisfied=summed.alarm is None
+        drawn,
+        allocation,
+        tied,
+        wave_totals.alarm,
+        tree.agents,
+        tree.diameter,
+        satisfied=wave_totals.alarm is None,
     )

@@ -92,16 +92,16 @@ class AssignmentMarket:
         square: bool = False,
     ) -> None:
         self.agents = tuple(agent for agent, _, _ in wishes)
-        rows = [wish for wish in wishes if wish[1] == 0]
-        columns = [wish for wish in wishes if wish[1] == 1]
+        rows = [entry for entry in wishes if entry[1] == 0]
+        columns = [entry for entry in wishes if entry[1] == 1]
         # Map each agent to its side of the market and its index on that side of the assignment matrix.
         self.seats: Mapping[AgentId, tuple[int, int]] = {
             agent: (side, k)
-            for side, one in enumerate((rows, columns))
-            for k, (agent, _, _) in enumerate(one)
+            for side, members in enumerate((rows, columns))
+            for k, (agent, _, _) in enumerate(members)
         }
-        self._bidding = [self.seats[agent] for agent in self.agents]
-        self._side, self._seat = np.array(self._bidding).T
+        self._positions = [self.seats[agent] for agent in self.agents]
+        self._side, self._index_on_side = np.array(self._positions).T
         self._two_sided = sides is not None
         self._latest_prices: IntegerArray | None = None
         if sides is None:
@@ -116,7 +116,7 @@ class AssignmentMarket:
                 size = max(len(rows), len(columns))
             self._lay_out_partners(rows, columns, sides, size, symmetric=symmetric)
         self.allowed = self._find_allowed_pairs(forbidden) if forbidden else None
-        self._twins = self.identical_groups() if symmetric else []
+        self._identical_groups = self.identical_groups() if symmetric else []
 
     def _lay_out_items(
         self, agents: list[AgentPreferences], capacities: tuple[int, ...] | None, *, square: bool
@@ -181,9 +181,9 @@ class AssignmentMarket:
         Agents are identical if they have the same utilities and the other side is indifferent between them.
         """
         groups: dict[tuple[int, bytes, bytes], list[int]] = {}
-        own = self.own if self.allowed is None else np.where(self.allowed, self.own, -1)
-        for number, (side, k) in enumerate(self._bidding):
-            key = side, own.take(k, side).tobytes(), self.theirs.take(k, side).tobytes()
+        row_utilities = self.own if self.allowed is None else np.where(self.allowed, self.own, -1)
+        for number, (side, k) in enumerate(self._positions):
+            key = side, row_utilities.take(k, side).tobytes(), self.theirs.take(k, side).tobytes()
             groups.setdefault(key, []).append(number)
         return [group for group in groups.values() if len(group) > 1]
 
@@ -196,21 +196,23 @@ class AssignmentMarket:
         Permuting such a pool maps an optimal assignment to another one, so the uniform lottery over these
         permutations is a VCG outcome too. Returns None if no agents are identical.
         """
-        if not self._twins:
+        if not self._identical_groups:
             return None
         labels = np.tile(np.arange(self.size), (2, 1))
-        for group in self._twins:
+        for group in self._identical_groups:
             first: dict[int, int] = {}
             for number in group:
-                side, k = self._bidding[number]
+                side, k = self._positions[number]
                 labels[side, k] = first.setdefault(bids[number], k)
         return labels
 
     def settle(self, bids: Sequence[int]) -> AssignmentRound:
         """Compute one round's assignment, and every agent's prices, lottery and charge."""
-        own, theirs = self.bid_weighted_utilities(bids)
-        found = solve_assignment(own + theirs, self.allowed, self.places, self._latest_prices)
-        self._latest_prices = found.prices
+        row_weights, column_weights = self.bid_weighted_utilities(bids)
+        assignment = solve_assignment(
+            row_weights + column_weights, self.allowed, self.places, self._latest_prices
+        )
+        self._latest_prices = assignment.prices
         pools = self.equal_treatment_groups(bids)
         labels = np.tile(np.arange(self.size), (2, 1)) if pools is None else pools
         width = len(self.places)
@@ -219,30 +221,30 @@ class AssignmentMarket:
         for side in range(1 + self._two_sided):
             if self.allowed is not None:
                 menus = vcg_prices_of_allowed_pairs(
-                    found.loss, own if side else theirs, self.allowed, 1 - side
+                    assignment.loss, row_weights if side else column_weights, self.allowed, 1 - side
                 )
             else:
                 menus = (
-                    vcg_prices_for_columns(found.loss, own)
+                    vcg_prices_for_columns(assignment.loss, row_weights)
                     if side
-                    else vcg_prices_for_rows(found.loss, theirs)
+                    else vcg_prices_for_rows(assignment.loss, column_weights)
                 )
-            menus, got = (menus.T, found.column.argsort()) if side else (menus, found.column)
+            menus, assigned = (menus.T, assignment.column.argsort()) if side else (menus, assignment.column)
             # A pool shares its members' outcomes evenly, and so do the pools of the other side.
             agents, other = self._side == side, labels[1 - side, :width]
-            seats = self._seat[agents]
-            pool = labels[side, seats]
-            held = np.bincount(pool * width + got[seats], minlength=self.size * width).reshape(-1, width)[
-                pool
-            ]
-            hits = np.bincount(pool * width + other[got[seats]], minlength=self.size * width)
+            indices = self._index_on_side[agents]
+            pool = labels[side, indices]
+            assigned_counts = np.bincount(
+                pool * width + assigned[indices], minlength=self.size * width
+            ).reshape(-1, width)[pool]
+            hits = np.bincount(pool * width + other[assigned[indices]], minlength=self.size * width)
             members = np.bincount(pool)[pool]
-            prices[agents] = menus[seats]
+            prices[agents] = menus[indices]
             lotteries[agents] = hits.reshape(-1, width)[pool][:, other] / (
                 np.bincount(other)[other] * members[:, None]
             )
-            charges[agents] = (held * menus[seats]).sum(axis=1) / (members * WEIGHT_SCALE)
-        return AssignmentRound(found.column, prices, lotteries, charges.tolist(), pools)
+            charges[agents] = (assigned_counts * menus[indices]).sum(axis=1) / (members * WEIGHT_SCALE)
+        return AssignmentRound(assignment.column, prices, lotteries, charges.tolist(), pools)
 
     def draw_matrix_index(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
         """Draw an agent's final item or partner, and return its index in the assignment matrix.
@@ -276,8 +278,8 @@ class AssignmentMarket:
         """Reorder an agent's utilities for items or partners to match the indices of the assignment
         matrix.
         """
-        found: IntegerArray = np.array(wish, np.int64)[self._entries[self.seats[agent][0]]]
-        return found
+        reordered: IntegerArray = np.array(wish, np.int64)[self._entries[self.seats[agent][0]]]
+        return reordered
 
     def lottery_in_outcome_order(self, agent: AgentId, lottery: Vector) -> Vector:
         """Convert an agent's lottery over indices of the assignment matrix to one over items or partners."""
@@ -288,16 +290,16 @@ class AssignmentMarket:
 
         The matrix of the row agents comes first. ``bids`` is ordered by agent id.
         """
-        found = np.zeros((2, self.size), np.int64)
-        found[self._side, self._seat] = bids
-        rows, columns = found[0, :, None], found[1, : len(self.places)]
+        side_bids = np.zeros((2, self.size), np.int64)
+        side_bids[self._side, self._index_on_side] = bids
+        rows, columns = side_bids[0, :, None], side_bids[1, : len(self.places)]
         return rows * self.own >> WEIGHT_SHIFT, columns * self.theirs >> WEIGHT_SHIFT
 
     def utilities(self, agent: AgentId) -> IntegerArray:
         """Return an agent's utility for each partner or item, in the order of the assignment matrix."""
         side, k = self.seats[agent]
-        found: IntegerArray = self.own[k] if side == 0 else self.theirs[:, k]
-        return found
+        utilities: IntegerArray = self.own[k] if side == 0 else self.theirs[:, k]
+        return utilities
 
     def assigned_matrix_index(self, column: IntegerArray, agent: AgentId) -> int:
         """Return the matrix index of an agent's item or partner, given the column of each row."""
@@ -327,8 +329,8 @@ def _utilities_for_present_partners(
     ``row`` holds its utilities for all possible partners. The result is padded to length ``size`` with its
     utility of staying unmatched.
     """
-    there = [row[names.index(agent)] for agent, _, _ in others]
-    return there + [row[-1]] * (size - len(there))
+    present = [row[names.index(agent)] for agent, _, _ in others]
+    return present + [row[-1]] * (size - len(present))
 
 
 @functools.lru_cache(maxsize=16)

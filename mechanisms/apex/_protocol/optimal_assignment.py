@@ -81,8 +81,8 @@ def solve_assignment(
         column = _fill_places(weights, places, (weights if start is None else weights - start).argmax(axis=1))
     # moves[i, b] is how much the total weight falls if row i takes column b instead of its own, and
     # paths[a, b] is the least that it falls if a chain of such moves frees a place in a and fills one in b.
-    held = weights[np.arange(n), column][:, None]
-    moves = held - weights
+    assigned_weights = weights[np.arange(n), column][:, None]
+    moves = assigned_weights - weights
     # Identical columns, such as the dummies of a matching, are one node of the search.
     differs = np.r_[True, (weights[:, 1:] != weights[:, :-1]).any(axis=0)]
     starts, node = np.flatnonzero(differs), np.cumsum(differs) - 1
@@ -98,7 +98,7 @@ def solve_assignment(
     free = moves + back == 0
     if int(free.sum()) > n:
         column = _first_optimal_assignment(column, free)
-    return Assignment(column, held + back, (paths.min(axis=1) - paths.min(axis=0)) // 2)
+    return Assignment(column, assigned_weights + back, (paths.min(axis=1) - paths.min(axis=0)) // 2)
 
 
 @functools.cache
@@ -113,27 +113,27 @@ def _fill_places(weights: IntegerArray, places: IntegerArray, column: IntegerArr
     ``column`` must be optimal among the assignments with as many rows in each column. Every step keeps it so.
     """
     m = len(places)
-    excess, every = np.bincount(column, minlength=m) - places, np.arange(m)
+    excess, columns = np.bincount(column, minlength=m) - places, np.arange(m)
     cheapest = np.empty((m, m), np.int64)  # the least loss from moving a row from one column to another
     members: dict[int, tuple[IntegerArray, IntegerArray]] = {}
-    path = every.tolist()
+    path = columns.tolist()
     while excess.any():
         for a in path:
             rows = (column == a).nonzero()[0]
-            own = weights[rows]
-            members[a] = rows, own[:, a, None] - own
+            row_weights = weights[rows]
+            members[a] = rows, row_weights[:, a, None] - row_weights
             cheapest[a] = members[a][1].min(axis=0, initial=_NO_MOVE)
-        distance, before = np.where(excess > 0, 0, _NO_MOVE), np.full(m, -1)
+        distance, predecessor = np.where(excess > 0, 0, _NO_MOVE), np.full(m, -1)
         while True:  # Bellman-Ford
             through = cheapest.T + distance
             best = through.argmin(axis=1)
-            reached = through[every, best]
+            reached = through[columns, best]
             if not np.count_nonzero(shorter := reached < distance):
                 break
-            distance, before = np.minimum(reached, distance), np.where(shorter, best, before)
+            distance, predecessor = np.minimum(reached, distance), np.where(shorter, best, predecessor)
         path = [int(np.where(excess < 0, distance, _NO_MOVE).argmin())]
-        while before[path[-1]] >= 0:
-            path.append(int(before[path[-1]]))
+        while predecessor[path[-1]] >= 0:
+            path.append(int(predecessor[path[-1]]))
         movers = [members[a][0][members[a][1][:, b] == cheapest[a, b]] for b, a in pairwise(path)]
         count = min(excess[path[-1]], -excess[path[0]], *map(len, movers))
         for b, rows in zip(path, movers, strict=False):
@@ -153,29 +153,29 @@ def _first_optimal_assignment(column: IntegerArray, free: NDArray[np.bool_]) -> 
     # Represent each set of columns as an integer with one bit per column.
     tied = np.flatnonzero(free.sum(axis=1) > 1).tolist()
     masks = [int.from_bytes(bits.tobytes(), "little") for bits in np.packbits(free[tied], 1, "little")]
-    place, movable = column.tolist(), (1 << free.shape[1]) - 1
+    assigned, movable = column.tolist(), (1 << free.shape[1]) - 1
     # For each column, the rows in it that may still move, grouped by the columns that they can take.
     holders: list[dict[int, set[int]]] = [{} for _ in range(free.shape[1])]
 
     def leave(row: int, options: int) -> None:
-        holders[place[row]][options].remove(row)
-        if not holders[place[row]][options]:
-            del holders[place[row]][options]
+        holders[assigned[row]][options].remove(row)
+        if not holders[assigned[row]][options]:
+            del holders[assigned[row]][options]
 
     for i, options in zip(tied, masks, strict=True):
-        holders[place[i]].setdefault(options, set()).add(i)
+        holders[assigned[i]].setdefault(options, set()).add(i)
     for i, options in zip(tied, masks, strict=True):
         leave(i, options)
-        chain = _find_chain_to_lowest_column(place[i], options, holders, movable)
+        chain = _find_chain_to_lowest_column(assigned[i], options, holders, movable)
         for a, b in pairwise(chain):
-            theirs = next(mask for mask in holders[a] if mask >> b & 1)
-            leave(mover := next(iter(holders[a][theirs])), theirs)
-            place[mover] = b
-            holders[b].setdefault(theirs, set()).add(mover)
-        place[i] = chain[0]
-        if not holders[place[i]]:
-            movable &= ~(1 << place[i])
-    return np.array(place, np.int64)
+            mover_options = next(mask for mask in holders[a] if mask >> b & 1)
+            leave(mover := next(iter(holders[a][mover_options])), mover_options)
+            assigned[mover] = b
+            holders[b].setdefault(mover_options, set()).add(mover)
+        assigned[i] = chain[0]
+        if not holders[assigned[i]]:
+            movable &= ~(1 << assigned[i])
+    return np.array(assigned, np.int64)
 
 
 def _find_chain_to_lowest_column(

@@ -29,10 +29,10 @@ SNAPSHOT_INTERVAL = 64
 
 # An alarm reports that two agents disagree about a sum of bids. It is a tuple (round, kind, first agent,
 # second agent). If there are several alarms, the one that sorts first is kept. The kinds are:
-# FALSE: the first agent sent the second a sum that differs from the sender's own copy.
-# ALTERED: the first agent forwarded a sum other than the one that the second claims to have sent. One of the
-# two altered the sum.
-# APART: the two agents are neighbours and hold different sums.
+# ALARM_FALSE: the first agent sent the second a sum that differs from the sender's own copy.
+# ALARM_ALTERED: the first agent forwarded a sum other than the one that the second claims to have sent. One
+# of the two altered the sum.
+# ALARM_APART: the two agents are neighbours and hold different sums.
 Alarm = tuple[int, int, str, str]
 ALARM_FALSE, ALARM_ALTERED, ALARM_APART = 0, 1, 2
 # A partial or total sum. It holds integers, or other values that hash identically on every machine.
@@ -52,38 +52,47 @@ class BiddingTimetable:
         last: whether this is the final exchange, which needs extra steps to spread alarms.
     """
 
-    __slots__ = ("_back", "_last", "_patience", "_patient", "_there_and_back", "depth", "lag", "rounds")
+    __slots__ = (
+        "_last",
+        "_round_trip",
+        "_warm_up_rounds",
+        "_warm_up_steps",
+        "_window_steps",
+        "depth",
+        "lag",
+        "rounds",
+    )
 
     def __init__(self, rounds: int, lag: int, depth: int, patient: int = 0, *, last: bool = True) -> None:
         self.rounds = rounds
         self.lag = lag
         self.depth = depth
         self._last = last
-        self._back = 2 * depth
+        self._round_trip = 2 * depth
         # The number of message exchanges within which `lag` overlapping bidding rounds start. It must be long
         # enough for a message to travel up and down the tree. It must also be at least `lag`, because only
         # one bidding round may start per exchange.
-        self._there_and_back = max(self._back, lag)
-        self._patient = min(patient, rounds - 1)
-        self._patience = self._patient * self._back
+        self._window_steps = max(self._round_trip, lag)
+        self._warm_up_rounds = min(patient, rounds - 1)
+        self._warm_up_steps = self._warm_up_rounds * self._round_trip
 
     def start_step(self, round_: int) -> int:
         """Return the message step in which a bidding round starts. By then every agent can compute its bid,
         and the agents farthest from the root send theirs.
         """
-        later = round_ - self._patient
+        later = round_ - self._warm_up_rounds
         if later <= 0:
-            return round_ * self._back
-        return self._patience + later * self._there_and_back // self.lag
+            return round_ * self._round_trip
+        return self._warm_up_steps + later * self._window_steps // self.lag
 
     def _latest_started_round(self, step: int) -> int:
         """Return the latest bidding round that has started by time ``step``, or -1 if none has. Time is
         counted in message exchanges.
         """
-        if step < self._patience:
-            return step // self._back if step >= 0 else -1
-        later = ((step - self._patience + 1) * self.lag - 1) // self._there_and_back
-        return min(self.rounds - 1, self._patient + later)
+        if step < self._warm_up_steps:
+            return step // self._round_trip if step >= 0 else -1
+        later = ((step - self._warm_up_steps + 1) * self.lag - 1) // self._window_steps
+        return min(self.rounds - 1, self._warm_up_rounds + later)
 
     def round_started_before(self, step: int, passed: int) -> int | None:
         """Return the bidding round that started exactly ``passed`` message steps before ``step``, or None."""
@@ -92,15 +101,15 @@ class BiddingTimetable:
 
     def latest_settled_round(self, step: int) -> int:
         """Return the latest bidding round whose total has reached all agents by this message step, or -1."""
-        return self._latest_started_round(step - self._back)
+        return self._latest_started_round(step - self._round_trip)
 
     @property
     def total_steps(self) -> int:
         """The total number of message steps. It includes the final steps, in which agents compare their
         hashes of all totals and spread any report of a mismatch.
         """
-        spread = self._back if self._last else 0
-        return self.start_step(self.rounds - 1) + self._back + 1 + spread
+        spread = self._round_trip if self._last else 0
+        return self.start_step(self.rounds - 1) + self._round_trip + 1 + spread
 
 
 class WaveParticipant(Protocol):
@@ -179,56 +188,58 @@ def aggregate_rounds(
     """
     up, down = schedule.depth - tree.hops, schedule.depth + tree.hops
     begin = 0
-    below = ()
+    child_aggregates = ()
     totals = PackedRows() if _packed else list[Any]()
-    # Track evidence of tampering with the bid totals. `strange` maps each child in the tree to the first
-    # round in which it forwarded a wrong total. `parted` holds the neighbours whose hash of all totals
-    # differs from ours.
-    strange, parted = dict[str, int](), set[str]()
-    mark, measured = start_running_hash(rules) if isinstance(rules, str) else rules, facts
+    # Track evidence of tampering with the bid totals. `wrong_forwards` maps each child in the tree to the
+    # first round in which it forwarded a wrong total. `diverged` holds the neighbours whose hash of all
+    # totals differs from ours.
+    wrong_forwards, diverged = dict[str, int](), set[str]()
+    running_hash, measurements = start_running_hash(rules) if isinstance(rules, str) else rules, facts
     if resume is not None:
-        begin, below, known, alarm = resume
-        totals.extend(known)
+        begin, child_aggregates, earlier_totals, alarm = resume
+        totals.extend(earlier_totals)
     for step in range(schedule.total_steps):
         state = None
         if step % SNAPSHOT_INTERVAL == 0:
             state = (
                 step,
-                below,
+                child_aggregates,
                 totals.snapshot() if isinstance(totals, PackedRows) else tuple(totals),
                 alarm,
             )
         settled = schedule.round_started_before(step, 2 * schedule.depth)
         if settled is not None:
-            mark, measured = (
-                extend_running_hash(mark, settled, totals[settled]),
+            running_hash, measurements = (
+                extend_running_hash(running_hash, settled, totals[settled]),
                 player.process_total(totals[settled]),
             )
-        own = player.next_contribution() if schedule.round_started_before(step, up) is not None else None
+        contribution = (
+            player.next_contribution() if schedule.round_started_before(step, up) is not None else None
+        )
         if step < begin:  # the agent already sent this step's messages before it restarted
-            measured = {}
+            measurements = {}
             continue
         to = {}
-        if own is not None:
-            part = player.merge_partials((own, *below))
+        if contribution is not None:
+            aggregate = player.merge_partials((contribution, *child_aggregates))
             if tree.parent is None:
-                totals.append(player.finalise_total(part))
+                totals.append(player.finalise_total(aggregate))
             else:
-                to = {tree.parent: part}
+                to = {tree.parent: aggregate}
         passing = schedule.round_started_before(step, down)
         heard = yield Say(
-            (None if passing is None else totals[passing], mark, alarm),
+            (None if passing is None else totals[passing], running_hash, alarm),
             to=to,
             kind=kind,
             accepts=partial(_is_valid_broadcast, schedule, step, tree, player),
             accepts_told=partial(_is_valid_child_aggregate, schedule, step, tree, player),
-            record=measured or None,
+            record=measurements or None,
             snapshot=state,
         )
-        measured = {}
-        below = tuple(heard.direct[j] for j in tree.children if j in heard.direct)
-        for j, (total, theirs, warning) in heard.messages.items():
-            alarm = _earliest_alarm(alarm, warning)
+        measurements = {}
+        child_aggregates = tuple(heard.direct[j] for j in tree.children if j in heard.direct)
+        for j, (total, neighbour_hash, neighbour_alarm) in heard.messages.items():
+            alarm = _earliest_alarm(alarm, neighbour_alarm)
             if j == tree.parent:
                 if total is not None:
                     totals.append(total)
@@ -236,30 +247,30 @@ def aggregate_rounds(
                 sent = schedule.round_started_before(step, down + 1)
                 if sent is not None and total != totals[sent]:
                     alarm = _earliest_alarm(alarm, (sent, ALARM_ALTERED, j, me))
-                    strange.setdefault(j, sent)
+                    wrong_forwards.setdefault(j, sent)
             newest = schedule.latest_settled_round(step)
-            if theirs != mark and j not in parted:
-                parted.add(j)
+            if neighbour_hash != running_hash and j not in diverged:
+                diverged.add(j)
                 # This neighbour's hash of the bid totals differs from ours. If the neighbour is our parent in
                 # the tree, it sent us false totals, because our totals came from it.
                 if j == tree.parent:
                     alarm = _earliest_alarm(alarm, (newest, ALARM_FALSE, j, me))
                 else:
                     alarm = _earliest_alarm(alarm, (newest, ALARM_APART, *sorted((me, j))))
-            elif theirs == mark and strange.get(j, newest + 1) <= newest:
-                alarm = _earliest_alarm(alarm, (strange.pop(j), ALARM_FALSE, j, me))
-    return WaveTotals(totals if _packed else tuple(totals), mark, alarm)
+            elif neighbour_hash == running_hash and wrong_forwards.get(j, newest + 1) <= newest:
+                alarm = _earliest_alarm(alarm, (wrong_forwards.pop(j), ALARM_FALSE, j, me))
+    return WaveTotals(totals if _packed else tuple(totals), running_hash, alarm)
 
 
-def _earliest_alarm(one: Alarm | None, other: Any) -> Alarm | None:
-    return min((a for a in (one, other) if a is not None), default=None)
+def _earliest_alarm(first: Alarm | None, second: Any) -> Alarm | None:
+    return min((a for a in (first, second) if a is not None), default=None)
 
 
 def _is_valid_broadcast(
-    schedule: BiddingTimetable,
+    timetable: BiddingTimetable,
     step: int,
     tree: ConvergecastResult,
-    player: WaveParticipant,
+    participant: WaveParticipant,
     body: object,
     src: AgentId,
 ) -> bool:
@@ -270,16 +281,16 @@ def _is_valid_broadcast(
     """
     if type(body) is not tuple or len(body) != 3:
         return False
-    total, mark, alarm = body
+    total, running_hash, alarm = body
     if src == tree.parent or src in tree.children:
         hops = tree.hops + (-1 if src == tree.parent else 1)
-        if (total is None) != (schedule.round_started_before(step, schedule.depth + hops) is None):
+        if (total is None) != (timetable.round_started_before(step, timetable.depth + hops) is None):
             return False
     return (
-        (total is None or player.is_valid_total(total, tree.agents))
-        and type(mark) is bytes
-        and len(mark) == 16
-        and (alarm is None or _is_valid_alarm(alarm, schedule.rounds))
+        (total is None or participant.is_valid_total(total, tree.agents))
+        and type(running_hash) is bytes
+        and len(running_hash) == 16
+        and (alarm is None or _is_valid_alarm(alarm, timetable.rounds))
     )
 
 
@@ -292,16 +303,16 @@ def _is_valid_alarm(alarm: Any, rounds: int) -> bool:
 
 
 def _is_valid_child_aggregate(
-    schedule: BiddingTimetable,
+    timetable: BiddingTimetable,
     step: int,
     tree: ConvergecastResult,
-    player: WaveParticipant,
-    part: object,
+    participant: WaveParticipant,
+    aggregate: object,
     src: AgentId,
 ) -> bool:
     """Return whether a child's aggregate is well formed and due in this step."""
     due = (
         src in tree.children
-        and schedule.round_started_before(step, schedule.depth - tree.hops - 1) is not None
+        and timetable.round_started_before(step, timetable.depth - tree.hops - 1) is not None
     )
-    return due and player.is_valid_partial(part, tree.behind[src].agents)
+    return due and participant.is_valid_partial(aggregate, tree.behind[src].agents)

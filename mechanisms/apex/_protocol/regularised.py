@@ -43,8 +43,8 @@ class RegularisedRound:
         per unit of its capacity.
         """
         side, k = market.seats[agent]
-        found: Vector = self.chances[k] if side == 0 else self.chances[:, k]
-        return found
+        lottery: Vector = self.chances[k] if side == 0 else self.chances[:, k]
+        return lottery
 
 
 @functools.lru_cache(maxsize=128)
@@ -59,22 +59,24 @@ def solve_regularised_round(
     Raises:
         ArithmeticError: if a charge is negative beyond rounding error.
     """
-    own, theirs = (part / WEIGHT_SCALE for part in market.bid_weighted_utilities(bids))
-    problems = np.repeat((own + theirs)[None], len(bids) + 1, axis=0)
+    row_weights, column_weights = (weights / WEIGHT_SCALE for weights in market.bid_weighted_utilities(bids))
+    problems = np.repeat((row_weights + column_weights)[None], len(bids) + 1, axis=0)
     for number, agent in enumerate(market.agents, 1):
         side, k = market.seats[agent]
         if side == 0:
-            problems[number, k] = theirs[k]
+            problems[number, k] = column_weights[k]
         else:
-            problems[number, :, k] = own[:, k]
+            problems[number, :, k] = row_weights[:, k]
     chances, values = solve_regularised_assignments(problems, kind, beta)
     charges = {}
     for number, agent in enumerate(market.agents, 1):
         side, k = market.seats[agent]
-        worth = float(
-            (own[k] * chances[0, k]).sum() if side == 0 else (theirs[:, k] * chances[0, :, k]).sum()
+        value = float(
+            (row_weights[k] * chances[0, k]).sum()
+            if side == 0
+            else (column_weights[:, k] * chances[0, :, k]).sum()
         )
-        cost = float(values[number]) - (float(values[0]) - worth)
+        cost = float(values[number]) - (float(values[0]) - value)
         if cost < -CHARGE_TOLERANCE * len(bids):
             raise ArithmeticError(f"agent {agent}: a charge of {cost}; expected none below 0")
         charges[agent] = max(0.0, cost)
@@ -96,11 +98,11 @@ def sample_regularised_outcome(
     """Sample a round, then sample an assignment from that round's lottery. Return the agent's item or
     partner in that assignment.
     """
-    whole = number * len(bids)
-    round_ = int(whole)
+    position = number * len(bids)
+    round_ = int(position)
     kind, betas = regulariser
     chances = solve_regularised_round(market, tuple(bids[round_]), kind, betas.at(round_)).chances
-    column = sample_assignment(chances, whole - round_)
+    column = sample_assignment(chances, position - round_)
     side, k = market.seats[agent]
     return market.to_outcome_index(agent, column[k] if side == 0 else column.index(k))
 
@@ -125,16 +127,18 @@ class RegularisedMenu(SmoothVotingMenu):
         kind: str,
         beta: float | Vector,
     ) -> None:
-        self._place = market.seats[agent]
+        self._position = market.seats[agent]
         self._kind = kind
         self._beta = float(np.min(beta))
         self._beta_factors = np.reshape(beta, -1) / self._beta
-        side, k = self._place
+        side, k = self._position
         others = []
-        for said in bids:
-            own, theirs = (part / WEIGHT_SCALE for part in market.bid_weighted_utilities(said))
-            (own if side == 0 else theirs.T)[k] = 0.0
-            others.append(own + theirs)
+        for round_bids in bids:
+            row_weights, column_weights = (
+                weights / WEIGHT_SCALE for weights in market.bid_weighted_utilities(round_bids)
+            )
+            (row_weights if side == 0 else column_weights.T)[k] = 0.0
+            others.append(row_weights + column_weights)
         self._others = np.array(others)
         self._rest = self._solve(self._others)[1]
 
@@ -156,10 +160,10 @@ class RegularisedMenu(SmoothVotingMenu):
         """Return the agent's lottery and charge in each round, if it reports the utilities ``row`` and bids
         ``bid``. The first axis of both arrays is the round.
         """
-        side, k = self._place
+        side, k = self._position
         weights = self._others.copy()
-        at = (slice(None), k) if side == 0 else (slice(None), slice(None), k)
-        weights[at] += bid * row
+        index = (slice(None), k) if side == 0 else (slice(None), slice(None), k)
+        weights[index] += bid * row
         chances, values = self._solve(weights)
-        lottery: Matrix = chances[at]
+        lottery: Matrix = chances[index]
         return lottery, self._rest - values + bid * (lottery @ row)

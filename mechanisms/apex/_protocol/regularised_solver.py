@@ -51,10 +51,10 @@ def solve_regularised_assignments(weights: Batch, kind: str, beta: float) -> tup
         if kind == "entropy":
             a = _initial_agent_duals(weights, b, kind, stage)
     x, _, value = _evaluate_dual(weights, a, b, kind, beta)
-    off = max(float(np.abs(x.sum(axis=axis) - 1.0).max()) for axis in (1, 2))
-    if not off <= MARGINAL_TOLERANCE:
+    error = max(float(np.abs(x.sum(axis=axis) - 1.0).max()) for axis in (1, 2))
+    if not error <= MARGINAL_TOLERANCE:
         raise ArithmeticError(
-            f"row and column sums differ from 1 by {off:.2g}; expected at most {MARGINAL_TOLERANCE}"
+            f"row and column sums differ from 1 by {error:.2g}; expected at most {MARGINAL_TOLERANCE}"
         )
     return x, value
 
@@ -68,10 +68,10 @@ def _initial_agent_duals(weights: Batch, b: Batch, kind: str, beta: float) -> Ba
     net = weights - b[:, None, :]
     top = net.max(axis=2)
     if kind != "entropy":
-        first: Batch = top + beta * weights.shape[1] ** (1 if kind == "log" else 2)
-        return first
-    whole: Batch = top + beta * (np.log(np.exp((net - top[:, :, None]) / beta).sum(axis=2)) - 1.0)
-    return whole
+        initial: Batch = top + beta * weights.shape[1] ** (1 if kind == "log" else 2)
+        return initial
+    optimal: Batch = top + beta * (np.log(np.exp((net - top[:, :, None]) / beta).sum(axis=2)) - 1.0)
+    return optimal
 
 
 def _evaluate_dual(weights: Batch, a: Batch, b: Batch, kind: str, beta: float) -> tuple[Batch, Batch, Batch]:
@@ -85,32 +85,32 @@ def _evaluate_dual(weights: Batch, a: Batch, b: Batch, kind: str, beta: float) -
     with np.errstate(all="ignore"):
         if kind == "entropy":
             x = np.exp(net / beta - 1.0)
-            slope, parts = x / beta, beta * x
+            slope, summands = x / beta, beta * x
         elif kind == "log":
             x = -beta / net
-            slope, parts = x * x / beta, beta * (np.log(x) - 1.0)
+            slope, summands = x * x / beta, beta * (np.log(x) - 1.0)
         else:
             x = np.sqrt(-beta / net)
-            slope, parts = x**3 / (2.0 * beta), -2.0 * beta / x
-        value = sums + parts.sum(axis=(1, 2))
+            slope, summands = x**3 / (2.0 * beta), -2.0 * beta / x
+        value = sums + summands.sum(axis=(1, 2))
     good = np.isfinite(value) & (True if kind == "entropy" else (net < 0.0).all(axis=(1, 2)))
     return x, slope, np.where(good, value, np.inf)
 
 
 def _minimise_dual(
-    weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: float
+    weights: Batch, a: Batch, b: Batch, kind: str, beta: float, tolerance: float
 ) -> tuple[Batch, Batch]:
     x, slope, value = _evaluate_dual(weights, a, b, kind, beta)
-    last = np.inf
+    previous_error = np.inf
     for _ in range(_MAX_NEWTON_STEPS):
         rows, columns = x.sum(axis=2) - 1.0, x.sum(axis=1) - 1.0
-        off = max(float(np.abs(rows).max()), float(np.abs(columns).max()))
+        error = max(float(np.abs(rows).max()), float(np.abs(columns).max()))
         # Stop on convergence, or when rounding errors prevent further progress.
-        if off <= goal or 0.1 * MARGINAL_TOLERANCE >= off >= 0.5 * last:
+        if error <= tolerance or 0.1 * MARGINAL_TOLERANCE >= error >= 0.5 * previous_error:
             break
-        last = off
-        bend = slope.sum(axis=2)
-        scaled = slope / bend[:, :, None]
+        previous_error = error
+        curvature = slope.sum(axis=2)
+        scaled = slope / curvature[:, :, None]
         # Hold the last item's price fixed, since only price differences matter.
         schur = -np.einsum("bij,bik->bjk", slope, scaled)
         diagonal = np.arange(schur.shape[1])
@@ -121,27 +121,27 @@ def _minimise_dual(
         right = columns - np.einsum("bij,bi->bj", scaled, rows)
         db: Batch = np.zeros_like(b)
         db[:, :-1] = np.linalg.solve(schur[:, :-1, :-1], right[:, :-1, None])[:, :, 0]
-        da = (rows - np.einsum("bij,bj->bi", slope, db)) / bend
+        da = (rows - np.einsum("bij,bj->bi", slope, db)) / curvature
         gain = (rows * da).sum(axis=1) + (columns * db).sum(axis=1)
-        part = np.ones(len(value))
+        step_size = np.ones(len(value))
         for _ in range(_HALVINGS):
-            moved = b + part[:, None] * db
+            moved = b + step_size[:, None] * db
             # With the entropy regulariser, compute the agents' dual variables exactly from the item prices.
             # This allows longer Newton steps.
             rowwise = (
                 _initial_agent_duals(weights, moved, kind, beta)
                 if kind == "entropy"
-                else a + part[:, None] * da
+                else a + step_size[:, None] * da
             )
-            tried = _evaluate_dual(weights, rowwise, moved, kind, beta)
-            poor = ~(tried[2] <= value - 1e-4 * part * gain + 1e-13 * (1.0 + np.abs(value)))
+            trial = _evaluate_dual(weights, rowwise, moved, kind, beta)
+            poor = ~(trial[2] <= value - 1e-4 * step_size * gain + 1e-13 * (1.0 + np.abs(value)))
             if not poor.any():
                 break
-            part[poor] *= 0.5
+            step_size[poor] *= 0.5
         else:
             break
         a, b = rowwise, moved
-        x, slope, value = tried
+        x, slope, value = trial
     return a, b
 
 
@@ -150,7 +150,7 @@ def sample_assignment(chances: Batch, number: float) -> list[int]:
     from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
 
     left = np.array(chances, float)
-    reached = 0.0
+    cumulative = 0.0
     n = len(chances)
     column = np.arange(n)
     for _ in range(n * n):
@@ -159,9 +159,9 @@ def sample_assignment(chances: Batch, number: float) -> list[int]:
         # probabilities is good enough.
         weights = np.round(np.log(np.maximum(left, 1e-12)) * 2**20).astype(np.int64)
         column = solve_assignment(weights - weights.min()).column
-        part = float(left[np.arange(n), column].min())
-        reached += part
-        if number < reached or part <= 1e-12:
+        probability = float(left[np.arange(n), column].min())
+        cumulative += probability
+        if number < cumulative or probability <= 1e-12:
             break
-        left[np.arange(n), column] -= part
+        left[np.arange(n), column] -= probability
     return [int(j) for j in column]

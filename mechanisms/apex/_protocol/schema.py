@@ -87,9 +87,9 @@ class ApexResultData(TypedDict):
     tax: float
 
 
-def list_candidates(own: ApexInput) -> list[int]:
+def list_candidates(private_input: ApexInput) -> list[int]:
     """Return the indices of the alternatives that can win a vote."""
-    return sorted(set(range(len(own["scores"]))).difference(own.get("excluded", ())))
+    return sorted(set(range(len(private_input["scores"]))).difference(private_input.get("excluded", ())))
 
 
 def typed_rules(rules: Mapping[str, object]) -> ApexRules:

@@ -22,9 +22,9 @@ def reuse_last_result(function: Callable[[*_Arguments], _Result]) -> Callable[[*
     @functools.wraps(function)
     def call(*arguments: *_Arguments) -> _Result:
         nonlocal last
-        known = last
-        if known is None or known[0] != arguments:
-            last = known = arguments, function(*arguments)
-        return known[1]
+        cached = last
+        if cached is None or cached[0] != arguments:
+            last = cached = arguments, function(*arguments)
+        return cached[1]
 
     return call

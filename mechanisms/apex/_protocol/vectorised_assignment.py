@@ -35,28 +35,37 @@ _IMPLEMENTED_RULES = """
 """
 
 
-def fits(part: AgentConfig) -> bool:
+def fits(config: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports this agent's rules."""
-    known = has_only_rules(part.rules, _IMPLEMENTED_RULES) and part.rules["rule"] in BIDDING_RULES
-    return known and bool(part.in_neighbours)
+    is_supported = has_only_rules(config.rules, _IMPLEMENTED_RULES) and config.rules["rule"] in BIDDING_RULES
+    return is_supported and bool(config.in_neighbours)
 
 
-def longest(part: AgentConfig, agents: int) -> None:
+def longest(config: AgentConfig, agents: int) -> None:
     """Return None, so that a process that hosts only some of the agents runs each one separately."""
 
 
-def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run an allocation or matching for all agents in ``parts``. They are stepped together if they form the
+def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
+    """Run an allocation or matching for all agents in ``configs``. They are stepped together if they form the
     whole network and agree on its public data, and one by one otherwise.
     """
-    hears = {i: parts[i].in_neighbours for i in sorted(parts)}
-    trees = yield from step_protocols_in_turn({i: tree_sum(i, ()) for i in hears}, hears)
-    steps = {i: AssignmentSteps(parts[i]) for i in hears}
-    known = yield from step_protocols_in_turn({i: steps[i].set_up(trees[i]) for i in hears}, hears)
-    if not holds_whole_network(parts, trees) or len({(mark, alarm) for _, mark, alarm in known.values()}) > 1:
-        protocols = {i: placing(parts[i], (trees[i].pack(), known[i], None)) for i in hears}
-        return (yield from step_protocols_in_turn(protocols, hears, validate=True))
-    return (yield from _VectorisedAssignment(steps, {i: trees[i] for i in hears}, known[min(hears)]).run())
+    in_neighbours = {i: configs[i].in_neighbours for i in sorted(configs)}
+    trees = yield from step_protocols_in_turn({i: tree_sum(i, ()) for i in in_neighbours}, in_neighbours)
+    steps = {i: AssignmentSteps(configs[i]) for i in in_neighbours}
+    exchanged = yield from step_protocols_in_turn(
+        {i: steps[i].set_up(trees[i]) for i in in_neighbours}, in_neighbours
+    )
+    if (
+        not holds_whole_network(configs, trees)
+        or len({(running_hash, alarm) for _, running_hash, alarm in exchanged.values()}) > 1
+    ):
+        protocols = {i: placing(configs[i], (trees[i].pack(), exchanged[i], None)) for i in in_neighbours}
+        return (yield from step_protocols_in_turn(protocols, in_neighbours, validate=True))
+    return (
+        yield from _VectorisedAssignment(
+            steps, {i: trees[i] for i in in_neighbours}, exchanged[min(in_neighbours)]
+        ).run()
+    )
 
 
 class _VectorisedAssignment(VectorisedRounds):
@@ -64,31 +73,33 @@ class _VectorisedAssignment(VectorisedRounds):
         self,
         steps: Mapping[AgentId, AssignmentSteps],
         trees: Mapping[AgentId, ConvergecastResult],
-        known: Exchanged,
+        exchanged: Exchanged,
     ) -> None:
-        self._steps, self._known = list(steps.values()), known
-        bidders = [one.create_bidder(known[0]) for one in self._steps]
+        self._steps, self._exchanged = list(steps.values()), exchanged
+        bidders = [agent_steps.create_bidder(exchanged[0]) for agent_steps in self._steps]
         first, tree = self._steps[0], next(iter(trees.values()))
         self._history = BiddingHistory.of_all_agents(first.market, first.kept)
         for bidder in bidders:
             bidder.history = self._history
-        self._purses = [bidder.purse for bidder in bidders]
-        facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
-        super().__init__(trees, first.terms, known[1], facts)
+        self._token_budgets = [bidder.purse for bidder in bidders]
+        constants = {"N": float(tree.agents), "diameter": float(tree.diameter)}
+        super().__init__(trees, first.terms, exchanged[1], constants)
 
     def _start_round(self) -> FixedPointRow:
-        return tuple([purse.next_bid() for purse in self._purses])
+        return tuple([token_budget.next_bid() for token_budget in self._token_budgets])
 
     def _settle_round(self, t: int) -> dict[str, Vector]:
-        bids, unit = self._totals[t], self._terms.unit
+        bids, unit = self._totals[t], self._parameters.unit
         charges, utilities = self._history.add_round(bids)
-        for purse, charge, utility in zip(self._purses, charges, utilities.tolist(), strict=True):
-            purse.record_charge(charge, utility)
+        for token_budget, charge, utility in zip(
+            self._token_budgets, charges, utilities.tolist(), strict=True
+        ):
+            token_budget.record_charge(charge, utility)
         return {"utility": utilities, "bid": unit * np.array(bids) / UNIT, "charge": unit * np.array(charges)}
 
     def _aggregate_subtree(self, t: int, members: list[int]) -> FixedPointRow:
         return tuple(number for k in members for number in (k, self._totals[t][k]))
 
-    def _build_results(self, summed: WaveTotals) -> list[ApexResult]:
+    def _build_results(self, wave_totals: WaveTotals) -> list[ApexResult]:
         pairs = zip(self._steps, self._trees, strict=True)
-        return [steps.build_result(tree, self._known, summed) for steps, tree in pairs]
+        return [steps.build_result(tree, self._exchanged, wave_totals) for steps, tree in pairs]

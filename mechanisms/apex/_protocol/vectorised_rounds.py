@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 
 
 def holds_whole_network(
-    parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
+    configs: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
 ) -> bool:
-    """Return whether two or more agents form a connected network without neighbours outside ``parts``."""
+    """Return whether two or more agents form a connected network without neighbours outside ``configs``."""
     return all(
-        trees[i].agents == len(parts) > 1 and all(j in parts for j in part.in_neighbours)
-        for i, part in parts.items()
+        trees[i].agents == len(configs) > 1 and all(j in configs for j in config.in_neighbours)
+        for i, config in configs.items()
     )
 
 
@@ -44,23 +44,25 @@ class VectorisedRounds(ABC):
 
     Args:
         trees: each agent's view of the spanning tree, by ascending id. Arrays have the same order.
-        mark: the initial hash.
-        facts: measurements to record with the first step.
+        running_hash: the initial hash.
+        constants: measurements to record with the first step.
     """
 
     def __init__(
         self,
         trees: Mapping[AgentId, ConvergecastResult],
-        terms: BiddingParameters,
-        mark: bytes,
-        facts: Mapping[str, float],
+        parameters: BiddingParameters,
+        running_hash: bytes,
+        constants: Mapping[str, float],
     ) -> None:
         self._index, self._trees = {i: k for k, i in enumerate(trees)}, list(trees.values())
-        self._terms = terms
-        self._mark = mark
-        self._facts = facts
+        self._parameters = parameters
+        self._running_hash = running_hash
+        self._constants = constants
         self._totals: list[FixedPointRow] = []
-        self._schedule = BiddingTimetable(terms.rounds, terms.lag, self._trees[0].depth, terms.warm_up_rounds)
+        self._timetable = BiddingTimetable(
+            parameters.rounds, parameters.lag, self._trees[0].depth, parameters.warm_up_rounds
+        )
 
     @abstractmethod
     def _start_round(self) -> FixedPointRow:
@@ -75,40 +77,40 @@ class VectorisedRounds(ABC):
         """Return the part of a round's total that comes from a subtree, whose members are in preorder."""
 
     @abstractmethod
-    def _build_results(self, summed: WaveTotals) -> list[ApexResult]:
+    def _build_results(self, wave_totals: WaveTotals) -> list[ApexResult]:
         """Return every agent's result."""
 
     def run(self) -> Block:
         """Yield the agents' messages for every message round, and return each agent's result."""
-        schedule = self._schedule
-        depth = self._schedule.depth
+        timetable = self._timetable
+        depth = self._timetable.depth
         count = len(self._index)
         levels: list[list[AgentId]] = [[] for _ in range(depth + 1)]
         for i, k in self._index.items():
             levels[self._trees[k].hops].append(i)
-        for step in range(schedule.total_steps):
-            measured = None if step else {name: np.full(count, x) for name, x in self._facts.items()}
-            if (t := schedule.round_started_before(step, 2 * depth)) is not None:
-                self._mark = extend_running_hash(self._mark, t, self._totals[t])
-                measured = self._settle_round(t)
-            if schedule.round_started_before(step, 0) is not None:
+        for step in range(timetable.total_steps):
+            measurements = None if step else {name: np.full(count, x) for name, x in self._constants.items()}
+            if (t := timetable.round_started_before(step, 2 * depth)) is not None:
+                self._running_hash = extend_running_hash(self._running_hash, t, self._totals[t])
+                measurements = self._settle_round(t)
+            if timetable.round_started_before(step, 0) is not None:
                 self._totals.append(self._start_round())
             senders: list[AgentId] = []
             for hops in range(1, depth + 1):
-                if schedule.round_started_before(step, depth - hops) is not None:
+                if timetable.round_started_before(step, depth - hops) is not None:
                     senders += levels[hops]
-            says = MemberMessages(self._index, partial(self._build_message, step, measured))
-            measure: MeasureAgents = dict if measured is None else measured.copy
+            messages = MemberMessages(self._index, partial(self._build_message, step, measurements))
+            measure: MeasureAgents = dict if measurements is None else measurements.copy
             # In the first message round (step 0), pass no separate measurements. The progress display reads
             # that round's constants from the messages instead.
-            yield BlockMessages("apex", says, senders, _measure=measure if step else None)
-        results = self._build_results(WaveTotals(self._totals, self._mark, None))
+            yield BlockMessages("apex", messages, senders, _measure=measure if step else None)
+        results = self._build_results(WaveTotals(self._totals, self._running_hash, None))
         return dict(zip(self._index, results, strict=True))
 
-    def _build_message(self, step: int, measured: Mapping[str, Vector] | None, k: int) -> Say:
+    def _build_message(self, step: int, measurements: Mapping[str, Vector] | None, k: int) -> Say:
         tree, to = self._trees[k], {}
         up, down = (
-            self._schedule.round_started_before(step, tree.depth + hops) for hops in (-tree.hops, tree.hops)
+            self._timetable.round_started_before(step, tree.depth + hops) for hops in (-tree.hops, tree.hops)
         )
         if up is not None and tree.parent is not None:
             members, waiting = [], [k]
@@ -116,7 +118,12 @@ class VectorisedRounds(ABC):
                 members.append(waiting.pop())
                 waiting += (self._index[j] for j in reversed(self._trees[members[-1]].children))
             to[tree.parent] = self._aggregate_subtree(up, members)
-        record = None if measured is None else {name: column.item(k) for name, column in measured.items()}
+        record = (
+            None if measurements is None else {name: column.item(k) for name, column in measurements.items()}
+        )
         return Say(
-            (None if down is None else self._totals[down], self._mark, None), to, "apex", record=record
+            (None if down is None else self._totals[down], self._running_hash, None),
+            to,
+            "apex",
+            record=record,
         )

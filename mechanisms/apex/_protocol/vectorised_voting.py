@@ -44,70 +44,70 @@ _IMPLEMENTED_RULES = """
 """
 
 
-def fits(part: AgentConfig) -> bool:
+def fits(config: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports this voter and these rules."""
-    known = typed_rules(part.rules)["rule"] in BIDDING_RULES and has_only_rules(
-        part.rules, _IMPLEMENTED_RULES
+    is_supported = typed_rules(config.rules)["rule"] in BIDDING_RULES and has_only_rules(
+        config.rules, _IMPLEMENTED_RULES
     )
-    return known and bool(part.in_neighbours)
+    return is_supported and bool(config.in_neighbours)
 
 
-def longest(part: AgentConfig, agents: int) -> None:
+def longest(config: AgentConfig, agents: int) -> None:
     """Return None to declare that the size of a message has no known bound. A process that hosts only some
     of the voters then runs each voter separately, instead of using the vectorised implementation.
     """
 
 
-def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a vote for all voters in ``parts`` with the vectorised implementation. That requires the voters
-    to form a connected network with no neighbours outside ``parts``. Otherwise, run each voter's protocol
+def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
+    """Run a vote for all voters in ``configs`` with the vectorised implementation. That requires the voters
+    to form a connected network with no neighbours outside ``configs``. Otherwise, run each voter's protocol
     separately.
     """
-    hears = {i: parts[i].in_neighbours for i in sorted(parts)}
-    trees = yield from step_protocols_in_turn({i: tree_sum(i, ()) for i in hears}, hears)
-    if not holds_whole_network(parts, trees):
-        protocols = {i: voting(parts[i], (trees[i].pack(), None, None)) for i in hears}
-        return (yield from step_protocols_in_turn(protocols, hears, validate=True))
-    return (yield from _VectorisedVote(parts, {i: trees[i] for i in hears}).run())
+    in_neighbours = {i: configs[i].in_neighbours for i in sorted(configs)}
+    trees = yield from step_protocols_in_turn({i: tree_sum(i, ()) for i in in_neighbours}, in_neighbours)
+    if not holds_whole_network(configs, trees):
+        protocols = {i: voting(configs[i], (trees[i].pack(), None, None)) for i in in_neighbours}
+        return (yield from step_protocols_in_turn(protocols, in_neighbours, validate=True))
+    return (yield from _VectorisedVote(configs, {i: trees[i] for i in in_neighbours}).run())
 
 
 class _VectorisedVote(VectorisedRounds):
     def __init__(
-        self, parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
+        self, configs: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
     ) -> None:
-        self._rules = rules = typed_rules(next(iter(parts.values())).rules)
-        terms, self._beta = derive_voting_parameters(rules, len(parts))
-        rows = [candidate_utilities(typed_input(parts[i].private)) for i in trees]
-        self._excluded = typed_input(next(iter(parts.values())).private).get("excluded", ())
-        self._voters = VoterArrays(rows, rules["rule"], terms, self._beta)
-        mark = start_running_hash(json.dumps(rescale_token_amounts(rules), sort_keys=True))
-        facts = initial_measurements(next(iter(trees.values())), terms.unit * self._beta)
-        super().__init__(trees, terms, mark, facts)
+        self._rules = rules = typed_rules(next(iter(configs.values())).rules)
+        parameters, self._beta = derive_voting_parameters(rules, len(configs))
+        rows = [candidate_utilities(typed_input(configs[i].private)) for i in trees]
+        self._excluded = typed_input(next(iter(configs.values())).private).get("excluded", ())
+        self._voters = VoterArrays(rows, rules["rule"], parameters, self._beta)
+        running_hash = start_running_hash(json.dumps(rescale_token_amounts(rules), sort_keys=True))
+        constants = initial_measurements(next(iter(trees.values())), parameters.unit * self._beta)
+        super().__init__(trees, parameters, running_hash, constants)
 
     def _start_round(self) -> FixedPointRow:
         self._voters.compute_bids()
         return self._voters.totals[-1]
 
     def _settle_round(self, t: int) -> dict[str, Vector]:
-        voters, unit = self._voters, self._terms.unit
+        voters, unit = self._voters, self._parameters.unit
         chances = include_excluded(voters.charge_voters(t), self._excluded)
-        measured = {f"chance.{k}": np.full(len(self._trees), x) for k, x in enumerate(chances)}
-        return measured | {"bid": unit * voters.bids[t] / UNIT, "charge": unit * voters.charges[t]}
+        measurements = {f"chance.{k}": np.full(len(self._trees), x) for k, x in enumerate(chances)}
+        return measurements | {"bid": unit * voters.bids[t] / UNIT, "charge": unit * voters.charges[t]}
 
     def _aggregate_subtree(self, t: int, members: list[int]) -> FixedPointRow:
         return tuple((self._voters.rows[:, members] @ self._voters.bids[t, members]).tolist())
 
-    def _build_results(self, summed: WaveTotals) -> list[ApexResult]:
+    def _build_results(self, wave_totals: WaveTotals) -> list[ApexResult]:
         voters = self._voters
-        terms = self._terms
+        parameters = self._parameters
         beta = self._beta
-        build = make_result_builder(self._rules, self._trees[0], summed, self._excluded)
+        build = make_result_builder(self._rules, self._trees[0], wave_totals, self._excluded)
         realised, spent = (
             sum_columns_exactly(voters.utilities).tolist(),
             sum_columns_exactly(voters.charges).tolist(),
         )
         totals, bids, rows = (np.array(x, float) for x in (voters.totals, voters.bids.T, voters.rows.T))
         certificates = certify_voters(
-            totals, bids, rows, rows, realised, terms, beta, revised=uses_current_revision(self._rules)
+            totals, bids, rows, rows, realised, parameters, beta, revised=uses_current_revision(self._rules)
         )
         return list(map(build, voters.bids.T.tolist(), realised, spent, certificates))

@@ -38,18 +38,18 @@ class VoterArrays:
     """
 
     def __init__(
-        self, rows: Sequence[FixedPointRow], rule: str, terms: BiddingParameters, beta: float
+        self, rows: Sequence[FixedPointRow], rule: str, parameters: BiddingParameters, beta: float
     ) -> None:
         self.rows = np.array(rows, np.int64).T.copy()
-        shape = terms.rounds, len(rows)
+        shape = parameters.rounds, len(rows)
         self.bids = np.zeros(shape, np.int64)
         self.charges = np.zeros(shape)
         self.utilities = np.zeros(shape)
         self.totals: list[FixedPointRow] = []
-        self._terms, self._beta = terms, beta
+        self._parameters, self._beta = parameters, beta
         self._rule, vectorised = rule, rule in ("root", "steady")
-        self._budgets = [] if vectorised else [create_token_budget(rule, terms, beta) for _ in rows]
-        self._wanted: Vector = np.full(len(rows), min(max(terms.start, MIN_BID), terms.cap))
+        self._budgets = [] if vectorised else [create_token_budget(rule, parameters, beta) for _ in rows]
+        self._wanted: Vector = np.full(len(rows), min(max(parameters.start, MIN_BID), parameters.cap))
         # The sum and the number of the charges that the bidding rule has processed.
         self._spent, self._counted = np.zeros(len(rows)), 0
 
@@ -67,16 +67,18 @@ class VoterArrays:
         """
         total = self.totals[t]
         beta = self._beta
-        own = self.rows * self.bids[t]
+        contributions = self.rows * self.bids[t]
         lottery, top = voting_lottery.compute_lottery(total, beta), max(total)
         chance = np.array(lottery)[:, None]
-        without = (np.array(total, np.int64)[:, None] - top - own) / _UNIT_SQUARED / beta
+        without = (np.array(total, np.int64)[:, None] - top - contributions) / _UNIT_SQUARED / beta
         high = without.max(axis=0)
-        rest = high + _apply_elementwise(
+        log_sum_without = high + _apply_elementwise(
             math.log, sum_columns_exactly(_apply_elementwise(math.exp, without - high))
         )
-        whole = math.log(math.fsum(math.exp((s - top) / _UNIT_SQUARED / beta) for s in total))
-        charges = beta * (rest - whole) + sum_columns_exactly(own * chance) / _UNIT_SQUARED
+        log_sum = math.log(math.fsum(math.exp((s - top) / _UNIT_SQUARED / beta) for s in total))
+        charges = (
+            beta * (log_sum_without - log_sum) + sum_columns_exactly(contributions * chance) / _UNIT_SQUARED
+        )
         if charges.min() < -voting_lottery.CHARGE_TOLERANCE:
             raise ArithmeticError(f"a charge of {charges.min()}; expected none below 0")
         self.charges[t] = np.where(charges > 0.0, charges, 0.0)
@@ -87,24 +89,26 @@ class VoterArrays:
 
     def _apply_rule(self, charge: Vector, lag: int) -> Vector:
         """Return the next bids under ``SteadyBidder`` or ``SquareRootBidder``, before any limit."""
-        terms = self._terms
-        step = (BIDDING_RULES[self._rule].eta if terms.eta is None else terms.eta) / lag
+        parameters = self._parameters
+        step = (BIDDING_RULES[self._rule].eta if parameters.eta is None else parameters.eta) / lag
         if self._rule == "steady":
-            return self._wanted + step * (terms.budget - charge)
-        per_round = (terms.budget * terms.rounds - self._spent) / (terms.rounds - self._counted)
-        aim = np.clip(per_round, 0.5 * terms.budget, 2.0 * terms.budget)
-        factor = _apply_elementwise(math.pow, aim / np.maximum(charge, 1e-9 * aim), 0.5 * step)
+            return self._wanted + step * (parameters.budget - charge)
+        per_round = (parameters.budget * parameters.rounds - self._spent) / (
+            parameters.rounds - self._counted
+        )
+        target = np.clip(per_round, 0.5 * parameters.budget, 2.0 * parameters.budget)
+        factor = _apply_elementwise(math.pow, target / np.maximum(charge, 1e-9 * target), 0.5 * step)
         return self._wanted * np.clip(factor, 0.5, 2.0)
 
     def _compute_bids_together(self, t: int) -> Vector:
         """Return the bids of round ``t``, reduced to fit the remaining tokens."""
-        terms, beta = self._terms, self._beta
-        budget, lag = terms.budget * terms.rounds, terms.feedback_delay(t)
+        parameters, beta = self._parameters, self._beta
+        budget, lag = parameters.budget * parameters.rounds, parameters.feedback_delay(t)
         if t - lag >= self._counted:
             charge = self.charges[self._counted]
             self._spent += charge
             self._counted += 1
-            self._wanted = np.clip(self._apply_rule(charge, lag), MIN_BID, terms.cap)
+            self._wanted = np.clip(self._apply_rule(charge, lag), MIN_BID, parameters.cap)
         remaining, pending = budget - self._spent, self.bids[self._counted : t] / UNIT
         risks, left = np.minimum(pending, pending * pending / (8.0 * beta)), remaining / lag
         # Correctly rounded sums are slow. Compute them only for voters whose earlier, not yet charged bids

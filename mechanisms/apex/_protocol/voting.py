@@ -99,10 +99,10 @@ def derive_voting_parameters(
     ), beta
 
 
-def candidate_utilities(own: ApexInput) -> FixedPointRow:
+def candidate_utilities(private_input: ApexInput) -> FixedPointRow:
     """Return a voter's utilities for the alternatives that can win. Bids and lotteries cover only these."""
-    row = normalise_scores(own["scores"])
-    return tuple(row[k] for k in list_candidates(own))
+    row = normalise_scores(private_input["scores"])
+    return tuple(row[k] for k in list_candidates(private_input))
 
 
 def include_excluded(lottery: Sequence[float], excluded: Sequence[int]) -> list[float]:
@@ -135,7 +135,7 @@ class Voter:
         self._true = [u / UNIT for u in true]
         self._betas = betas
         self.purse = purse
-        self._most = math.ceil(cap * UNIT) * UNIT
+        self._max_contribution = math.ceil(cap * UNIT) * UNIT
 
     def next_contribution(self) -> FixedPointRow:
         """Return this voter's contribution to the next round: its reported utilities times its bid."""
@@ -163,10 +163,10 @@ class Voter:
             total, self._weight_utilities(self.purse.bids[t]), beta, lottery
         )
         self.purse.record_charge(cost, math.fsum(u * x for u, x in zip(self._true, lottery, strict=True)))
-        found = {f"chance.{k}": x for k, x in enumerate(include_excluded(lottery, self._excluded))}
+        measurements = {f"chance.{k}": x for k, x in enumerate(include_excluded(lottery, self._excluded))}
         unit = self.purse.unit
-        found |= self._betas.measurements(t, unit)
-        return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
+        measurements |= self._betas.measurements(t, unit)
+        return {**measurements, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
     def is_valid_partial(self, part: object, agents: int) -> bool:
         """Return whether ``part`` is a possible sum of bids from a subtree of ``agents`` voters. It must have
@@ -174,8 +174,8 @@ class Voter:
         """
         if type(part) is not tuple or len(part) != len(self._row):
             return False
-        most = agents * self._most
-        return all(type(s) is int and 0 <= s <= most for s in part)
+        max_sum = agents * self._max_contribution
+        return all(type(s) is int and 0 <= s <= max_sum for s in part)
 
     is_valid_total = is_valid_partial
 
@@ -188,7 +188,7 @@ class VotingSteps:
         self._true = candidate_utilities(typed_input(part.private))
         self._excluded = typed_input(part.private).get("excluded", ())
         self._row = self._true if strategy is None else strategy.report(self._true)
-        self._bend = () if strategy is None else (strategy.price,)
+        self._bid_deviation = () if strategy is None else (strategy.price,)
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, None]:
         """Do nothing: voters need only each round's sum of bids, so they exchange no data beforehand."""
@@ -200,41 +200,52 @@ class VotingSteps:
     ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds."""
         rules = typed_rules(self.part.contract)
-        terms, beta = derive_voting_parameters(rules, tree.agents, self.part.agent)
-        self._terms = terms
+        parameters, beta = derive_voting_parameters(rules, tree.agents, self.part.agent)
+        self._parameters = parameters
         self._betas = BetaSchedule.from_rules(rules, beta)
         # A bid costs most at the lowest weight, so that weight bounds the charges of all rounds.
-        self._purse = create_token_budget(rules["rule"], terms, min(beta, self._betas.last), *self._bend)
-        voter = Voter(self._row, self._true, self._betas, self._purse, terms.cap, self._excluded)
-        facts = initial_measurements(tree, terms.unit * beta)
-        schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
-        said = json.dumps(rescale_token_amounts(rules), sort_keys=True)
-        return aggregate_rounds(self.part.agent, tree, schedule, said, voter, facts, resume, _packed=True)
+        self._token_budget = create_token_budget(
+            rules["rule"], parameters, min(beta, self._betas.last), *self._bid_deviation
+        )
+        voter = Voter(self._row, self._true, self._betas, self._token_budget, parameters.cap, self._excluded)
+        constants = initial_measurements(tree, parameters.unit * beta)
+        timetable = BiddingTimetable(parameters.rounds, parameters.lag, tree.depth, parameters.warm_up_rounds)
+        public_parameters = json.dumps(rescale_token_amounts(rules), sort_keys=True)
+        return aggregate_rounds(
+            self.part.agent, tree, timetable, public_parameters, voter, constants, resume, _packed=True
+        )
 
     def build_result(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
         """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
-        rules, purse = typed_rules(self.part.rules), self._purse
+        rules, token_budget = typed_rules(self.part.rules), self._token_budget
         build = make_result_builder(rules, tree, summed, self._excluded, self.part.agent)
-        had = math.fsum(purse.utilities)
-        betas = self._betas.over(range(self._terms.rounds))
+        realised_utility = math.fsum(token_budget.utilities)
+        betas = self._betas.over(range(self._parameters.rounds))
         totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
-        bids, reported, true = (np.array([x], float) for x in (purse.bids, self._row, self._true))
-        (found,) = certify_voters(
-            totals, bids, reported, true, [had], self._terms, betas, revised=uses_current_revision(rules)
+        bids, reported, true = (np.array([x], float) for x in (token_budget.bids, self._row, self._true))
+        (certificate,) = certify_voters(
+            totals,
+            bids,
+            reported,
+            true,
+            [realised_utility],
+            self._parameters,
+            betas,
+            revised=uses_current_revision(rules),
         )
-        return build(purse.bids, had, purse.spent, found)
+        return build(token_budget.bids, realised_utility, token_budget.spent, certificate)
 
 
 def create_token_budget(
-    rule: str, terms: BiddingParameters, beta: float, *bend: Callable[[float, int], float]
+    rule: str, parameters: BiddingParameters, beta: float, *alter_bid: Callable[[float, int], float]
 ) -> TokenBudget:
-    """Create a voter's token account with the named bidding rule."""
+    """Create a voter's token budget with the named bidding rule."""
     return TokenBudget(
-        terms,
+        parameters,
         create_bidder(rule),
         lambda bid: voting_lottery.charge_upper_bound(bid, beta),
         lambda tokens: voting_lottery.largest_safe_bid(tokens, beta),
-        *bend,
+        *alter_bid,
     )
 
 
@@ -246,47 +257,50 @@ def initial_measurements(tree: ConvergecastResult, beta: float) -> dict[str, flo
 def make_result_builder(
     rules: ApexRules,
     tree: ConvergecastResult,
-    summed: WaveTotals,
+    wave_totals: WaveTotals,
     excluded: Sequence[int] = (),
     voter: str | None = None,
 ) -> Callable[[Sequence[int], float, float, voting_lottery.GainCertificate], ApexResult]:
     """Compute the outcome that all voters share. Return a function that builds one voter's result from its
     bids, total utility, total charge and certificate. If budgets differ, it serves only ``voter``.
     """
-    terms, beta = derive_voting_parameters(rules, tree.agents, voter)
+    parameters, beta = derive_voting_parameters(rules, tree.agents, voter)
     betas = BetaSchedule.from_rules(rules, beta)
-    lotteries = np.empty((len(summed.totals[0]), len(summed.totals)))
-    for t, total in enumerate(summed.totals):
+    lotteries = np.empty((len(wave_totals.totals[0]), len(wave_totals.totals)))
+    for t, total in enumerate(wave_totals.totals):
         lotteries[:, t] = voting_lottery.compute_lottery(total, betas.at(t))
     mean = tuple(
         include_excluded([math.fsum(column.tolist()) / len(column) for column in lotteries], excluded)
     )
     winner, budget = (
-        sample_lottery(mean, shared_random_number(summed.mark, rules["draw"])),
-        terms.budget * terms.rounds,
+        sample_lottery(mean, shared_random_number(wave_totals.mark, rules["draw"])),
+        parameters.budget * parameters.rounds,
     )
 
     def build(
-        bids: Sequence[int], had: float, spent: float, found: voting_lottery.GainCertificate
+        bids: Sequence[int],
+        realised_utility: float,
+        spent: float,
+        certificate: voting_lottery.GainCertificate,
     ) -> ApexResult:
         return ApexResult(
             allocation=mean,
             drawn=winner,
-            utility=had / terms.rounds,
-            spent=terms.unit * spent,
-            budget=terms.unit * budget,
-            regret=found.regret,
-            bound=found.bound,
-            best=terms.unit * found.bid,
-            certified=terms.rounds,
+            utility=realised_utility / parameters.rounds,
+            spent=parameters.unit * spent,
+            budget=parameters.unit * budget,
+            regret=certificate.regret,
+            bound=certificate.bound,
+            best=parameters.unit * certificate.bid,
+            certified=parameters.rounds,
             bids=tuple(bids),
-            beta=terms.unit * beta,
-            mark=summed.mark.hex(),
-            alarm=summed.alarm,
+            beta=parameters.unit * beta,
+            mark=wave_totals.mark.hex(),
+            alarm=wave_totals.alarm,
             agents=tree.agents,
             diameter=tree.diameter,
-            play_rounds=terms.rounds,
-            satisfied=summed.alarm is None,
+            play_rounds=parameters.rounds,
+            satisfied=wave_totals.alarm is None,
         )
 
     return build

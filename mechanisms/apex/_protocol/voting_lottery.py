@@ -33,8 +33,8 @@ def compute_lottery(total: FixedPointRow, beta: float) -> list[float]:
     """Return the probability of each alternative, given the bid-weighted sum of utilities."""
     top = max(total)
     weights = [math.exp((s - top) / _UNIT_SQUARED / beta) for s in total]
-    whole = math.fsum(weights)
-    return [w / whole for w in weights]
+    weight_sum = math.fsum(weights)
+    return [w / weight_sum for w in weights]
 
 
 def compute_vcg_charge(
@@ -51,13 +51,13 @@ def compute_vcg_charge(
     top = max(total)
     without = [(s - top - w) / _UNIT_SQUARED / beta for s, w in zip(total, own, strict=True)]
     high = max(without)
-    rest = high + math.log(math.fsum(math.exp(z - high) for z in without))
-    whole = math.log(math.fsum(math.exp((s - top) / _UNIT_SQUARED / beta) for s in total))
-    worth = math.fsum(w * x for w, x in zip(own, chance, strict=True)) / _UNIT_SQUARED
-    found = beta * (rest - whole) + worth
-    if found < -CHARGE_TOLERANCE:
-        raise ArithmeticError(f"a charge of {found}; expected none below 0")
-    return max(0.0, found)
+    log_sum_without = high + math.log(math.fsum(math.exp(z - high) for z in without))
+    log_sum = math.log(math.fsum(math.exp((s - top) / _UNIT_SQUARED / beta) for s in total))
+    value = math.fsum(w * x for w, x in zip(own, chance, strict=True)) / _UNIT_SQUARED
+    charge = beta * (log_sum_without - log_sum) + value
+    if charge < -CHARGE_TOLERANCE:
+        raise ArithmeticError(f"a charge of {charge}; expected none below 0")
+    return max(0.0, charge)
 
 
 def charge_upper_bound(bid: float, beta: float) -> float:
@@ -191,7 +191,7 @@ class VotingMenu(SmoothVotingMenu):
         scores = self._others + weight / np.reshape(self._beta, (-1, 1))
         top = scores.max(axis=1, keepdims=True)
         weights = np.exp(scores - top)
-        whole = weights.sum(axis=1)
-        lottery = weights / whole[:, None]
-        costs = self._beta * (self._rest - top[:, 0] - np.log(whole)) + (weight * lottery).sum(axis=1)
+        weight_sum = weights.sum(axis=1)
+        lottery = weights / weight_sum[:, None]
+        costs = self._beta * (self._rest - top[:, 0] - np.log(weight_sum)) + (weight * lottery).sum(axis=1)
         return lottery, costs

@@ -1,4 +1,4 @@
-"""Tell the columns of a form that name choices from those that describe the response or the respondent."""
+"""Separate a form's columns that name choices from those that describe the response or the respondent."""
 
 from __future__ import annotations
 

@@ -92,35 +92,35 @@ class Capacities:
 
     def count_places(self, items: Sequence[str], agents: int, notes: list[str]) -> list[int]:
         """Return the number of places in each item."""
-        given = _respell(self.listed, items) | _respell(self.named, items)
+        stated = _respell(self.listed, items) | _respell(self.named, items)
         default = 1 if self.default is None else self.default
-        if self.default is None and not any(given.values()) and agents > len(items) - len(given) > 0:
-            default = -(-agents // (len(items) - len(given)))
-            item = "open item" if given else "item"
+        if self.default is None and not any(stated.values()) and agents > len(items) - len(stated) > 0:
+            default = -(-agents // (len(items) - len(stated)))
+            item = "open item" if stated else "item"
             notes.append(
                 f"each {item} takes {default} agents, so that all {agents} fit; --capacity sets other limits"
             )
-        places = [given.get(name, default) for name in items]
+        places = [stated.get(name, default) for name in items]
         if not any(places):
             raise invalid(_OPTION, "leaves no places", "N >= 1 for at least one item")
         return places
 
 
-def parse_capacities(given: Sequence[str], encoding: str | None) -> Capacities:
+def parse_capacities(values: Sequence[str], encoding: str | None) -> Capacities:
     """Parse the values of ``--capacity``: ``N``, ``ITEM=N`` or the path of a table."""
-    found = Capacities(encoding=encoding)
-    for text in given:
+    capacities = Capacities(encoding=encoding)
+    for text in values:
         name, _, count = (part.strip() for part in text.rpartition("="))
         if count.isdecimal() and name:
-            found.named[name] = int(count)
+            capacities.named[name] = int(count)
         elif count.isdecimal():
-            found.default = int(count)
+            capacities.default = int(count)
         elif Path(text).suffix.lower() in (".csv", ".tsv", ".txt", ".xlsx"):
-            found.tables.append(Path(text))
+            capacities.tables.append(Path(text))
         else:
             expected = "N or ITEM=N with a whole number N >= 0, or a .csv, .tsv or .xlsx table"
             raise invalid(_OPTION, f"got {format_for_error(text)}", expected)
-    return found
+    return capacities
 
 
 def _read_capacity_table(
@@ -135,27 +135,27 @@ def _read_capacity_table(
     filled = [k for k in range(len(header)) if any(cells[k] for _, cells in body)]
     columns = {k: [cells[k] for _, cells in body] for k in filled}
     item, places = _find_capacity_columns(file, {k: header[k] for k in filled}, columns, chosen)
-    found, seen = {}, dict[str, int]()
+    capacities, first_lines = {}, dict[str, int]()
     for line, cells in body:
         name, count = cells[item], _COUNT.fullmatch(cells[places])
         if line == body[-1][0] and SUMMARY_LABEL_PATTERN.fullmatch(next(filter(None, cells))):
             remarks.append(f"line {line} is left out as a total")
             continue
-        if not name or seen.setdefault(normalise_name(name), line) != line:
+        if not name or first_lines.setdefault(normalise_name(name), line) != line:
             got = f"{file}, line {line}: got {format_for_error(name)}"
             raise invalid(_OPTION, got, "a different item in every row")
         if count is None:
             got = f"{file}, line {line}: got {format_for_error(cells[places])} for {format_for_error(name)}"
             raise invalid(_OPTION, got, "a whole number of places >= 0")
-        found[name] = int(count[1])
+        capacities[name] = int(count[1])
     remarks.append(
-        f"{len(found)} items in column {format_for_error(header[item])}, "
-        f"with {sum(found.values())} places in column {format_for_error(header[places])}"
+        f"{len(capacities)} items in column {format_for_error(header[item])}, "
+        f"with {sum(capacities.values())} places in column {format_for_error(header[places])}"
     )
     unread = (format_for_error(header[k] or k + 1) for k in filled if k not in (item, places))
     remarks += [f"column {name} is not read, and does not affect the result" for name in unread]
     notes += [f"{file}: {remark}" for remark in remarks]
-    return found
+    return capacities
 
 
 def _find_capacity_columns(
@@ -191,5 +191,5 @@ def _respell(places: dict[str, int], known: Sequence[str]) -> dict[str, int]:
 
 
 def _is_misspelling(name: str, known: Sequence[str]) -> bool:
-    stem, *stems = (_SERIAL_LABEL.sub("", normalise_name(each)) for each in (name, *known))
+    stem, *stems = (_SERIAL_LABEL.sub("", normalise_name(spelling)) for spelling in (name, *known))
     return stem not in stems and bool(difflib.get_close_matches(stem, stems, 1, _MISSPELLING_SIMILARITY))

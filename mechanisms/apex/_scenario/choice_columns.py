@@ -113,16 +113,16 @@ def build_answer_table(responses: Responses, options: TableOptions) -> AnswerTab
 
 def find_place_columns(table: AnswerTable) -> list[int]:
     """Return the indices of the alternatives' columns if the cells hold places such as "2nd"."""
-    found = [k for k, column in table.columns.items() if any(map(cell_words.parse_rank_cell, column))]
-    cells = cell_words.drop_blanks(cell for k in found for cell in table.columns[k])
+    place_columns = [k for k, column in table.columns.items() if any(map(cell_words.parse_rank_cell, column))]
+    cells = cell_words.drop_blanks(cell for k in place_columns for cell in table.columns[k])
     places = [cell for cell in cells if cell_words.parse_rank_cell(cell)]
-    if table.cells == "choices" or len(found) < 2 or 2 * len(places) <= len(cells):
+    if table.cells == "choices" or len(place_columns) < 2 or 2 * len(places) <= len(cells):
         return []
-    found += find_grid_siblings(table.header, found)
+    place_columns += find_grid_siblings(table.header, place_columns)
     return [
         k
         for k, column in table.columns.items()
-        if table.selected or k in found or any(map(cell_words.is_rejection, column))
+        if table.selected or k in place_columns or any(map(cell_words.is_rejection, column))
     ]
 
 
@@ -336,8 +336,8 @@ def _may_name_voters(table: AnswerTable, k: int) -> bool:
 def _may_name_choices(table: AnswerTable, used: Sequence[int]) -> bool:
     """Return whether the cells can be the numbers of items: whole numbers that hardly any row repeats."""
     rows = table.list_answers(used)
-    odd = sum(len(set(row)) < len(row) or not all(map(_WHOLE_NUMBER.fullmatch, row)) for row in rows)
-    return any(rows) and odd <= max(1, len(rows) // 10) and odd < len(rows)
+    misfits = sum(len(set(row)) < len(row) or not all(map(_WHOLE_NUMBER.fullmatch, row)) for row in rows)
+    return any(rows) and misfits <= max(1, len(rows) // 10) and misfits < len(rows)
 
 
 def _order_by_header(table: AnswerTable, parse: Callable[[str], int | None]) -> list[int]:

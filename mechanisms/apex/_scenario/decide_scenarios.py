@@ -31,13 +31,13 @@ _MANY_AGENTS = 100
 
 def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that chooses one alternative for all voters."""
-    found = read_preferences(arguments.files[0], arguments, notes)
-    environment: dict[str, object] = {"kind": "alternatives", "alternatives": list(found.names)}
-    if found.ticks:
-        ids = assign_agent_ids(sorted(found.scores))
-        environment["stated_ranks"] = {ids[i]: ticks for i, ticks in found.ticks.items()}
-    if arguments.rule != "total" and (dominated := find_dominated(found.scores.values())):
-        environment["excluded"] = names = [found.names[k] for k in dominated]
+    preferences = read_preferences(arguments.files[0], arguments, notes)
+    environment: dict[str, object] = {"kind": "alternatives", "alternatives": list(preferences.names)}
+    if preferences.ticks:
+        ids = assign_agent_ids(sorted(preferences.scores))
+        environment["stated_ranks"] = {ids[i]: ticks for i, ticks in preferences.ticks.items()}
+    if arguments.rule != "total" and (dominated := find_dominated(preferences.scores.values())):
+        environment["excluded"] = names = [preferences.names[k] for k in dominated]
         notes.append(
             f"{format_name_list(names)} cannot win: another alternative is as good for all voters, "
             "and better for some"
@@ -45,19 +45,21 @@ def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, o
     # Run the bidding rounds one after another (lag 1). Overlapping rounds would hide network latency, but
     # there is none, because all agents run in one process. Overlapping would only raise the agents' regret,
     # by making them bid on older information.
-    return _assemble_scenario(found.scores, environment, {"name": "apex-voting", "rule": "steady", "lag": 1})
+    return _assemble_scenario(
+        preferences.scores, environment, {"name": "apex-voting", "rule": "steady", "lag": 1}
+    )
 
 
 def build_allocation_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that gives each agent at most one item."""
-    places = parse_capacities(arguments.capacity, arguments.encoding)
-    found = read_preferences(arguments.files[0], arguments, notes, capacities=places)
-    items, scores = list(found.names), found.scores
-    capacities = places.count_places(items, len(scores), notes)
-    forbidden = _collect_forbidden_pairs(arguments, found.unranked, scores, items)
+    capacity_options = parse_capacities(arguments.capacity, arguments.encoding)
+    preferences = read_preferences(arguments.files[0], arguments, notes, capacities=capacity_options)
+    items, scores = list(preferences.names), preferences.scores
+    capacities = capacity_options.count_places(items, len(scores), notes)
+    forbidden = _collect_forbidden_pairs(arguments, preferences.unranked, scores, items)
     ids = assign_agent_ids(sorted(scores))
     stated = {
-        ids[i]: rank_choices(dict(zip(items, row, strict=True)), found.unranked[i], items)
+        ids[i]: rank_choices(dict(zip(items, row, strict=True)), preferences.unranked[i], items)
         for i, row in scores.items()
     }
     nothing = {name: _score_below_worst(row) for name, row in scores.items()}
@@ -65,7 +67,7 @@ def build_allocation_scenario(arguments: Namespace, notes: list[str]) -> dict[st
     scores = _add_item_for_nothing(environment, scores, nothing, notes)
     # Double the rounds if there are more items than agents. With many items, adjacent ranks differ little in
     # utility, so bids need longer to rise to their final level.
-    rounds = 2 * _DEFAULT_ROUNDS if len(found.names) > len(scores) else _DEFAULT_ROUNDS
+    rounds = 2 * _DEFAULT_ROUNDS if len(preferences.names) > len(scores) else _DEFAULT_ROUNDS
     _announce_long_lottery(arguments, len(scores), notes)
     mechanism = {"name": "apex-allocation", "rule": "hold", "rounds": rounds}
     return _assemble_scenario(scores, {"kind": "items", **environment}, mechanism)
@@ -133,12 +135,12 @@ class _PartnerRatings:
         if absent := [name for name in partners if name not in columns.values()]:
             notes.append(f"{file}: nobody rates {format_name_list(absent)}; they get each row's lowest score")
         for agent, row in side.scores.items():
-            given = dict(zip(columns.values(), row, strict=True))
-            self.scores[agent] = [given.get(name, min(row)) for name in partners]
-            self.alone[agent] = given.pop("alone", _score_below_worst(row))
+            stated = dict(zip(columns.values(), row, strict=True))
+            self.scores[agent] = [stated.get(name, min(row)) for name in partners]
+            self.alone[agent] = stated.pop("alone", _score_below_worst(row))
             declined = [columns[name] for name in side.unranked[agent] if columns[name] != "alone"]
             self.unranked[agent] = declined + absent
-            self.ranks[agent] = rank_choices(given, self.unranked[agent], partners)
+            self.ranks[agent] = rank_choices(stated, self.unranked[agent], partners)
 
     def sum_pair_scores(self, hosts: list[str], guests: list[str]) -> dict[str, list[float]]:
         """Return for each guest the sum of both sides' scores with each host.
@@ -203,27 +205,29 @@ def _allocate_partners(
         forbidden: pairs of names, in either order.
     """
     scores = ratings.sum_pair_scores(hosts, guests)
-    one, other = (path.name for path in arguments.files)
-    places = parse_capacities(arguments.capacity, arguments.encoding)
-    if unknown := places.find_unchosen_items(hosts, notes, complete=True):
-        raise invalid("--capacity", f"got {format_for_error(unknown[0])}", f"the name of a row of {one}")
+    host_file, guest_file = (path.name for path in arguments.files)
+    capacity_options = parse_capacities(arguments.capacity, arguments.encoding)
+    if unknown := capacity_options.find_unchosen_items(hosts, notes, complete=True):
+        raise invalid(
+            "--capacity", f"got {format_for_error(unknown[0])}", f"the name of a row of {host_file}"
+        )
     notes.append(
-        f"each row of {other} gets one partner, and --capacity limits how many each row "
-        f"of {one} takes; a pair's score is the sum of both sides' scores"
+        f"each row of {guest_file} gets one partner, and --capacity limits how many each row "
+        f"of {host_file} takes; a pair's score is the sum of both sides' scores"
     )
-    banned: dict[str, list[str]] = {}
+    forbidden_hosts: dict[str, list[str]] = {}
     for pair in ((name, partner) for name, partners in forbidden.items() for partner in partners):
         guest, host = pair if pair[0] in scores else pair[::-1]
         if guest not in scores or host in scores:
             raise invalid("--forbid", f"{guest} and {host} are in the same file", "one name from each")
-        banned.setdefault(guest, []).append(host)
+        forbidden_hosts.setdefault(guest, []).append(host)
     environment = {
         "kind": "items",
         "items": hosts,
         "heading": "partner",
-        "capacities": places.count_places(hosts, len(scores), notes),
+        "capacities": capacity_options.count_places(hosts, len(scores), notes),
         "stated_ranks": {i: ratings.ranks[name] for name, i in assign_agent_ids(sorted(scores)).items()},
-        **({"forbidden": banned} if banned else {}),
+        **({"forbidden": forbidden_hosts} if forbidden_hosts else {}),
     }
     if ratings.rates_alone:
         nothing = ratings.alone
@@ -277,17 +281,17 @@ def _collect_forbidden_pairs(
     return {"forbidden": pairs} if pairs else {}
 
 
-def _find_known_spelling(name: str, known: Collection[str], where: str) -> str:
+def _find_known_spelling(name: str, known: Collection[str], source: str) -> str:
     """Return the known spelling of a name, ignoring letter case and accents if that is unambiguous."""
-    found = (
+    match = (
         name
         if name in known
-        else index_by_normalised_name((each, each) for each in known).get(normalise_name(name))
+        else index_by_normalised_name((spelling, spelling) for spelling in known).get(normalise_name(name))
     )
-    if found is None:
+    if match is None:
         raise invalid(
-            where,
+            source,
             f"got {format_for_error(name)}",
             f"one of {format_name_list(list(known))}{did_you_mean(name, known)}",
         )
-    return found
+    return match

@@ -64,7 +64,7 @@ class Alternatives(Environment):
         first = next(iter(typed_inputs(own).values()))
         names = first["names"]
         excluded = {"excluded": [names[k] for k in first["excluded"]]} if "excluded" in first else {}
-        scores = {i: o["scores"] for i, o in typed_inputs(own).items()}
+        scores = {i: private_input["scores"] for i, private_input in typed_inputs(own).items()}
         stated = to_stated_ranks_setting(typed_inputs(own))
         return {
             "environment": {"kind": self.kind, "alternatives": names, **excluded, **stated, "scores": scores}
@@ -74,7 +74,9 @@ class Alternatives(Environment):
         """Return for every agent the lottery that always picks the alternative with the largest sum of
         utilities. Ties go to the alternative listed first.
         """
-        rows = [normalise_scores(own["scores"]) for own in typed_inputs(game.private).values()]
+        rows = [
+            normalise_scores(private_input["scores"]) for private_input in typed_inputs(game.private).values()
+        ]
         candidates = list_candidates(next(iter(typed_inputs(game.private).values())))
         chosen = np.eye(len(rows[0]))[max(candidates, key=np.sum(rows, axis=0).item)].tolist()
         return dict.fromkeys(game.private, chosen)
@@ -94,43 +96,43 @@ class Alternatives(Environment):
         return _build_names_legend("alternative", game)
 
 
-def _resolve_excluded(given: Sequence[str] | None, names: Sequence[str]) -> dict[str, list[int]]:
+def _resolve_excluded(excluded: Sequence[str] | None, names: Sequence[str]) -> dict[str, list[int]]:
     """Return the entry that ``environment.excluded`` adds to each voter's input."""
-    if not given:
+    if not excluded:
         return {}
-    if unknown := [name for name in given if name not in names]:
+    if unknown := [name for name in excluded if name not in names]:
         expected = f"one of {format_name_list(names)}{did_you_mean(unknown[0], names)}"
         raise invalid("environment.excluded", f"no alternative {format_for_error(unknown[0])}", expected)
-    if set(given) == set(names):
+    if set(excluded) == set(names):
         raise invalid("environment.excluded", "names all alternatives", "at least one that can win")
-    return {"excluded": [k for k, name in enumerate(names) if name in given]}
+    return {"excluded": [k for k, name in enumerate(names) if name in excluded]}
 
 
 def _read_scores(
-    spec: Scenario, graph: nx.DiGraph, folder: Path
+    scenario: Scenario, graph: nx.DiGraph, folder: Path
 ) -> tuple[tuple[str, ...], dict[str, list[float]]]:
     """Return the column names and each agent's scores from ``environment.file``. Store the voters' names and
     any notices about the file in the graph's attributes.
     """
-    environment = spec.environment
+    environment = scenario.environment
     agents = tuple(graph)
     labels = graph.graph.get("labels", {})
     path = folder / environment.file
-    found = preference_files.read_preference_file(
+    preference_file = preference_files.read_preference_file(
         path,
         environment.columns,
         decimal=environment.decimal,
         encoding=environment.encoding,
         sheet=environment.sheet,
     )
-    notes = list(found.notes)
-    if find_row_like_ranks([row for _, row in found.table]) is not None:
+    notes = list(preference_file.notes)
+    if find_row_like_ranks([row for _, row in preference_file.table]) is not None:
         notes.append("the rows count 1, 2, ... like ranks, but are read as scores, so higher is better")
-    voters = preference_files.match_voters_by_name(found, path.name, agents, labels)
+    voters = preference_files.match_voters_by_name(preference_file, path.name, agents, labels)
     if voters is None:
-        count = len(found.table) or sum(many for many, _ in found.orders)
+        count = len(preference_file.table) or sum(voter_count for voter_count, _ in preference_file.orders)
         voters = preference_files.assign_voters_in_order(
-            found, path.name, agents, environment.ranks, spec.seed
+            preference_file, path.name, agents, environment.ranks, scenario.seed
         )
         if count > len(agents):
             if environment.sample is False:
@@ -141,30 +143,32 @@ def _read_scores(
                     expected,
                 )
             notes.append(
-                f"a sample of {len(agents)} of {count} voters takes part (seed {spec.seed}); "
+                f"a sample of {len(agents)} of {count} voters takes part (seed {scenario.seed}); "
                 f"topology.agents = {count} includes everybody"
             )
         if names := {i: name for i, (name, _) in voters.items() if name}:
-            column = format_for_error(found.voter_column or 1)
+            column = format_for_error(preference_file.voter_column or 1)
             notes.append(
                 f"column {column} names the voters; they are {format_name_list(agents)} in the order of rows"
             )
             graph.graph["labels"] = labels or names
     graph.graph["notes"] = (*graph.graph.get("notes", ()), *(f"{path.name}: {note}" for note in notes))
-    return found.names, {i: scores for i, (_, scores) in voters.items()}
+    return preference_file.names, {i: scores for i, (_, scores) in voters.items()}
 
 
 def _resolve_capacities(
-    given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int, *, total: bool
+    capacities: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int, *, total: bool
 ) -> list[int]:
     """Return how many agents each item can take, and check that there is room for all agents."""
     key = "environment.capacities"
-    if isinstance(given, dict):
-        if unknown := [name for name in given if name not in items]:
+    if isinstance(capacities, dict):
+        if unknown := [name for name in capacities if name not in items]:
             expected = f"one of {format_name_list(items)}{did_you_mean(unknown[0], items)}"
             raise invalid(key, f"no item {format_for_error(unknown[0])}", expected)
-        given = [given.get(name, 1) for name in items]
-    counts = given if isinstance(given, list) else [1 if given is None else given] * len(items)
+        capacities = [capacities.get(name, 1) for name in items]
+    counts = (
+        capacities if isinstance(capacities, list) else [1 if capacities is None else capacities] * len(items)
+    )
     if len(counts) != len(items):
         raise invalid(
             key, f"got {len(counts)} numbers", f"{len(items)}, one for each of {format_name_list(items)}"
@@ -174,8 +178,8 @@ def _resolve_capacities(
     if places < agents:
         example = f"capacities = {-(-agents // len(items))}"
         raise invalid(key, got, f"a place for every agent: set {example}, or add an item for getting nothing")
-    if places > (most := size_limits.max_places(len(items), total=total)):
-        raise invalid(key, got, f"at most {most} places" + ("" if total else ', or the rule "total"'))
+    if places > (max_places := size_limits.max_places(len(items), total=total)):
+        raise invalid(key, got, f"at most {max_places} places" + ("" if total else ', or the rule "total"'))
     return counts
 
 
@@ -198,8 +202,8 @@ def given_or_sampled_scores(
     """
     if isinstance(scores, Uniform):
         rng, (low, high) = np.random.default_rng(seed), scores.uniform
-        alike = common * rng.uniform(low, high, width) if common else 0.0
-        drawn = alike + (1.0 - common) * rng.uniform(low, high, (len(agents), width))
+        common_term = common * rng.uniform(low, high, width) if common else 0.0
+        drawn = common_term + (1.0 - common) * rng.uniform(low, high, (len(agents), width))
         return dict(zip(agents, drawn.tolist(), strict=True))
     key = "environment.scores"
     problems = [
@@ -262,10 +266,11 @@ class Items(Environment):
         capacities = _resolve_capacities(environment.capacities, items, len(agents), total=total)
         public = {"names": list(items), **({"capacities": capacities} if set(capacities) != {1} else {})}
         public |= {"heading": environment.heading} if environment.heading else {}
-        banned = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
+        forbidden = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
         ranks = read_stated_ranks(environment.stated_ranks, rows)
         return {
-            i: {"family": "scores", "scores": row, **public, **banned, **ranks[i]} for i, row in rows.items()
+            i: {"family": "scores", "scores": row, **public, **forbidden, **ranks[i]}
+            for i, row in rows.items()
         }
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
@@ -279,7 +284,7 @@ class Items(Environment):
             "environment": {
                 "kind": self.kind,
                 **named,
-                "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
+                "scores": {i: private_input["scores"] for i, private_input in typed_inputs(own).items()},
             }
         }
 
@@ -320,26 +325,28 @@ class Partners(Environment):
             Invalid: if the scores are invalid or a side is empty.
         """
         environment, agents = spec.environment, tuple(graph)
-        scores, one = environment.scores, environment.side or agents[: len(agents) // 2]
-        given = () if isinstance(scores, Uniform) else tuple(scores)
-        for key, named in (("side", one), ("alone", environment.alone), ("scores", given)):
+        scores, first_side = environment.scores, environment.side or agents[: len(agents) // 2]
+        scored_agents = () if isinstance(scores, Uniform) else tuple(scores)
+        for key, named in (("side", first_side), ("alone", environment.alone), ("scores", scored_agents)):
             if unknown := sorted(set(named) - set(agents)):
-                near = f"one of {format_name_list(agents)}{did_you_mean(unknown[0], agents)}"
-                raise Invalid(Problem(f"environment.{key}", f"no agent {unknown[0]} in the topology", near))
-        sides = [sorted(set(one)), [i for i in agents if i not in one]]
+                expected = f"one of {format_name_list(agents)}{did_you_mean(unknown[0], agents)}"
+                raise Invalid(
+                    Problem(f"environment.{key}", f"no agent {unknown[0]} in the topology", expected)
+                )
+        sides = [sorted(set(first_side)), [i for i in agents if i not in first_side]]
         if not sides[1]:
             raise Invalid(
                 Problem("environment.side", "names all agents", "at least one agent on the other side")
             )
         rows: dict[str, list[float]] = {}
         for k, side in enumerate(sides):
-            theirs = scores if not given else {i: scores[i] for i in given if i in side}
+            side_scores = scores if not scored_agents else {i: scores[i] for i in scored_agents if i in side}
             rows |= given_or_sampled_scores(
-                theirs, side, len(sides[1 - k]), spec.seed + k, environment.common
+                side_scores, side, len(sides[1 - k]), spec.seed + k, environment.common
             )
-        banned = forbidden_pairs.apply_forbidden_partners(spec, graph, rows, sides)
+        forbidden = forbidden_pairs.apply_forbidden_partners(spec, graph, rows, sides)
         alone = {i: {"alone": score} for i, score in environment.alone.items()}
-        public = {**banned, **({"complete": True} if environment.complete else {})}
+        public = {**forbidden, **({"complete": True} if environment.complete else {})}
         ranks = read_stated_ranks(environment.stated_ranks, rows)
         return {
             i: {
@@ -359,8 +366,12 @@ class Partners(Environment):
             "environment": {
                 "kind": self.kind,
                 "side": next(iter(typed_inputs(own).values()))["sides"][0],
-                "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
-                "alone": {i: o["alone"] for i, o in typed_inputs(own).items() if "alone" in o},
+                "scores": {i: private_input["scores"] for i, private_input in typed_inputs(own).items()},
+                "alone": {
+                    i: private_input["alone"]
+                    for i, private_input in typed_inputs(own).items()
+                    if "alone" in private_input
+                },
                 **forbidden_pairs.to_forbidden_setting(next(iter(typed_inputs(own).values()))),
                 **({"complete": True} if spec.environment.complete else {}),
                 **to_stated_ranks_setting(typed_inputs(own)),
@@ -376,10 +387,10 @@ class Partners(Environment):
 
         Entries after the last partner are probabilities of staying unmatched.
         """
-        private = typed_input(own)
-        *row, alone = normalise_scores([*private["scores"], private.get("alone", min(private["scores"]))])
-        known = float(np.dot(row, amounts[: len(row)]))
-        return (known + alone * float(sum(amounts[len(row) :]))) / UNIT
+        typed = typed_input(own)
+        *row, alone = normalise_scores([*typed["scores"], typed.get("alone", min(typed["scores"]))])
+        matched_utility = float(np.dot(row, amounts[: len(row)]))
+        return (matched_utility + alone * float(sum(amounts[len(row) :]))) / UNIT
 
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
@@ -390,10 +401,10 @@ class Partners(Environment):
         )
 
 
-def _build_names_legend(each: str, game: Game) -> Legend:
+def _build_names_legend(label: str, game: Game) -> Legend:
     from vicinal.interface.legend import Legend
 
-    return Legend(names={each: next(iter(typed_inputs(game.private).values()))["names"]})
+    return Legend(names={label: next(iter(typed_inputs(game.private).values()))["names"]})
 
 
 def _optimal_assignment(game: Game) -> Amounts:
@@ -406,8 +417,8 @@ def _optimal_assignment(game: Game) -> Amounts:
         private[agents[0]],
         tuple(normalised_preferences(i, private[i]) for i in agents),
     )
-    column, ones = market.maximise_welfare(), np.eye(len(market.places))
+    column, identity = market.maximise_welfare(), np.eye(len(market.places))
     return {
-        i: market.lottery_in_outcome_order(i, ones[market.assigned_matrix_index(column, i)]).tolist()
+        i: market.lottery_in_outcome_order(i, identity[market.assigned_matrix_index(column, i)]).tolist()
         for i in agents
     }

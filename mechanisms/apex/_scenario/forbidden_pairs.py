@@ -28,7 +28,7 @@ _FORBIDDEN_KEY = "environment.forbidden"
 
 
 def apply_forbidden_items(
-    spec: Scenario,
+    scenario: Scenario,
     graph: nx.DiGraph,
     rows: dict[str, list[float]],
     items: Sequence[str],
@@ -42,16 +42,16 @@ def apply_forbidden_items(
     Raises:
         Invalid: for unknown names, or if some agents have too few permitted places.
     """
-    banned: dict[str, set[int]] = {i: set() for i in rows}
-    for agent, item in _read_forbidden_pairs(spec, graph, {name: name for name in items}, "item"):
-        banned[agent].add(items.index(item))
+    forbidden: dict[str, set[int]] = {i: set() for i in rows}
+    for agent, item in _read_forbidden_pairs(scenario, graph, {name: name for name in items}, "item"):
+        forbidden[agent].add(items.index(item))
     if closed := {k for k, count in enumerate(capacities) if count == 0}:
         _lower_forbidden_scores(rows, dict.fromkeys(rows, closed))
-    if not any(banned.values()):
+    if not any(forbidden.values()):
         return {}
     places = np.minimum(capacities, len(rows))
     permitted = np.zeros((places.sum(), len(items)), np.int64)
-    permitted[: len(rows)] = [[k not in banned[i] for k in range(len(items))] for i in rows]
+    permitted[: len(rows)] = [[k not in forbidden[i] for k in range(len(items))] for i in rows]
     # Check that every agent is sure to get a permitted item. If removing an agent does not shrink the maximum
     # matching of agents to permitted items, then some maximum matching leaves that agent without an item.
     losses = solve_assignment(permitted[:, places > 0], None, places[places > 0]).loss.min(axis=1)
@@ -59,49 +59,51 @@ def apply_forbidden_items(
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
         raise invalid(_FORBIDDEN_KEY, f"leaves too few places for {format_name_list(short)}", expected)
-    _lower_forbidden_scores(rows, banned)
-    return {"forbidden": {i: sorted(banned[i]) for i in sorted(rows) if banned[i]}}
+    _lower_forbidden_scores(rows, forbidden)
+    return {"forbidden": {i: sorted(forbidden[i]) for i in sorted(rows) if forbidden[i]}}
 
 
 def apply_forbidden_partners(
-    spec: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
+    scenario: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
 ) -> dict[str, dict[str, list[int]]]:
     """Apply the scenario's list of pairs of agents that must not be matched.
 
     Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
     scores, give forbidden partners the agent's lowest score.
     """
-    banned: dict[str, set[int]] = {i: set() for i in rows}
-    for one, other in _read_forbidden_pairs(spec, graph, _index_agent_names(graph), "agent"):
-        if (one in sides[0]) == (other in sides[0]):
+    forbidden: dict[str, set[int]] = {i: set() for i in rows}
+    for agent, partner in _read_forbidden_pairs(scenario, graph, _index_agent_names(graph), "agent"):
+        if (agent in sides[0]) == (partner in sides[0]):
             raise invalid(
-                _FORBIDDEN_KEY, f"{one} and {other} are on the same side", "agents on different sides"
+                _FORBIDDEN_KEY, f"{agent} and {partner} are on the same side", "agents on different sides"
             )
-        banned[one].add(sides[other in sides[1]].index(other))
-        banned[other].add(sides[one in sides[1]].index(one))
-    _lower_forbidden_scores(rows, banned)
-    pairs = {i: sorted(banned[i]) for i in sides[0] if banned[i]}
+        forbidden[agent].add(sides[partner in sides[1]].index(partner))
+        forbidden[partner].add(sides[agent in sides[1]].index(agent))
+    _lower_forbidden_scores(rows, forbidden)
+    pairs = {i: sorted(forbidden[i]) for i in sides[0] if forbidden[i]}
     return {"forbidden": pairs} if pairs else {}
 
 
-def to_forbidden_setting(own: ApexInput) -> dict[str, dict[str, list[str]]]:
+def to_forbidden_setting(private_input: ApexInput) -> dict[str, dict[str, list[str]]]:
     """Convert the forbidden pairs in an agent's input back to the format of the scenario setting
     ``environment.forbidden``.
     """
-    if "forbidden" not in own:
+    if "forbidden" not in private_input:
         return {}
-    names = own["sides"][1] if "sides" in own else own["names"]
-    return {"forbidden": {i: [names[k] for k in indices] for i, indices in own["forbidden"].items()}}
+    names = private_input["sides"][1] if "sides" in private_input else private_input["names"]
+    return {
+        "forbidden": {i: [names[k] for k in indices] for i, indices in private_input["forbidden"].items()}
+    }
 
 
 def measure_forbidden_probability(run: FinishedRun) -> dict[str, float]:
     """Measure how far the results violate the forbidden pairs: return the largest probability that an agent
     gets a forbidden item or partner. Return an empty dict if nothing is forbidden.
     """
-    own = next(iter(typed_inputs(run.game.private).values()))
-    pairs = [(i, k) for i, indices in own.get("forbidden", {}).items() for k in indices]
-    if "sides" in own:
-        pairs += [(own["sides"][1][k], own["sides"][0].index(i)) for i, k in pairs]
+    private_input = next(iter(typed_inputs(run.game.private).values()))
+    pairs = [(i, k) for i, indices in private_input.get("forbidden", {}).items() for k in indices]
+    if "sides" in private_input:
+        pairs += [(private_input["sides"][1][k], private_input["sides"][0].index(i)) for i, k in pairs]
     results = typed_results(run.results)
     chances = [x for i, k in pairs if i in results for x in results[i]["allocation"][k : k + 1]]
     return {"forbidden_chance": max(chances, default=0.0)} if pairs else {}
@@ -112,12 +114,12 @@ def _index_agent_names(graph: nx.DiGraph) -> dict[str, str]:
 
 
 def _read_forbidden_pairs(
-    spec: Scenario, graph: nx.DiGraph, targets: Mapping[str, str], kind: str
+    scenario: Scenario, graph: nx.DiGraph, targets: Mapping[str, str], kind: str
 ) -> Iterator[tuple[str, str]]:
-    given, agents = spec.environment.forbidden or {}, _index_agent_names(graph)
-    if given and (spec.defaults == 1 or getattr(spec.mechanism, "regulariser", None)):
+    setting, agents = scenario.environment.forbidden or {}, _index_agent_names(graph)
+    if setting and (scenario.defaults == 1 or getattr(scenario.mechanism, "regulariser", None)):
         raise invalid(_FORBIDDEN_KEY, "given with mechanism.regulariser or defaults = 1", "neither of them")
-    for agent, names in given.items():
+    for agent, names in setting.items():
         for name in names:
             yield _look_up_name(agent, agents, "agent"), _look_up_name(name, targets, kind)
 
@@ -132,8 +134,8 @@ def _look_up_name(name: str, known: Mapping[str, str], kind: str) -> str:
     return known[name]
 
 
-def _lower_forbidden_scores(rows: dict[str, list[float]], banned: Mapping[str, set[int]]) -> None:
+def _lower_forbidden_scores(rows: dict[str, list[float]], forbidden: Mapping[str, set[int]]) -> None:
     """Give forbidden choices the agent's lowest score, so that its favourite is a permitted one."""
     for agent, row in rows.items():
         lowest = min(row)
-        rows[agent] = [lowest if k in banned[agent] else score for k, score in enumerate(row)]
+        rows[agent] = [lowest if k in forbidden[agent] else score for k, score in enumerate(row)]

@@ -133,43 +133,43 @@ def is_name_header(name: str) -> bool:
     return any(pattern.fullmatch(name) for pattern in _VOTER_NAME_HEADERS)
 
 
-def find_voter_names(table: Responses, answers: Sequence[int]) -> VoterNames:
+def find_voter_names(responses: Responses, answers: Sequence[int]) -> VoterNames:
     """Return the voters' names. ``answers`` are the indices of the columns that hold preferences.
 
     Raises:
         Invalid: if a name is missing or repeated.
     """
-    columns = _find_name_columns(table, answers) if table.names is None else table.names
-    names = [" ".join(cells[k] for k in columns).strip() for _, cells in table.body]
+    columns = _find_name_columns(responses, answers) if responses.names is None else responses.names
+    names = [" ".join(cells[k] for k in columns).strip() for _, cells in responses.body]
     if not columns:
         return VoterNames(names, ())
-    heading = table.header[columns[0]]
-    seen: dict[str, int] = {}
-    for (line, _), name in zip(table.body, names, strict=True):
-        first = seen.setdefault(identify_voter(heading, name), line)
+    heading = responses.header[columns[0]]
+    first_lines: dict[str, int] = {}
+    for (line, _), name in zip(responses.body, names, strict=True):
+        first = first_lines.setdefault(identify_voter(heading, name), line)
         if not name or first != line:
-            raise _name_error(table, heading, name, line, first)
+            raise _name_error(responses, heading, name, line, first)
     return VoterNames(names, columns)
 
 
-def _name_error(table: Responses, heading: str, name: str, line: int, first_line: int) -> Invalid:
-    got = f"{table.file}, line {line}: got {format_for_error(name)} in column {format_for_error(heading)}"
+def _name_error(responses: Responses, heading: str, name: str, line: int, first_line: int) -> Invalid:
+    got = f"{responses.file}, line {line}: got {format_for_error(name)} in column {format_for_error(heading)}"
     expected = "a different name in every row"
     if name:
         got += f", as in line {first_line}"
         expected += f", or {KEEP_LAST_HINT}; if these are two people, add an initial or a number to one name"
-    if table.names is None:
+    if responses.names is None:
         expected += "; vicinal decide --names selects another column"
     return table_error(got, expected)
 
 
-def list_naming_notices(table: Responses, answers: Sequence[int], voters: VoterNames) -> list[str]:
+def list_naming_notices(responses: Responses, answers: Sequence[int], voters: VoterNames) -> list[str]:
     """Return a notice if the voters have no names, although an unread column seems to hold them."""
-    if voters.columns or table.names is not None:
+    if voters.columns or responses.names is not None:
         return []
     notice = "no column names the people, so a second response counts as another person"
-    for k, text in enumerate(table.header):
-        cells = [identify_voter(text, cell) for cell in table.column(k) if cell]
+    for k, text in enumerate(responses.header):
+        cells = [identify_voter(text, cell) for cell in responses.column(k) if cell]
         if k not in answers and _MENTIONS_NAME.search(text) and len(set(cells)) > len(cells) / 2:
             repeated = [name for name, count in Counter(cells).items() if count > 1]
             notice += f'; if {format_for_error(text)} names them, change its header to "Name"'
@@ -188,21 +188,21 @@ def identify_voter(header: str, name: str) -> str:
     return unicodedata.normalize("NFKC", name).casefold().rstrip(".")
 
 
-def find_identity_columns(table: Responses) -> tuple[Sequence[int], int | None]:
+def find_identity_columns(responses: Responses) -> tuple[Sequence[int], int | None]:
     """Return the columns that identify a person by their headers or by ``--names``, and the column of email
     addresses.
 
     Addresses take precedence over ids, because forms also number their responses.
     """
-    columns = {k: table.column(k) for k in range(len(table.header))}
-    agent, first, last, name, identifier, email = _classify_name_columns(table.header, columns)
+    columns = {k: responses.column(k) for k in range(len(responses.header))}
+    agent, first, last, name, identifier, email = _classify_name_columns(responses.header, columns)
     email = [k for k in email if any("@" in cell for cell in columns[k])]
     guessed = [*agent, *name][:1] or [*first[:1], *last[:1]] or [*email, *identifier][:1]
     address = next(iter(email), None)
-    if table.names is None:
+    if responses.names is None:
         return guessed, address
-    numbers_responses = any(k in identifier and _are_all_different(columns[k]) for k in table.names)
-    return (guessed if numbers_responses else table.names), address
+    numbers_responses = any(k in identifier and _are_all_different(columns[k]) for k in responses.names)
+    return (guessed if numbers_responses else responses.names), address
 
 
 def _classify_name_columns(header: Sequence[str], columns: Mapping[int, Sequence[str]]) -> list[list[int]]:
@@ -227,12 +227,12 @@ def _asks_about_role(cells: Sequence[str], names: Sequence[str]) -> bool:
     return 2 * len(answers) <= len(set(names))
 
 
-def _find_name_columns(table: Responses, answers: Sequence[int]) -> tuple[int, ...]:
+def _find_name_columns(responses: Responses, answers: Sequence[int]) -> tuple[int, ...]:
     """Return the indices of the columns that name the voters: the single most suitable column, or the two
     columns of first and last names. Return an empty tuple if there is no such column.
     """
-    header = table.header
-    others = {k: table.column(k) for k in range(len(header)) if k not in answers}
+    header = responses.header
+    others = {k: responses.column(k) for k in range(len(header)) if k not in answers}
     agent, first, last, name, identifier, email = _classify_name_columns(header, others)
     if first and last and not agent and not name:
         return first[0], last[0]
@@ -243,7 +243,7 @@ def _find_name_columns(table: Responses, answers: Sequence[int]) -> tuple[int, .
         k for k in others if k < min(answers, default=1) and can_hold_preferences(header[k], others[k])
     ]
     distinct = [k for k in sorted([*leading, *first, *last]) if _are_all_different(others[k])]
-    if table.is_handmade and 0 in distinct:
+    if responses.is_handmade and 0 in distinct:
         # As in Doodle's export, a repeated "Room no." beside the names is an answer, and no second response.
         identifier = [k for k in identifier if _are_all_different(others[k])]
     return tuple([*agent, *name, *identifier, *distinct, *email][:1])

@@ -44,9 +44,9 @@ def _find_stated_header(rows: Rows, headings: Sequence[str]) -> int | None:
     for k in list_header_candidates(rows):
         if is_qualtrics_export(rows[k + 1 : k + 3]):
             return k
-    whole = (k for k, (_, cells) in enumerate(rows) if set(headings) <= set(cells))
+    exact = (k for k, (_, cells) in enumerate(rows) if set(headings) <= set(cells))
     partial = (k for k in list_header_candidates(rows) if _holds_headings_apart(rows[k][1], headings))
-    return next(whole, next(partial, None))
+    return next(exact, next(partial, None))
 
 
 def _find_header_of_selected_columns(rows: Rows, headings: Sequence[str]) -> int | None:
@@ -100,7 +100,7 @@ def holds_headings(cells: Sequence[str], headings: Sequence[str]) -> bool:
 def _holds_headings_apart(cells: Sequence[str], headings: Sequence[str]) -> bool:
     """Return whether a row holds the headings in separate cells, unlike a title such as "Lake or Hill?"."""
     matches = [match_heading(cells, heading) for heading in headings]
-    return all(matches) and len({k for found in matches for k in found}) >= len(headings)
+    return all(matches) and len({k for columns in matches for k in columns}) >= len(headings)
 
 
 def is_qualtrics_export(body: Rows) -> bool:

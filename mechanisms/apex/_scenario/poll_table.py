@@ -33,12 +33,12 @@ class _Marks:
     """The scores of the words in a poll's cells.
 
     Attributes:
-        given: the user's score for each word.
+        stated: the user's score for each word.
     """
 
-    def __init__(self, given: Mapping[str, float]) -> None:
-        self.given = given
-        self._given_scores = {_normalise_mark(word): score for word, score in given.items()}
+    def __init__(self, stated: Mapping[str, float]) -> None:
+        self.stated = stated
+        self._given_scores = {_normalise_mark(word): score for word, score in stated.items()}
         self._scores = _POLL_MARKS | self._given_scores
 
     def score(self, cell: str) -> float | None:
@@ -60,13 +60,13 @@ class _Poll:
         scores: the score of each distinct cell in them, or None for an unknown word.
     """
 
-    table: Responses
+    responses: Responses
     used: list[int]
     scores: dict[str, float | None]
 
     def list_answers(self) -> list[list[str]]:
         """Return each voter's cells for the alternatives."""
-        return [[row[k] for k in self.used] for _, row in self.table.body]
+        return [[row[k] for k in self.used] for _, row in self.responses.body]
 
 
 def parse_poll(file: str, text: str, options: TableOptions, notes: list[str]) -> PreferenceFile | None:
@@ -79,16 +79,16 @@ def parse_poll(file: str, text: str, options: TableOptions, notes: list[str]) ->
     """
     marks = _Marks(options.cells if isinstance(options.cells, Mapping) else {})
     responses = read_poll_responses(file, text, options, notes)
-    table = responses.padded()
-    used = table.selected or _find_mark_columns(table, marks)
-    if marks.given and _starts_with_row_of_times(table.body, used, marks):
-        notes.append(f"line {table.body[0][0]} holds dates or times instead of marks, and is left out")
-        table = replace(table, body=table.body[1:])
+    padded = responses.padded()
+    used = padded.selected or _find_mark_columns(padded, marks)
+    if marks.stated and _starts_with_row_of_times(padded.body, used, marks):
+        notes.append(f"line {padded.body[0][0]} holds dates or times instead of marks, and is left out")
+        padded = replace(padded, body=padded.body[1:])
     if len(used) < 2:
         return None
-    cells = sorted({row[k] for _, row in table.body for k in used})
-    poll = _Poll(table, used, {cell: marks.score(cell) for cell in cells})
-    is_poll = any(map(marks.is_given, cells)) if marks.given else _check_unnamed_marks(poll)
+    cells = sorted({row[k] for _, row in padded.body for k in used})
+    poll = _Poll(padded, used, {cell: marks.score(cell) for cell in cells})
+    is_poll = any(map(marks.is_given, cells)) if marks.stated else _check_unnamed_marks(poll)
     if not is_poll:
         return None
     _reject_stray_lines(file, responses.body)
@@ -97,28 +97,30 @@ def parse_poll(file: str, text: str, options: TableOptions, notes: list[str]) ->
 
 def _tabulate(poll: _Poll, marks: _Marks, notes: list[str]) -> PreferenceFile:
     """Return each voter's scores, with notices on the marks and on the unread columns."""
-    names = tuple(poll.table.header[k] for k in poll.used)
+    names = tuple(poll.responses.header[k] for k in poll.used)
     if twice := [name for name, count in Counter(names).items() if count > 1]:
-        got = f"{poll.table.file}: got {format_for_error(twice[0])} twice"
+        got = f"{poll.responses.file}: got {format_for_error(twice[0])} twice"
         raise form_export.table_error(got, "different alternatives")
-    voters = form_export.find_voter_names(poll.table, poll.used)
+    voters = form_export.find_voter_names(poll.responses, poll.used)
     notes += _describe_marks(poll.scores, marks)
-    for k, name in enumerate(poll.table.header):
-        if k not in (*poll.used, *voters.columns) and (name or any(row[k] for _, row in poll.table.body)):
-            notes.append(_describe_unread_column(poll.table, k, marks))
+    for k, name in enumerate(poll.responses.header):
+        if k not in (*poll.used, *voters.columns) and (name or any(row[k] for _, row in poll.responses.body)):
+            notes.append(_describe_unread_column(poll.responses, k, marks))
     rows = (tuple(poll.scores[cell] or 0.0 for cell in cells) for cells in poll.list_answers())
     table = tuple(zip(voters.names, rows, strict=True))
     counted = {cell: score for cell, score in poll.scores.items() if score}
-    options = poll.table.state_reading(voters, poll.used, marks.given or counted or "scores")
+    options = poll.responses.state_reading(voters, poll.used, marks.stated or counted or "scores")
     return PreferenceFile(names, table=table, notes=tuple(notes), marks=True, options=options)
 
 
-def _describe_unread_column(table: Responses, k: int, marks: _Marks) -> str:
+def _describe_unread_column(responses: Responses, k: int, marks: _Marks) -> str:
     """Return a notice for a column. With numbers as marks, one that is mostly 0 may be an alternative, or
     another question such as the number of guests.
     """
-    notice = f"column {format_for_error(table.header[k] or k + 1)} is not read"
-    if not table.selected and any(cell.isdecimal() and marks.is_given(cell) for cell in table.column(k)):
+    notice = f"column {format_for_error(responses.header[k] or k + 1)} is not read"
+    if not responses.selected and any(
+        cell.isdecimal() and marks.is_given(cell) for cell in responses.column(k)
+    ):
         return f"{notice}, although it holds some marks; if it is an alternative, list it in --columns"
     return notice
 
@@ -129,7 +131,7 @@ def _describe_marks(scores: Mapping[str, float | None], marks: _Marks) -> list[s
         f"{format_for_error(cell) if cell else 'an empty cell'} as {x or 0:g}" for cell, x in scores.items()
     )
     present = set(map(_normalise_mark, scores))
-    absent = [word for word in marks.given if _normalise_mark(word) not in present]
+    absent = [word for word in marks.stated if _normalise_mark(word) not in present]
     return [
         f"the marks are read as scores: {', '.join(values)}",
         *(f"no cell holds {format_for_error(word)}" for word in absent),
@@ -159,7 +161,7 @@ def _normalise_mark(word: str) -> str:
     return normalise_name(word).rstrip(".!")
 
 
-def _find_mark_columns(table: Responses, marks: _Marks) -> list[int]:
+def _find_mark_columns(responses: Responses, marks: _Marks) -> list[int]:
     """Return the columns that hold marks: mostly known words, or words that occur in several columns.
 
     In a Doodle export, each column counts that has a header and does not describe the voter. A sheet that
@@ -167,20 +169,20 @@ def _find_mark_columns(table: Responses, marks: _Marks) -> list[int]:
     """
     columns = {
         k: [cell for cell in cells if cell]
-        for k, cells in table.list_other_columns().items()
-        if table.header[k] and form_export.can_hold_preferences(table.header[k], cells)
+        for k, cells in responses.list_other_columns().items()
+        if responses.header[k] and form_export.can_hold_preferences(responses.header[k], cells)
     }
-    if table.is_export:
+    if responses.is_export:
         return list(columns)
     spread = Counter(cell for cells in columns.values() for cell in set(cells))
     shared_words = {cell for cell, count in spread.items() if count > 1 and not holds_numbers([cell])}
-    found = [
+    mark_columns = [
         k
         for k, cells in columns.items()
-        if (_holds_mostly_marks(cells, marks, shared_words) if cells else table.is_handmade)
+        if (_holds_mostly_marks(cells, marks, shared_words) if cells else responses.is_handmade)
     ]
-    grid = [k for k in form_export.find_grid_siblings(table.header, found) if k in columns]
-    return grid if len(grid) > 1 else found
+    grid = [k for k in form_export.find_grid_siblings(responses.header, mark_columns) if k in columns]
+    return grid if len(grid) > 1 else mark_columns
 
 
 def _holds_mostly_marks(cells: Sequence[str], marks: _Marks, shared_words: Collection[str]) -> bool:
@@ -197,10 +199,10 @@ def _check_unnamed_marks(poll: _Poll) -> bool:
     Raises:
         Invalid: if it is a poll with other marks.
     """
-    asks_for_choices = any(cell_words.parse_choice_header(poll.table.header[k]) for k in poll.used)
+    asks_for_choices = any(cell_words.parse_choice_header(poll.responses.header[k]) for k in poll.used)
     if asks_for_choices or holds_numbers(list(poll.scores)):
         return False
-    familiar = poll.table.is_export or any(_normalise_mark(cell) in _POLL_MARKS for cell in poll.scores)
+    familiar = poll.responses.is_export or any(_normalise_mark(cell) in _POLL_MARKS for cell in poll.scores)
     if None not in poll.scores.values():
         return familiar
     if familiar or _says_yes_in_another_language(poll) or cell_words.often_repeat(poll.list_answers()):
@@ -220,11 +222,14 @@ def _says_yes_in_another_language(poll: _Poll) -> bool:
 def _unknown_marks_error(poll: _Poll) -> Invalid:
     unknown = [cell for cell, score in poll.scores.items() if score is None]
     line, k, cell = next(
-        (line, k, row[k]) for line, row in poll.table.body for k in poll.used if poll.scores[row[k]] is None
+        (line, k, row[k])
+        for line, row in poll.responses.body
+        for k in poll.used
+        if poll.scores[row[k]] is None
     )
     expected = (
         f"yes, no, maybe or x, or --cells with the scores of "
         f"{format_name_list(list(map(format_for_error, unknown)))}, as in --cells Ja=1,Vielleicht=0.5; "
         "unknown words then count 0, and --columns selects the alternatives"
     )
-    return form_export.cell_error(poll.table.file, line, poll.table.header[k], cell, expected)
+    return form_export.cell_error(poll.responses.file, line, poll.responses.header[k], cell, expected)

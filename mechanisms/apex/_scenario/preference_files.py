@@ -84,20 +84,20 @@ def ranking_to_scores(
         scores = [1.0 / (k + 1) for k in range(places)]
     else:
         scores = [float(score) for score in ranks]
-    found, taken = [0.0] * count, 0
+    alternative_scores, taken = [0.0] * count, 0
     ranked = {alternative for place in order for alternative in place}
     rest = tuple(k for k in range(count) if k not in ranked)
     if categories:
         for place, score in zip((*order, rest), (*scores, scores[-1]), strict=False):
             for alternative in place:
-                found[alternative] = score
-        return found
+                alternative_scores[alternative] = score
+        return alternative_scores
     for place in (*order, rest):
         shared = scores[taken : taken + len(place)]
         for alternative in place:
-            found[alternative] = sum(shared) / len(shared)
+            alternative_scores[alternative] = sum(shared) / len(shared)
         taken += len(place)
-    return found
+    return alternative_scores
 
 
 def read_preference_file(
@@ -143,8 +143,8 @@ def read_preference_file(
     ):
         if value is not None:
             raise invalid(key, f"given for {path.name}", "it only with a .csv file or a workbook")
-    found = _parse_preflib(path, text)
-    return replace(found, notes=(*notes, *found.notes))
+    preference_file = _parse_preflib(path, text)
+    return replace(preference_file, notes=(*notes, *preference_file.notes))
 
 
 def read_text(path: Path, notes: list[str], encoding: str | None, sheet: str | None) -> str:
@@ -175,64 +175,69 @@ def read_agent_scores(
     Raises:
         Invalid: if the file is malformed, has fewer voters than agents, or does not match ``ranks``.
     """
-    found = read_preference_file(path)
-    voters = match_voters_by_name(found, path.name, agents, {}) or assign_voters_in_order(
-        found, path.name, agents, ranks, seed
+    preference_file = read_preference_file(path)
+    voters = match_voters_by_name(preference_file, path.name, agents, {}) or assign_voters_in_order(
+        preference_file, path.name, agents, ranks, seed
     )
-    return found.names, {i: scores for i, (_, scores) in voters.items()}
+    return preference_file.names, {i: scores for i, (_, scores) in voters.items()}
 
 
 def match_voters_by_name(
-    found: PreferenceFile, where: str, agents: Sequence[str], labels: Mapping[str, str]
+    preference_file: PreferenceFile, file: str, agents: Sequence[str], labels: Mapping[str, str]
 ) -> dict[str, tuple[str, list[float]]] | None:
     """Match the voters named in a file to agents by id or label, and return agent -> (voter name, scores).
     Return None if the file does not name the agents.
     """
     known = {label: i for i, label in labels.items()} | {i: i for i in agents}
     folded = {normalise_name(name) for name in known}
-    names = [name for name, _ in found.table]
-    if found.voter_column.casefold() != "agent" and not any(normalise_name(name) in folded for name in names):
+    names = [name for name, _ in preference_file.table]
+    if preference_file.voter_column.casefold() != "agent" and not any(
+        normalise_name(name) in folded for name in names
+    ):
         return None
     similar = index_by_normalised_name(known.items())
     known = {name: similar[normalise_name(name)] for name in names if normalise_name(name) in similar} | known
-    if strange := sorted(set(names) - set(known)):
-        near = f"one of {format_name_list(agents)}{did_you_mean(strange[0], known)}"
-        raise Invalid(Problem(FILE_KEY, f"{where}: no agent {strange[0]} in the topology", near))
-    named = {known[name]: (name, list(scores)) for name, scores in found.table}
+    if unknown := sorted(set(names) - set(known)):
+        expected = f"one of {format_name_list(agents)}{did_you_mean(unknown[0], known)}"
+        raise Invalid(Problem(FILE_KEY, f"{file}: no agent {unknown[0]} in the topology", expected))
+    named = {known[name]: (name, list(scores)) for name, scores in preference_file.table}
     if missing := [i for i in agents if i not in named]:
         raise Invalid(
-            Problem(FILE_KEY, f"{where}: no row for {format_name_list(missing)}", "a row for every agent")
+            Problem(FILE_KEY, f"{file}: no row for {format_name_list(missing)}", "a row for every agent")
         )
     if twice := [name for name in names if named[known[name]][0] != name]:
-        raise Invalid(Problem(FILE_KEY, f"{where}: two rows for {twice[0]}", "one row for every agent"))
+        raise Invalid(Problem(FILE_KEY, f"{file}: two rows for {twice[0]}", "one row for every agent"))
     return {i: named[i] for i in agents}
 
 
 def assign_voters_in_order(
-    found: PreferenceFile, where: str, agents: Sequence[str], ranks: str | Sequence[float], seed: int
+    preference_file: PreferenceFile, file: str, agents: Sequence[str], ranks: str | Sequence[float], seed: int
 ) -> dict[str, tuple[str, list[float]]]:
     """Assign a file's voters to agents in file order, and return agent -> (voter name, scores). If there are
     more voters than agents, use a random sample of the voters.
     """
-    width = len(found.names)
-    places = found.categories or width
+    width = len(preference_file.names)
+    places = preference_file.categories or width
     if not isinstance(ranks, str) and len(ranks) != places:
         raise Invalid(
             Problem("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each rank")
         )
-    ends = np.cumsum([count for count, _ in found.orders])
-    voters = len(found.table) or int(ends[-1])
+    ends = np.cumsum([count for count, _ in preference_file.orders])
+    voters = len(preference_file.table) or int(ends[-1])
     if voters < len(agents):
         raise Invalid(
-            Problem(FILE_KEY, f"{where}: {voters} voters for {len(agents)} agents", "a voter for every agent")
+            Problem(FILE_KEY, f"{file}: {voters} voters for {len(agents)} agents", "a voter for every agent")
         )
     chosen = list(range(len(agents)))
     if voters > len(agents):
         chosen = np.sort(np.random.default_rng(seed).choice(voters, len(agents), replace=False)).tolist()
-    if found.table:
-        return {i: (found.table[k][0], list(found.table[k][1])) for i, k in zip(agents, chosen, strict=True)}
+    if preference_file.table:
+        return {
+            i: (preference_file.table[k][0], list(preference_file.table[k][1]))
+            for i, k in zip(agents, chosen, strict=True)
+        }
     return {
-        i: ("", ranking_to_scores(found.orders[k][1], width, ranks, found.categories))
+        i: ("", ranking_to_scores(preference_file.orders[k][1], width, ranks, preference_file.categories))
         for i, k in zip(agents, np.searchsorted(ends, chosen, "right").tolist(), strict=True)
     }
 
@@ -343,21 +348,21 @@ def _parse_ballot(line: str, suffix: str, declared: Mapping[str, int]) -> tuple[
 def _parse_rank_groups(ranking: str, count: int) -> RankOrder:
     """Parse a ranking such as ``2,{1,4}`` of some of ``count`` alternatives."""
     places: list[tuple[int, ...]] = []
-    at = 0
-    while at < len(ranking.rstrip()):
-        found = _RANK_GROUP.match(ranking, at)
-        if found is None:
+    position = 0
+    while position < len(ranking.rstrip()):
+        match = _RANK_GROUP.match(ranking, position)
+        if match is None:
             raise _MalformedBallot("numbers of alternatives, with ties in braces")
-        inside = found[1] if found[1] is not None else found[2]
+        inside = match[1] if match[1] is not None else match[2]
         parts = [part.strip() for part in inside.split(",") if part.strip()]
         if not all(map(_COUNT.fullmatch, parts)):
             raise _MalformedBallot(f"alternatives from 1 to {count}, separated by commas")
         places.append(tuple(int(part) - 1 for part in parts))
-        at = found.end()
-    every = [alternative for place in places for alternative in place]
-    if any(not 0 <= alternative < count for alternative in every):
+        position = match.end()
+    ranked = [alternative for place in places for alternative in place]
+    if any(not 0 <= alternative < count for alternative in ranked):
         raise _MalformedBallot(f"alternatives from 1 to {count}")
-    if len(set(every)) < len(every):
+    if len(set(ranked)) < len(ranked):
         raise _MalformedBallot("every alternative at most once")
     return tuple(places)
 

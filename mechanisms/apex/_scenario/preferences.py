@@ -73,18 +73,26 @@ def read_preferences(
         named: whether the file must name the agents. Otherwise they may be numbered in file order.
         capacities: the items' places, which can add items that nobody chose.
     """
-    table, found = _read_file(path, arguments)
-    voters = table.voters if table else [i for i, _ in found.table]
-    _check_agent_count(path, arguments, len(voters) or sum(many for many, _ in found.orders))
-    agents = _name_agents(path, found, voters, named)
-    _check_alternative_count(path, len(found.names), least=1)
+    table, preference_file = _read_file(path, arguments)
+    voters = table.voters if table else [i for i, _ in preference_file.table]
+    _check_agent_count(
+        path, arguments, len(voters) or sum(voter_count for voter_count, _ in preference_file.orders)
+    )
+    agents = _name_agents(path, preference_file, voters, named)
+    _check_alternative_count(path, len(preference_file.names), minimum=1)
     layout = table.layout if table else "each line is a PrefLib ballot, best first"
-    ballots = _Ballots(found, agents, _shorten_grid_headers(found.names), layout, list(found.notes))
-    if found.table:
+    ballots = _Ballots(
+        preference_file,
+        agents,
+        _shorten_grid_headers(preference_file.names),
+        layout,
+        list(preference_file.notes),
+    )
+    if preference_file.table:
         ballots = _interpret_cells(path, arguments, ballots)
     if capacities:
         ballots = _add_unchosen_items(ballots, capacities, notes, complete=not table or table.complete)
-    _check_alternative_count(path, len(ballots.names), least=2)
+    _check_alternative_count(path, len(ballots.names), minimum=2)
     preferences = _collect_scores(ballots) if ballots.content.table else _score_rankings(ballots, arguments)
     reading = f"{len(agents)} agents and {len(ballots.names)} alternatives; {ballots.layout}"
     if any(voters):  # This shows a row of totals that was taken for an agent.
@@ -92,7 +100,8 @@ def read_preferences(
             f"; the first agent is {format_for_error(agents[0])}, the last {format_for_error(agents[-1])}"
         )
     notes += [
-        f"{path.name}: {note}" for note in (reading, *_suggest_options(found, arguments), *ballots.remarks)
+        f"{path.name}: {note}"
+        for note in (reading, *_suggest_options(preference_file, arguments), *ballots.remarks)
     ]
     return _sort_alternatives(preferences) if _is_table(path) else preferences
 
@@ -102,15 +111,15 @@ def _read_table_options(arguments: Namespace) -> TableOptions:
     return TableOptions(names, arguments.columns, arguments.cells, arguments.keep_last)
 
 
-def _suggest_options(found: PreferenceFile, arguments: Namespace) -> list[str]:
+def _suggest_options(preference_file: PreferenceFile, arguments: Namespace) -> list[str]:
     """Return a notice with the options that state how a table was read, unless the user gave them all.
 
     A matching gets none, because its two files share one set of options.
     """
-    options = found.options
+    options = preference_file.options
     if options is None or arguments.decision == "match" or _read_table_options(arguments).is_complete:
         return []
-    if found.table and arguments.cells == "ranks":
+    if preference_file.table and arguments.cells == "ranks":
         options = replace(options, cells="ranks")
     return [f"to keep this reading: {options.format_arguments()}"]
 
@@ -181,7 +190,7 @@ def _score_rankings(ballots: _Ballots, arguments: Namespace) -> Preferences:
     ranks = _parse_ranks(arguments.ranks or "linear", content.categories or len(names))
     if arguments.ranks is None:
         ballots.remarks.append("ranks become scores in equal steps; --ranks sets other scores")
-    orders = [order for many, order in content.orders for _ in range(many)]
+    orders = [order for voter_count, order in content.orders for _ in range(voter_count)]
     scores, unranked = {}, {}
     for agent, order in zip(ballots.agents, orders, strict=True):
         scores[agent] = preference_files.ranking_to_scores(order, len(names), ranks, content.categories)
@@ -264,28 +273,28 @@ def _check_agent_count(path: Path, arguments: Namespace, count: int) -> None:
     else:
         kind = "alternatives" if arguments.decision == "vote" else "partners"
     total = arguments.rule == "total"
-    most = size_limits.max_agents(kind, total=total)
-    if count > most:
+    max_agents = size_limits.max_agents(kind, total=total)
+    if count > max_agents:
         remedy = {
             "alternatives": ", or a scenario file that samples them with environment.file",
             "items": "" if total else f" in a lottery, or {size_limits.MAX_AGENTS} with --rule total",
             "partners": f" in both files, or {size_limits.MAX_AGENTS} with --rule total --capacity N",
         }[kind]
         got = f"has {count} {'voters' if kind == 'alternatives' else 'agents'}"
-        raise invalid(path.name, got, f"at most {most}{remedy}")
+        raise invalid(path.name, got, f"at most {max_agents}{remedy}")
 
 
-def _name_agents(path: Path, found: PreferenceFile, given: list[str], named: bool) -> list[str]:
-    count = len(given) or sum(many for many, _ in found.orders)
-    if any(given):
-        return given
+def _name_agents(path: Path, preference_file: PreferenceFile, voters: list[str], named: bool) -> list[str]:
+    count = len(voters) or sum(voter_count for voter_count, _ in preference_file.orders)
+    if any(voters):
+        return voters
     if named:
         raise invalid(path.name, "does not name its agents", 'a table with a column "Name", or --names')
     return [f"voter-{k:0{len(str(count))}}" for k in range(1, count + 1)]
 
 
-def _check_alternative_count(path: Path, count: int, *, least: int) -> None:
-    if not least <= count <= MAX_ALTERNATIVES:
+def _check_alternative_count(path: Path, count: int, *, minimum: int) -> None:
+    if not minimum <= count <= MAX_ALTERNATIVES:
         got = f"has {format_count(count, 'alternative')}"
         raise invalid(path.name, got, f"at least 2 and at most {MAX_ALTERNATIVES}")
 

@@ -156,7 +156,7 @@ def _number_choices(
         got = f"{file}: got the choices {format_name_list(names) or 'nothing'}"
         raise table_error(got, "at least 2, all different")
     index = {name: k for k, name in enumerate(names)}
-    return tuple((1, tuple(tuple(index[name] for name in tie) for tie in each)) for each in rankings)
+    return tuple((1, tuple(tuple(index[name] for name in tie) for tie in ranking)) for ranking in rankings)
 
 
 def _parse_choices(table: AnswerTable, used: Sequence[int], notes: list[str]) -> list[Ranking]:
@@ -212,11 +212,15 @@ def _parse_list_answers(table: AnswerTable, k: int) -> tuple[list[Ranking], str]
         expected = "scores in at least 2 columns, or --cells choices if the numbers name choices, best first"
         raise table.first_cell_error([k], expected)
     if len(longest) < 2:
-        return [[each] if each else [] for each in lists], f"column {name} names each agent's only choice"
+        return [
+            [choices] if choices else [] for choices in lists
+        ], f"column {name} names each agent's only choice"
     # Online forms always list ticked boxes in the same order. If all answers hold the same choices but in
     # different orders, they must therefore be rankings.
     reordered = (
-        len({frozenset(each) for each in lists if each}) == 1 < len({(*each,) for each in lists if each})
+        len({frozenset(choices) for choices in lists if choices})
+        == 1
+        < len({(*choices,) for choices in lists if choices})
     )
     if table.cells is None and not reordered:
         raise table_error(
@@ -226,9 +230,9 @@ def _parse_list_answers(table: AnswerTable, k: int) -> tuple[list[Ranking], str]
         )
     if table.cells == "scores":
         layout = f"column {name} lists the choices that each agent approves of"
-        return [[each] if each else [] for each in lists], layout
+        return [[choices] if choices else [] for choices in lists], layout
     layout = f"column {name} lists each agent's choices, best first"
-    return [[[choice] for choice in each] for each in lists], layout
+    return [[[choice] for choice in choices] for choices in lists], layout
 
 
 def _split_lists(table: AnswerTable, k: int) -> list[list[str]]:
@@ -241,11 +245,11 @@ def _split_lists(table: AnswerTable, k: int) -> list[list[str]]:
         max(parts.values()) > 1 or any(map(_NUMBER_LIST.fullmatch, column))
     )
     split = (cell_words.split_at_commas(cell) if commas else cell.split(";") for cell in column)
-    lists = [[*filter(None, map(str.strip, each))] for each in split]
-    known = {choice for each in lists for choice in each}
-    for (line, row), each in zip(table.body, lists, strict=True):
+    lists = [[*filter(None, map(str.strip, choices))] for choices in split]
+    known = {choice for choices in lists for choice in choices}
+    for (line, row), choices in zip(table.body, lists, strict=True):
         if any(
-            len(inner) > 1 and known.intersection(inner) for inner in map(cell_words.split_at_commas, each)
+            len(inner) > 1 and known.intersection(inner) for inner in map(cell_words.split_at_commas, choices)
         ):
             raise cell_error(
                 table.file, line, table.header[k], row[k], '";" between choices, as in other rows'

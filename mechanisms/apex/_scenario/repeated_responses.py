@@ -24,7 +24,7 @@ _TIMESTAMP = re.compile(
 )
 
 
-def keep_last_responses(table: Responses, notes: list[str]) -> Rows:
+def keep_last_responses(responses: Responses, notes: list[str]) -> Rows:
     """Return the rows without those that a later response of the same person replaces.
 
     Timestamps decide which response is later. Without them, or if they are equal, the lower row is later.
@@ -32,21 +32,21 @@ def keep_last_responses(table: Responses, notes: list[str]) -> Rows:
     Raises:
         Invalid: if the table does not show whose response a row is, or which response is the last.
     """
-    file, header = table.file, table.header
-    padded = table.padded()
+    file, header = responses.file, responses.header
+    padded = responses.padded()
     rows = dict(padded.body)
     columns, address = find_identity_columns(padded)
     if not columns:
         raise table_error(
             f"{file}: got no column that names people", '"Name", "Email" or --names for --keep-last'
         )
-    responses: dict[str, list[int]] = {}
+    lines_by_person: dict[str, list[int]] = {}
     for line, cells in rows.items():
         if person := identify_voter(header[columns[0]], " ".join(cells[k] for k in columns).strip()):
-            responses.setdefault(person, []).append(line)
+            lines_by_person.setdefault(person, []).append(line)
     readings = _read_timestamps(header, rows)
     replaced = set()
-    for lines in responses.values():
+    for lines in lines_by_person.values():
         name = format_for_error(" ".join(rows[lines[0]][k] for k in columns))
         got = f"{file}, lines {' and '.join(map(str, lines))}: got {name}"
         if address is not None and len({rows[line][address].casefold() for line in lines} - {""}) > 1:
@@ -60,7 +60,7 @@ def keep_last_responses(table: Responses, notes: list[str]) -> Rows:
         for line in sorted(set(lines) - {last}):
             replaced.add(line)
             notes.append(f"line {line} is left out, because line {last} is a later response of {name}")
-    return [row for row in table.body if row[0] not in replaced]
+    return [row for row in responses.body if row[0] not in replaced]
 
 
 def _read_timestamps(header: Sequence[str], rows: dict[int, list[str]]) -> list[dict[int, tuple[int, ...]]]:

@@ -85,61 +85,64 @@ def _read_plain_table(
         # Summaries go first, because afterwards a row can begin with an answer such as "Average".
         header, body = _flatten_qualtrics(drop_labelled_summaries(body, notes), notes)
         return _apply_options(Responses(file, header, body, separator), options, notes, has_only_voters=True)
-    table = Responses(file, header, body, separator, is_handmade=is_handmade, may_be_export=may_be_export)
-    return _apply_options(table, options, notes)
+    responses = Responses(file, header, body, separator, is_handmade=is_handmade, may_be_export=may_be_export)
+    return _apply_options(responses, options, notes)
 
 
 def _apply_options(
-    table: Responses, options: TableOptions, notes: list[str], *, has_only_voters: bool = False
+    responses: Responses, options: TableOptions, notes: list[str], *, has_only_voters: bool = False
 ) -> Responses:
     """Select the stated columns, and leave out the rows that are no voters."""
-    _require_voters(table)
+    _require_voters(responses)
     if options.names is not None:
-        table = replace(table, names=select_name_columns(table.file, table.header, table.body, options.names))
-    selected = select_answer_columns(table.file, table.header, options.columns or ())
-    table = replace(table, selected=[k for k in selected if k not in (table.names or ())])
-    if selected and not table.selected:
-        got = f"{table.file}: --columns selects only the names"
+        responses = replace(
+            responses,
+            names=select_name_columns(responses.file, responses.header, responses.body, options.names),
+        )
+    selected = select_answer_columns(responses.file, responses.header, options.columns or ())
+    responses = replace(responses, selected=[k for k in selected if k not in (responses.names or ())])
+    if selected and not responses.selected:
+        got = f"{responses.file}: --columns selects only the names"
         raise table_error(got, "the columns that hold scores, ranks or choices")
     if not has_only_voters:
-        table = replace(table, body=drop_footnotes(table.body, notes))
+        responses = replace(responses, body=drop_footnotes(responses.body, notes))
         marks = options.cells if isinstance(options.cells, Mapping) else {}
-        table = replace(table, body=drop_summaries(table, notes, marks))
-    _require_voters(table)
+        responses = replace(responses, body=drop_summaries(responses, notes, marks))
+    _require_voters(responses)
     if options.keep_last:
-        table = replace(table, body=keep_last_responses(table, notes))
-    if table.names is not None and table.selected:
-        table = _cut_to_stated_columns(table, table.names, notes)
-        _require_voters(table)
-    return table
+        responses = replace(responses, body=keep_last_responses(responses, notes))
+    if responses.names is not None and responses.selected:
+        responses = _cut_to_stated_columns(responses, responses.names, notes)
+        _require_voters(responses)
+    return responses
 
 
-def _require_voters(table: Responses) -> None:
-    if not table.body:
+def _require_voters(responses: Responses) -> None:
+    if not responses.body:
         expected = "a line of at least 2 names, then one line for each voter"
-        raise table_error(f"{table.file}: no voters", expected)
+        raise table_error(f"{responses.file}: no voters", expected)
 
 
-def _cut_to_stated_columns(table: Responses, names: Sequence[int], notes: list[str]) -> Responses:
+def _cut_to_stated_columns(responses: Responses, names: Sequence[int], notes: list[str]) -> Responses:
     """Return only the names and the selected answers, so that no other column can affect the result.
 
     A row with neither is left out, unless the table has no names: a voter may then have abstained.
     """
-    table = table.padded()
-    kept = [*names, *table.selected]
-    for k, heading in enumerate(table.header):
-        if k not in kept and any(table.column(k)):
+    responses = responses.padded()
+    kept = [*names, *responses.selected]
+    for k, heading in enumerate(responses.header):
+        if k not in kept and any(responses.column(k)):
             notes.append(f"column {format_for_error(heading or k + 1)} is not read")
     body = []
-    for line, cells in table.body:
+    for line, cells in responses.body:
         row = [cells[k] for k in kept]
         if any(row) or not names:
             body.append((line, row))
         else:
             notes.append(f"line {line} has no name and no answer, and is left out")
-    header = [table.header[k] for k in kept]
+    header = [responses.header[k] for k in kept]
     answers = list(range(len(names), len(kept)))
-    return Responses(table.file, header, body, table.separator, tuple(range(len(names))), answers)
+    return Responses(responses.file, header, body, responses.separator, tuple(range(len(names))), answers)
 
 
 def _flatten_qualtrics(body: Rows, notes: list[str]) -> tuple[list[str], Rows]:
@@ -155,4 +158,6 @@ def _flatten_qualtrics(body: Rows, notes: list[str]) -> tuple[list[str], Rows]:
     ]
     notes.append(f"line {line} is read as the header of a Qualtrics export; its response data is not read")
     header = [re.sub(r"^(.+?) - (.+)", r"\1 [\2]", texts[k]) for k in kept]
-    return header, [(at, [cells[k] if k < len(cells) else "" for k in kept]) for at, cells in rows]
+    return header, [
+        (row_line, [cells[k] if k < len(cells) else "" for k in kept]) for row_line, cells in rows
+    ]

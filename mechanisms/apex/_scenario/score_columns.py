@@ -33,14 +33,14 @@ def holds_numbers(cells: Sequence[str]) -> bool:
     return any(possible_decimal_marks(cell) or NUMBER_WITH_UNIT_PATTERN.fullmatch(cell) for cell in cells)
 
 
-def find_score_columns(table: Responses) -> list[int]:
+def find_score_columns(responses: Responses) -> list[int]:
     """Return the indices of the score columns.
 
     Raises:
         Invalid: if there are several questions, or a column may not be an alternative.
     """
-    file, header = table.file, table.header
-    columns = table.list_other_columns()
+    file, header = responses.file, responses.header
+    columns = responses.list_other_columns()
     answers = {k: cells for k, cells in columns.items() if can_hold_preferences(header[k], cells)}
     if header and not header[0]:
         answers.pop(0, None)  # the row index of an exported data frame

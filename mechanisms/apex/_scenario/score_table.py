@@ -88,14 +88,14 @@ def parse_score_table(
     """
     notes: list[str] = []
     options = TableOptions(name_columns, columns, keep_last=keep_last)
-    table = _require_whole_rows(read_responses(file, text, options, notes))
-    header, body = table.header, table.body
-    scored = table.selected or find_score_columns(table)
+    responses = _require_whole_rows(read_responses(file, text, options, notes))
+    header, body = responses.header, responses.body
+    scored = responses.selected or find_score_columns(responses)
     names = tuple(header[k] for k in scored)
     _check_alternatives(file, names, selected=columns is not None)
     _reject_summary_rows(file, body, scored)
-    voters = find_voter_names(table, scored)
-    notes += list_naming_notices(table, scored, voters)
+    voters = find_voter_names(responses, scored)
+    notes += list_naming_notices(responses, scored, voters)
     notes += _describe_unread_columns(header, body, [*scored, *voters.columns])
     rows = [(line, [cells[k] for k in scored]) for line, cells in body]
     marked = _holds_mostly_marks(rows)
@@ -103,12 +103,12 @@ def parse_score_table(
         scores = _parse_mark_cells(file, names, rows, notes)
     else:
         rows = _remove_rating_labels(rows, notes)
-        scores = _parse_score_cells(file, names, rows, notes, table.separator, decimal)
+        scores = _parse_score_cells(file, names, rows, notes, responses.separator, decimal)
     if columns is None:
         check_for_id_columns(file, names, scores, notes)
     voter_column = header[voters.columns[0]] if voters.columns else ""
     named_scores = tuple(zip(voters.names, scores, strict=True))
-    reading = table.state_reading(voters, scored, "scores")
+    reading = responses.state_reading(voters, scored, "scores")
     return ScoreTable(names, named_scores, voter_column, tuple(notes), marked, reading)
 
 
@@ -169,23 +169,23 @@ def find_row_like_ranks(rows: Sequence[Sequence[float]], ties: int = 1) -> int |
     return counting[0] if counting and 2 * len(counting) >= len(filled) else None
 
 
-def _require_whole_rows(table: Responses) -> Responses:
+def _require_whole_rows(responses: Responses) -> Responses:
     """Return the table padded. A row may be shorter than the header only if it lacks nothing but remarks."""
-    header = list(table.header)
-    stated = [*(table.names or ()), *table.selected]
+    header = list(responses.header)
+    stated = [*(responses.names or ()), *responses.selected]
     while header and not header[-1] and len(header) - 1 not in stated:
         header.pop()
     needed = max(
         (k for k, name in enumerate(header, 1) if not REMARK_COLUMN_PATTERN.fullmatch(name)), default=0
     )
-    for line, cells in table.body:
+    for line, cells in responses.body:
         if len(cells) < needed or any(cells[len(header) :]):
-            got = f"{table.file}, line {line}: got {format_count(len(cells), 'cell')}"
+            got = f"{responses.file}, line {line}: got {format_count(len(cells), 'cell')}"
             expected = f"{len(header)}, one for each of {format_name_list(header)}"
             if len(cells) > len(header):
                 expected += "; if that is not the header, delete the cells above it"
             raise table_error(got, expected)
-    return replace(table, header=header).padded()
+    return replace(responses, header=header).padded()
 
 
 def _parse_mark_cells(

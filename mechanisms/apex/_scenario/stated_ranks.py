@@ -30,21 +30,25 @@ def rank_choices(scores: Mapping[str, float], unranked: Collection[str], names: 
 
 
 def read_stated_ranks(
-    given: Mapping[str, list[int]] | None, rows: Mapping[str, Sequence[float]]
+    stated_ranks: Mapping[str, list[int]] | None, rows: Mapping[str, Sequence[float]]
 ) -> dict[str, dict[str, list[int]]]:
     """Return the entry that ``environment.stated_ranks`` adds to each agent's input.
 
     Raises:
         Invalid: for an unknown agent, or a list that does not match the agent's scores.
     """
-    for agent, ranks in (given or {}).items():
+    for agent, ranks in (stated_ranks or {}).items():
         if agent not in rows or len(ranks) != len(rows[agent]) or min(ranks) < 0:
             expected = "for an agent of the topology, one whole number >= 0 for each of its scores"
             raise invalid(f"environment.stated_ranks.{agent}", f"got {format_for_error(ranks)}", expected)
-    return {i: {"stated_ranks": given[i]} if given and i in given else {} for i in rows}
+    return {i: {"stated_ranks": stated_ranks[i]} if stated_ranks and i in stated_ranks else {} for i in rows}
 
 
 def to_stated_ranks_setting(private: Mapping[str, ApexInput]) -> dict[str, object]:
     """Convert the ranks in the agents' inputs back to the setting ``environment.stated_ranks``."""
-    ranks = {i: own["stated_ranks"] for i, own in private.items() if "stated_ranks" in own}
+    ranks = {
+        i: private_input["stated_ranks"]
+        for i, private_input in private.items()
+        if "stated_ranks" in private_input
+    }
     return {"stated_ranks": ranks} if ranks else {}

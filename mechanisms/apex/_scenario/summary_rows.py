@@ -53,29 +53,29 @@ def drop_footnotes(body: Rows, notes: list[str]) -> Rows:
     return voters
 
 
-def drop_summaries(table: Responses, notes: list[str], marks: Mapping[str, float]) -> Rows:
+def drop_summaries(responses: Responses, notes: list[str], marks: Mapping[str, float]) -> Rows:
     """Return the rows without the last ones, if those sum up the others.
 
     Args:
         marks: the scores that the user has given to marks.
     """
-    body = list(table.body)
-    if table.is_export and _ends_with_counts(table, marks):
+    body = list(responses.body)
+    if responses.is_export and _ends_with_counts(responses, marks):
         line, cells = body.pop()
         notes.append(f"line {line} ({cells[0]}) holds counts, and is left out")
-        if _may_end_with_voter(table, marks):
+        if _may_end_with_voter(responses, marks):
             notes.append(f'if line {line} is a voter, write "Name" above the names')
         return body
     # The last voter of an export may be called Suma. Her row holds marks, and a summary only numbers.
-    voters = _count_rows_above_numbers(body) if table.is_export else 0
-    body[voters:] = drop_labelled_summaries(body[voters:], notes, table.names)
-    if len(body) < len(table.body):
+    voters = _count_rows_above_numbers(body) if responses.is_export else 0
+    body[voters:] = drop_labelled_summaries(body[voters:], notes, responses.names)
+    if len(body) < len(responses.body):
         return body
-    if _ends_with_labelled_totals(table, notes):
+    if _ends_with_labelled_totals(responses, notes):
         return body[:-1]
-    if (table.is_export or table.is_handmade) and _ends_with_whole_numbers(table):
+    if (responses.is_export or responses.is_handmade) and _ends_with_whole_numbers(responses):
         line, cells = body[-1]
-        if _ends_with_undoubted_counts(table, marks):
+        if _ends_with_undoubted_counts(responses, marks):
             notes.append(f"line {line} ({cells[0]}) holds counts, and is left out")
             return body[:-1]
         notes.append(f"line {line} ({cells[0]}) is read as a voter; if it holds counts, delete it")
@@ -104,42 +104,42 @@ def _find_label(cells: Sequence[str], names: Sequence[int] | None) -> str:
     return next(filter(None, [*named, *cells]), "")
 
 
-def _ends_with_whole_numbers(table: Responses) -> bool:
+def _ends_with_whole_numbers(responses: Responses) -> bool:
     """Does the last row hold only a label and counts? Any other text, such as a comment, shows a voter."""
-    filled = [cell for cell in table.body[-1][1][1:] if cell]
-    has_answers = bool(_list_columns_filled_in_last_row(table))
-    return len(table.body) > 1 and has_answers and all(map(_COUNT.fullmatch, filled))
+    filled = [cell for cell in responses.body[-1][1][1:] if cell]
+    has_answers = bool(_list_columns_filled_in_last_row(responses))
+    return len(responses.body) > 1 and has_answers and all(map(_COUNT.fullmatch, filled))
 
 
-def _ends_with_counts(table: Responses, marks: Mapping[str, float]) -> bool:
+def _ends_with_counts(responses: Responses, marks: Mapping[str, float]) -> bool:
     """Return whether the last row counts the marks above it, as in a Doodle export.
 
     If the marks are numbers too, the row must have a label such as "Total", or the right counts.
     """
-    if not _ends_with_whole_numbers(table):
+    if not _ends_with_whole_numbers(responses):
         return False
-    return not _may_end_with_voter(table, marks) or _ends_with_right_counts(table, marks)
+    return not _may_end_with_voter(responses, marks) or _ends_with_right_counts(responses, marks)
 
 
-def _ends_with_undoubted_counts(table: Responses, marks: Mapping[str, float]) -> bool:
+def _ends_with_undoubted_counts(responses: Responses, marks: Mapping[str, float]) -> bool:
     """Is the last row no voter's, even if the sheet also asks for a number, such as that of the guests?
 
     It must hold a number that is no possible answer, and count in several columns: of words, or rightly.
     """
-    columns = _list_columns_filled_in_last_row(table)
+    columns = _list_columns_filled_in_last_row(responses)
     answers = {"0", *marks, *(cell for cells in columns for cell in cells[:-1])}
     if len(columns) < 2 or all(cells[-1] in answers for cells in columns):
         return False
     above = (drop_blanks(cells[:-1]) for cells in columns)
     columns_of_words = sum(bool(cells) and not any(map(_is_number, cells)) for cells in above)
-    return columns_of_words > 1 or _ends_with_right_counts(table, marks)
+    return columns_of_words > 1 or _ends_with_right_counts(responses, marks)
 
 
-def _ends_with_right_counts(table: Responses, marks: Mapping[str, float]) -> bool:
+def _ends_with_right_counts(responses: Responses, marks: Mapping[str, float]) -> bool:
     """Does the last row tally the numbers above it, or their scores?"""
-    if len(table.body) < 3:
+    if len(responses.body) < 3:
         return False
-    numbers = [_parse_numbers(cells) for cells in _list_columns_filled_in_last_row(table)]
+    numbers = [_parse_numbers(cells) for cells in _list_columns_filled_in_last_row(responses)]
     numeric_marks = [mark for mark in marks if _is_number(mark)]
     score_of = dict(zip(_parse_numbers(numeric_marks), map(marks.get, numeric_marks), strict=True))
     scores = [[*(score_of.get(x) or 0.0 for x in above), last] for *above, last in numbers]
@@ -155,30 +155,30 @@ def _ends_with_tally(numbers: Sequence[Sequence[float]], *, best: float) -> bool
     return _ends_with_sums(numbers) or counts_best or counts_marked
 
 
-def _may_end_with_voter(table: Responses, marks: Iterable[str]) -> bool:
+def _may_end_with_voter(responses: Responses, marks: Iterable[str]) -> bool:
     """Return whether the numbers in the last row are within the range of the marks, under a usual name."""
-    columns = _list_columns_filled_in_last_row(table)
-    if _mentions_summary(table.body[-1][1][0]) or not all(_is_number(cells[-1]) for cells in columns):
+    columns = _list_columns_filled_in_last_row(responses)
+    if _mentions_summary(responses.body[-1][1][0]) or not all(_is_number(cells[-1]) for cells in columns):
         return False
     if not all(_is_number(cell) for cells in columns for cell in drop_blanks(cells[:-1])[:1]):
         return False  # a number below words such as "OK" counts them
-    others = [*marks, *(cell for cells in _list_answer_columns(table) for cell in cells[:-1])]
+    others = [*marks, *(cell for cells in _list_answer_columns(responses) for cell in cells[:-1])]
     scale = _parse_numbers(filter(_is_number, set(others)))
     return bool(scale) and max(_parse_numbers(cells[-1] for cells in columns)) <= max(scale)
 
 
-def _ends_with_labelled_totals(table: Responses, notes: list[str]) -> bool:
+def _ends_with_labelled_totals(responses: Responses, notes: list[str]) -> bool:
     """Return whether a sheet ends with sums of scores or counts of marks, labelled like "Total points"."""
-    columns = [cells for cells in _list_answer_columns(table) if _is_number(cells[-1])]
-    if len(table.body) < 3 or len(columns) < 2:
+    columns = [cells for cells in _list_answer_columns(responses) if _is_number(cells[-1])]
+    if len(responses.body) < 3 or len(columns) < 2:
         return False
-    line, last_row = table.body[-1]
+    line, last_row = responses.body[-1]
     label = _find_first_text(last_row)
     row = f"line {line} ({label})" if label else f"line {line}"
     if any(_is_number(cell) for cells in columns for cell in cells[:-1]):
         return _ends_with_sums_of_scores(columns, label, row, notes)
     # Counts show that an export is a poll. They stay, so that the readers of other tables refuse it.
-    holds_counts = _mentions_summary(label) and not table.may_be_export
+    holds_counts = _mentions_summary(label) and not responses.may_be_export
     if holds_counts:
         notes.append(f"{row} holds counts, and is left out")
     return holds_counts
@@ -210,19 +210,19 @@ def _find_first_text(cells: Sequence[str]) -> str:
     return next((cell for cell in cells if cell and not _is_number(cell)), "")
 
 
-def _list_answer_columns(table: Responses) -> list[list[str]]:
+def _list_answer_columns(responses: Responses) -> list[list[str]]:
     """Return the cells of the selected columns, or else of all whose headings can announce preferences."""
-    columns = table.selected or [
+    columns = responses.selected or [
         k
-        for k, heading in enumerate(table.header)
-        if heading and k not in (table.names or ()) and can_hold_preferences(heading, ())
+        for k, heading in enumerate(responses.header)
+        if heading and k not in (responses.names or ()) and can_hold_preferences(heading, ())
     ]
-    rows = pad_rows(table.header, table.body)
+    rows = pad_rows(responses.header, responses.body)
     return [[cells[k] for _, cells in rows] for k in columns]
 
 
-def _list_columns_filled_in_last_row(table: Responses) -> list[list[str]]:
-    return [cells for cells in _list_answer_columns(table) if cells[-1]]
+def _list_columns_filled_in_last_row(responses: Responses) -> list[list[str]]:
+    return [cells for cells in _list_answer_columns(responses) if cells[-1]]
 
 
 def _ends_with_sums(columns: Sequence[Sequence[float]]) -> bool:

@@ -69,8 +69,8 @@ def _guard_leading_dash(value: str) -> str:
 
 def match_heading(header: Sequence[str], heading: str) -> list[int]:
     """Return the columns with exactly this heading, or else those whose headings contain its words."""
-    if whole := [k for k, text in enumerate(header) if text == heading.strip()]:
-        return whole
+    if exact := [k for k, text in enumerate(header) if text == heading.strip()]:
+        return exact
     if not heading.strip():
         return []
     words = re.compile(rf"(?<!\w){re.escape(normalise_name(heading))}(?!\w)")
@@ -85,10 +85,10 @@ def select_answer_columns(file: str, header: Sequence[str], columns: Sequence[st
     """
     selected = []
     for heading in columns:
-        found = match_heading(header, heading)
-        if not found or header.count(heading) > 1:
-            raise _heading_error("environment.columns", file, header, heading, len(found))
-        selected += found
+        matches = match_heading(header, heading)
+        if not matches or header.count(heading) > 1:
+            raise _heading_error("environment.columns", file, header, heading, len(matches))
+        selected += matches
     return selected
 
 
@@ -102,10 +102,10 @@ def select_name_columns(
     """
     selected = []
     for heading in names:
-        found = match_heading(header, heading)
-        if not found or (heading and len(found) > 1):
-            raise _heading_error("--names", file, header, heading, len(found))
-        selected.append(max(found, key=lambda k: sum(any(cells[k : k + 1]) for _, cells in body)))
+        matches = match_heading(header, heading)
+        if not matches or (heading and len(matches) > 1):
+            raise _heading_error("--names", file, header, heading, len(matches))
+        selected.append(max(matches, key=lambda k: sum(any(cells[k : k + 1]) for _, cells in body)))
     return tuple(selected)
 
 

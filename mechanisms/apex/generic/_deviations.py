@@ -27,12 +27,12 @@ def _replay_honest_bids(game: Game) -> list[list[float]]:
     bids: dict[str, list[float]] = {agent: [] for agent in sorted(game.private)}
 
     def collect(config: AgentConfig) -> Protocol:
-        protocol, own = run_agent(config), bids[config.agent]
+        protocol, agent_bids = run_agent(config), bids[config.agent]
         say = next(protocol)
         while True:
             if say.record and "bid" in say.record:
-                own.append(say.record["bid"])
-            if len(own) == game.rules["rounds"]:
+                agent_bids.append(say.record["bid"])
+            if len(agent_bids) == game.rules["rounds"]:
                 return None
             say = protocol.send((yield say))
 

@@ -38,7 +38,11 @@ def describe_odd_length(inputs: Mapping[str, object]) -> str:
 
     Such inputs are not refused, because some problems allow them.
     """
-    lengths = {agent: len(own) for agent, own in inputs.items() if isinstance(own, list)}
+    lengths = {
+        agent: len(private_input)
+        for agent, private_input in inputs.items()
+        if isinstance(private_input, list)
+    }
     if len(set(lengths.values())) < 2:
         return ""
     usual = statistics.mode(lengths.values())
@@ -66,11 +70,13 @@ class OptimiserMenu(Generic[T]):
     def __init__(self, problem: ApexProblem[T], inputs: Mapping[str, T], agent: str, error: float) -> None:
         self._problem = problem
         self._inputs = inputs
-        self._own = inputs[agent]
+        self._private_input = inputs[agent]
         self._error = error
         self.index = list(inputs).index(agent)
-        self._low, self._factor = utility_normalisation(problem, self._own)
-        self._factors = np.array([utility_normalisation(problem, own)[1] for own in inputs.values()])
+        self._low, self._factor = utility_normalisation(problem, self._private_input)
+        self._factors = np.array(
+            [utility_normalisation(problem, private_input)[1] for private_input in inputs.values()]
+        )
         # VCG charges depend on the best outcome without this agent. For each round, cache the objective
         # function without this agent's bid, and its maximum.
         self._others: list[tuple[ApexObjective[T], float]] = []
@@ -93,10 +99,12 @@ class OptimiserMenu(Generic[T]):
 
     def utility(self, outcome: Vector) -> float:
         """Return the agent's utility for ``outcome``, rescaled to lie between 0 and 1."""
-        raw = float(self._problem.utility(self._own, self.share(outcome)))
+        raw = float(self._problem.utility(self._private_input, self.share(outcome)))
         scaled = (raw - self._low) * self._factor
         if not -OPTIMISER_TOLERANCE <= scaled <= 1.0 + OPTIMISER_TOLERANCE:
-            raise ValueError(f"utility() returned {raw}, outside {self._problem.utility_range(self._own)}")
+            raise ValueError(
+                f"utility() returned {raw}, outside {self._problem.utility_range(self._private_input)}"
+            )
         return scaled
 
     def vcg_charge(self, round_: int, outcome: Vector, bid: float) -> float:
@@ -114,9 +122,9 @@ class OptimiserMenu(Generic[T]):
             raise ValueError(
                 "round_regulariser(), principal() or utility() returned a number that is not finite"
             )
-        if (missed := max(-loss, loss - bid)) > self._error + OPTIMISER_TOLERANCE * max(abs(best), 1.0):
+        if (shortfall := max(-loss, loss - bid)) > self._error + OPTIMISER_TOLERANCE * max(abs(best), 1.0):
             raise ValueError(
-                f"optimise() missed the maximum by at least {missed:.3g}; "
+                f"optimise() missed the maximum by at least {shortfall:.3g}; "
                 f"correct it or raise mechanism.optimiser_error = {self._error:g}"
             )
         return min(max(loss, 0.0), bid)
@@ -126,7 +134,7 @@ class OptimiserMenu(Generic[T]):
         the APEX paper). The charge is capped at the bid.
         """
         problem, x = self._problem, self.outcomes[-1]
-        gradient = np.asarray(problem.gradient(self._own, x, self.index), float).reshape(x.size)
+        gradient = np.asarray(problem.gradient(self._private_input, x, self.index), float).reshape(x.size)
         hessian = np.asarray(problem.hessian(self._objectives[-1], x), float).reshape(x.size, x.size)
         normals = np.asarray(problem.constraints(x), float).reshape(-1, x.size)
         if not all(np.isfinite(array).all() for array in (gradient, hessian, normals)):

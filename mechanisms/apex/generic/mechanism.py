@@ -143,9 +143,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 got = f"{type(self).__name__} does not implement {', '.join(missing)}"
                 other = ', or charges = "exact"' if key == "charges" else ""
                 raise invalid(f"mechanism.{key}", got, f"a class that does{other}")
-        for agent, own in values.items():
+        for agent, private_input in values.items():
             try:
-                utility_normalisation(self, own)
+                utility_normalisation(self, private_input)
             except Exception as error:  # the user's code may raise anything
                 got = f"{type(error).__name__}: {error}"
                 raise invalid(f"environment.values.{agent}", got, "an input with a utility range") from error
@@ -161,18 +161,18 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         # Agents compute in multiples of the mean budget, and report in tokens.
         unit, shares = split_budgets(self.token_budgets)
         budget = shares.get(agent, 1.0)
-        terms = BiddingParameters(
+        parameters = BiddingParameters(
             self.rounds, budget, self.cap, budget * self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
-        # To prevent overspending, the token account needs a function that gives a bid's largest possible
+        # To prevent overspending, the token budget needs a function that gives a bid's largest possible
         # charge. Here that charge equals the bid, so pass `float` as the identity function.
-        account = TokenBudget(terms, create_bidder(self.rule), ceiling=float, highest=float)
+        token_budget = TokenBudget(parameters, create_bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0
         # Run one extra exchange after the last round, so that the agents can compare their hashes of all
         # outcomes.
         for t in range(self.rounds + 1):
-            units = account.next_bid() if t < self.rounds else 0
+            units = token_budget.next_bid() if t < self.rounds else 0
             revealed = yield from self._exchange(f"bids {t}", (units, digest), routes, accepts)
             require_matching_digests(
                 {i: x[1] for i, x in revealed.items()}, f"decision {t}: the result of optimise()"
@@ -187,14 +187,14 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                     if self.charges == "exact"
                     else menu.approximate_vcg_charge(bid)
                 )
-                account.record_charge(charge, menu.utility(outcome))
+                token_budget.record_charge(charge, menu.utility(outcome))
             digest = extend_running_hash(digest, t, (outcome.shape, *(outcome + 0.0).ravel().tolist()))
             mean = mean + (menu.share(outcome) - mean) / (t + 1)
             record = {f"allocation.{k}": x for k, x in enumerate(mean.tolist())}
             record |= {"bid": unit * bid, "charge": unit * charge}
             yield Say(None, kind="charged", accepts=_EMPTY, record=record)
         attainable, bound = yield from self._bound_deviation_utility(agent, menu, budget)
-        utility = math.fsum(account.utilities) / self.rounds
+        utility = math.fsum(token_budget.utilities) / self.rounds
         drawn = menu.outcomes[
             int(shared_random_number(digest, self._agent_config.rules["draw"]) * self.rounds)
         ]
@@ -202,8 +202,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             allocation=tuple(mean.tolist()),
             sample=tuple(menu.share(drawn).tolist()),
             utility=utility,
-            mean_bid=unit * sum(account.bids) / UNIT / self.rounds,
-            spent=unit * account.spent,
+            mean_bid=unit * sum(token_budget.bids) / UNIT / self.rounds,
+            spent=unit * token_budget.spent,
             regret=attainable - utility,
             bound=bound - utility,
         )

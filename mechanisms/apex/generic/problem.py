@@ -99,6 +99,6 @@ class ApexObjective(Generic[T]):
         problem = self._problem
         public = problem.principal(outcome) + problem.round_regulariser(self, outcome)
         return public + math.fsum(
-            self.weights[k] * problem.utility(own, problem.share(outcome, k).ravel())
-            for k, own in enumerate(self.inputs.values())
+            self.weights[k] * problem.utility(private_input, problem.share(outcome, k).ravel())
+            for k, private_input in enumerate(self.inputs.values())
         )

@@ -64,21 +64,25 @@ def judge(run: FinishedRun) -> dict[str, object]:
         UtilityError: if the optimum cannot be computed.
     """
     results = goods_results(run.results)
-    held = [
-        _compare_component(run.game, goods_rules(run.game.among(part.agents).rules), part, results)
-        for part in run.finished_components
+    comparisons = [
+        _compare_component(run.game, goods_rules(run.game.among(component.agents).rules), component, results)
+        for component in run.finished_components
     ]
-    worst = max(held, key=lambda h: h.allocation_error / h.tolerance)
-    firsts = [results[part.reported[0]] for part in run.finished_components]
-    loosest = max(firsts, key=lambda r: float(r["bound"]))
+    worst = max(comparisons, key=lambda c: c.allocation_error / c.tolerance)
+    first_results = [results[component.reported[0]] for component in run.finished_components]
+    loosest = max(first_results, key=lambda r: float(r["bound"]))
     taxes = {i: float(r["tax"]) for i, r in results.items()}
     allocation = {i: list(r["allocation"]) for i, r in results.items()}
     prices = {i: list(r["price"]) for i, r in results.items()}
-    optimal = {i: x for h in held for i, x in h.allocation.items()}
+    optimal = {i: x for c in comparisons for i, x in c.allocation.items()}
     # fsum is correctly rounded, so every machine gets the same totals.
     total, size = math.fsum(taxes.values()), math.fsum(map(abs, taxes.values()))
-    paid = math.fsum(abs(p * x) for i, own in prices.items() for p, x in zip(own, allocation[i], strict=True))
-    rate, searched = None, _price_search_metrics(held)
+    paid = math.fsum(
+        abs(p * x)
+        for i, agent_prices in prices.items()
+        for p, x in zip(agent_prices, allocation[i], strict=True)
+    )
+    rate, searched = None, _price_search_metrics(comparisons)
     if run.record is not None and len(run.record) and not run.free and not searched:
         from vicinal.runner._show.figures.error_measures import observed_convergence_rate
 
@@ -88,32 +92,34 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "prices": prices,
         "taxes": taxes,
         "optimal_allocation": optimal,
-        "optimal_prices": {i: p for h in held for i, p in h.prices.items()},
-        "multiplier": held[0].multiplier,
+        "optimal_prices": {i: p for c in comparisons for i, p in c.prices.items()},
+        "multiplier": comparisons[0].multiplier,
         "allocation_error": worst.allocation_error,
-        "price_error": max(h.price_error for h in held),
+        "price_error": max(c.price_error for c in comparisons),
         "tax_sum": total,
         "tax_scale": size,
-        "imbalance": relative_error(total, size, paid, *(h.scales.tax_error_floor for h in held)),
-        "welfare": math.fsum(h.welfare for h in held),
-        "optimal_welfare": math.fsum(h.optimal_welfare for h in held),
-        "parameters": dict(firsts[0]["parameters"]),
+        "imbalance": relative_error(total, size, paid, *(c.scales.tax_error_floor for c in comparisons)),
+        "welfare": math.fsum(c.welfare for c in comparisons),
+        "optimal_welfare": math.fsum(c.optimal_welfare for c in comparisons),
+        "parameters": dict(first_results[0]["parameters"]),
         "contraction_bound": loosest["bound"],
         "norm": loosest["norm"],
-        "guaranteed": all(r["guaranteed"] for r in firsts),
+        "guaranteed": all(r["guaranteed"] for r in first_results),
         "spectral_radius": None,
         "observed_rate": rate,
         "tolerance": worst.tolerance,
-        **_share_bound_metrics(goods_inputs(run.game.private), allocation, max(h.reference for h in held)),
+        **_share_bound_metrics(
+            goods_inputs(run.game.private), allocation, max(c.reference for c in comparisons)
+        ),
         **searched,
     }
 
 
-def _price_search_metrics(held: list[_GoodsComparison]) -> dict[str, object]:
-    reason = next((h.scales.search for h in held if h.scales.search), None)
+def _price_search_metrics(comparisons: list[_GoodsComparison]) -> dict[str, object]:
+    reason = next((c.scales.search for c in comparisons if c.scales.search), None)
     if reason is None:
         return {}
-    return {"price_search": reason, "optimality_error": max(h.violation for h in held)}
+    return {"price_search": reason, "optimality_error": max(c.violation for c in comparisons)}
 
 
 def no_contraction_check(reason: str) -> Check:
@@ -124,27 +130,29 @@ def no_contraction_check(reason: str) -> Check:
 
 
 def _share_bound_metrics(
-    own: Mapping[str, GoodsInput], allocation: Mapping[str, list[float]], largest: float
+    private_inputs: Mapping[str, GoodsInput], allocation: Mapping[str, list[float]], largest: float
 ) -> dict[str, object]:
-    held = [(i, utility) for i, utility in _bounded_utilities(own) if i in allocation]
-    if not held:
+    bounded = [(i, utility) for i, utility in _bounded_utilities(private_inputs) if i in allocation]
+    if not bounded:
         return {}
-    off = [np.maximum(u.low - allocation[i], np.array(allocation[i]) - u.high).max() for i, u in held]
+    violations = [
+        np.maximum(u.low - allocation[i], np.array(allocation[i]) - u.high).max() for i, u in bounded
+    ]
     return {
-        "floors": {i: own[i]["floor"] for i, _ in held if "floor" in own[i]},
-        "beyond_bounds": max(0.0, float(max(off))) / largest,
+        "floors": {i: private_inputs[i]["floor"] for i, _ in bounded if "floor" in private_inputs[i]},
+        "beyond_bounds": max(0.0, float(max(violations))) / largest,
     }
 
 
 def guarantee_checks(found: Result) -> Iterator[Check]:
     """Yield the checks of a run, chiefly that allocation error and tax imbalance are within the tolerance."""
     group, tolerance = "outcome against the central optimum", found.tolerance
-    word = "tolerance" if found.guaranteed else "no guarantee, requested"
-    off, text = found.allocation_error, f"relative to the largest; {word} {tolerance:.1e}"
+    label = "tolerance" if found.guaranteed else "no guarantee, requested"
+    error, text = found.allocation_error, f"relative to the largest; {label} {tolerance:.1e}"
     if found.guaranteed:
-        yield measured(EFFICIENCY, off, tolerance, text, value=f"{off:.1e} off", group=group)
+        yield measured(EFFICIENCY, error, tolerance, text, value=f"{error:.1e} off", group=group)
     else:
-        yield shown(EFFICIENCY, off, text, value=f"{off:.1e} off", group=group)
+        yield shown(EFFICIENCY, error, text, value=f"{error:.1e} off", group=group)
     if (violation := found.numbers.get("optimality_error")) is not None:
         text = "largest relative error in marginal values, prices and totals"
         yield measured(
@@ -156,13 +164,13 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
             statement="the conditions for an optimum hold",
         )
     yield from _share_bound_checks(found)
-    against = f"largest error of a personal price, relative to the highest, {_highest(found):.6g}"
+    price_text = f"largest error of a personal price, relative to the highest, {_highest(found):.6g}"
     if found.multiplier:
-        against = f"relative to the multiplier {', '.join(f'{x:.6g}' for x in found.multiplier)}"
-    yield shown("price", found.price_error, against, value=f"{found.price_error:.1e} off", group=group)
+        price_text = f"relative to the multiplier {', '.join(f'{x:.6g}' for x in found.multiplier)}"
+    yield shown("price", found.price_error, price_text, value=f"{found.price_error:.1e} off", group=group)
     imbalance = _relative_tax_imbalance(found)
     value, text = f"{found.tax_sum:.1e}", f"sum of taxes; {imbalance:.1e} of total payments"
-    if found.guaranteed and not any(part.unheard for part in found.components):
+    if found.guaranteed and not any(component.unheard for component in found.components):
         yield measured(TAXES, imbalance, tolerance, text, value=value, group=group)
     else:
         yield shown(TAXES, imbalance, text, value=value, group=group)
@@ -173,25 +181,30 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     yield from _contraction_check(found)
 
 
-def _share_bound_checks(found: Result) -> Iterator[Check]:
+def _share_bound_checks(result: Result) -> Iterator[Check]:
     """Yield a note if an agent without a lower bound has a negative share. Also yield a check that all
     shares respect their floors and ceilings.
     """
     group = "outcome against the central optimum"
-    if not found.multiplier:
+    if not result.multiplier:
         return
-    least = {i: min(x) for i, x in found.allocation.items() if i not in found.numbers.get("floors", {})}
-    rounding = found.tolerance * max(abs(x) for own in found.allocation.values() for x in own)
+    least = {i: min(x) for i, x in result.allocation.items() if i not in result.numbers.get("floors", {})}
+    rounding = result.tolerance * max(abs(x) for shares in result.allocation.values() for x in shares)
     if below := sorted((x, i) for i, x in least.items() if x < -rounding):
-        x, who = below[0]
+        x, agent = below[0]
         others = f" and of {len(below) - 1} more" if len(below) > 1 else ""
-        text = f"of {who}{others}; see environment.floor"
-        why = f"of {who}{others}: sold to the others; environment.floor = 0 forbids this"
-        yield shown("negative share", x, text, value=f"{x:.6g}", group=group, statement=why)
-    if (beyond := found.numbers.get("beyond_bounds")) is not None:
+        text = f"of {agent}{others}; see environment.floor"
+        statement = f"of {agent}{others}: sold to the others; environment.floor = 0 forbids this"
+        yield shown("negative share", x, text, value=f"{x:.6g}", group=group, statement=statement)
+    if (beyond := result.numbers.get("beyond_bounds")) is not None:
         text = "largest violation of a floor or ceiling, relative to the largest share"
         yield measured(
-            "bounds", beyond, found.tolerance, text, group=group, statement="every share is within its bounds"
+            "bounds",
+            beyond,
+            result.tolerance,
+            text,
+            group=group,
+            statement="every share is within its bounds",
         )
 
 
@@ -199,11 +212,13 @@ def count_interior_shares(
     own: Mapping[str, Mapping[str, object]], allocation: Mapping[str, Vector]
 ) -> list[int]:
     """Count, for each good, the agents whose share is strictly between their floor and their ceiling."""
-    held = dict(_bounded_utilities(own))
+    bounded = dict(_bounded_utilities(own))
     # A share this close to a bound counts as at the bound, to allow for rounding in the optimal price.
-    near = 1e-12 * np.abs(list(allocation.values())).max(axis=0)
+    margin = 1e-12 * np.abs(list(allocation.values())).max(axis=0)
     free = [
-        ~(held[i].bound(x - near) | held[i].bound(x + near)) if i in held else np.ones(x.size, dtype=bool)
+        ~(bounded[i].bound(x - margin) | bounded[i].bound(x + margin))
+        if i in bounded
+        else np.ones(x.size, dtype=bool)
         for i, x in allocation.items()
     ]
     return [int(count) for count in np.sum(free, axis=0)]
@@ -224,47 +239,57 @@ def bounds_convergence_warning(game: Game) -> str | None:
     )
 
 
-def _bounded_utilities(own: Mapping[str, Mapping[str, object]]) -> list[tuple[str, BoundedUtility]]:
-    built = ((i, build(utility)) for i, utility in own.items() if "floor" in utility or "ceiling" in utility)
+def _bounded_utilities(
+    private_inputs: Mapping[str, Mapping[str, object]],
+) -> list[tuple[str, BoundedUtility]]:
+    built = (
+        (i, build(utility))
+        for i, utility in private_inputs.items()
+        if "floor" in utility or "ceiling" in utility
+    )
     return [(i, utility) for i, utility in built if isinstance(utility, BoundedUtility)]
 
 
-def _contraction_check(found: Result) -> Iterator[Check]:
-    group, bound = "contraction bound", found.contraction_bound
-    if reason := found.numbers.get("price_search"):
+def _contraction_check(result: Result) -> Iterator[Check]:
+    group, bound = "contraction bound", result.contraction_bound
+    if reason := result.numbers.get("price_search"):
         yield no_contraction_check(reason)
         return
-    for name, value in found.parameters.items():
+    for name, value in result.parameters.items():
         yield shown(name, value, group=group)
-    if found.guaranteed and "beyond_bounds" in found.numbers:
+    if result.guaranteed and "beyond_bounds" in result.numbers:
         text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
-    elif found.guaranteed:
+    elif result.guaranteed:
         # This checks only that the agreed bound is at most 1. `vicinal check` tests it against the recorded
         # residuals.
-        text = f"bound on the factor per round, {found.norm}"
+        text = f"bound on the factor per round, {result.norm}"
         yield measured(CONTRACTION, bound, 1.0, text, value=f"{bound:.9g}", group=group)
     else:
-        yield shown(CONTRACTION, bound, f"not below 1, {found.norm}: no guarantee", group=group)
-    if (radius := found.numbers.get("spectral_radius")) is not None:
+        yield shown(CONTRACTION, bound, f"not below 1, {result.norm}: no guarantee", group=group)
+    if (radius := result.numbers.get("spectral_radius")) is not None:
         yield shown("spectral radius", radius, "of the Jacobian; not a norm bound", group=group)
-    if found.observed_rate is not None:
+    if result.observed_rate is not None:
         yield shown(
-            "observed rate", found.observed_rate, "per round", value=f"{found.observed_rate:.6g}", group=group
+            "observed rate",
+            result.observed_rate,
+            "per round",
+            value=f"{result.observed_rate:.6g}",
+            group=group,
         )
 
 
-def _highest(found: Result) -> float:
-    return float(max(abs(p) for own in found.optimal_prices.values() for p in own))
+def _highest(result: Result) -> float:
+    return float(max(abs(p) for prices in result.optimal_prices.values() for p in prices))
 
 
-def _relative_tax_imbalance(found: Result) -> float:
+def _relative_tax_imbalance(result: Result) -> float:
     """Return the relative tax imbalance, recomputing it for runs of older versions that did not store it."""
-    if "imbalance" in found.numbers:
-        return float(found.numbers["imbalance"])
-    pairs = [zip(prices, found.allocation[i], strict=True) for i, prices in found.prices.items()]
-    paid = math.fsum(abs(p * x) for own in pairs for p, x in own)
-    return float(abs(found.tax_sum) / (max(found.tax_scale, paid) or 1.0))
+    if "imbalance" in result.numbers:
+        return float(result.numbers["imbalance"])
+    pairs = [zip(prices, result.allocation[i], strict=True) for i, prices in result.prices.items()]
+    paid = math.fsum(abs(p * x) for agent_pairs in pairs for p, x in agent_pairs)
+    return float(abs(result.tax_sum) / (max(result.tax_scale, paid) or 1.0))
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,33 +310,35 @@ class _GoodsComparison:
 
 
 def _compare_component(
-    game: Game, rules: GoodsRules, part: Component, results: Mapping[str, StoredAllocationResult]
+    game: Game, rules: GoodsRules, component: Component, results: Mapping[str, StoredAllocationResult]
 ) -> _GoodsComparison:
-    own = {i: game.private[i] for i in part.agents}
-    environment: QuadraticProblem | GoodsProblem | None = QuadraticProblem.build(rules, own)
-    if environment is None or why_price_search(rules, own.values()):
-        environment = build_welfare_problem(rules, own)
-    optimum = environment.optimum()
-    allocation = {i: np.asarray(results[i]["allocation"]) for i in part.reported}
+    private_inputs = {i: game.private[i] for i in component.agents}
+    problem: QuadraticProblem | GoodsProblem | None = QuadraticProblem.build(rules, private_inputs)
+    if problem is None or why_price_search(rules, private_inputs.values()):
+        problem = build_welfare_problem(rules, private_inputs)
+    optimum = problem.optimum()
+    allocation = {i: np.asarray(results[i]["allocation"]) for i in component.reported}
     largest = float(np.abs(list(optimum.allocation.values())).max())
     highest = float(np.abs(list(optimum.prices.values())).max())
-    off = _max_abs_difference(allocation, optimum.allocation)
-    price_off = _max_abs_difference({i: results[i]["price"] for i in part.reported}, optimum.prices)
+    error = _max_abs_difference(allocation, optimum.allocation)
+    price_error = _max_abs_difference({i: results[i]["price"] for i in component.reported}, optimum.prices)
     optimal_welfare, violation = optimum.welfare, 0.0
-    if isinstance(environment, PriceSearchProblem) and not part.unheard:
-        violation = environment.optimality_violation(results)
-    if part.unheard:  # compare welfare only over the agents that reported a result
-        environment = build_welfare_problem(rules, {i: game.private[i] for i in part.reported})
-        optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.reported})
-    scales = compute_scales_centrally(rules, own.values())
-    reference, tolerance = error_scale_and_tolerance(scales.fill_stopping_scale(rules), part.size, largest)
+    if isinstance(problem, PriceSearchProblem) and not component.unheard:
+        violation = problem.optimality_violation(results)
+    if component.unheard:  # compare welfare only over the agents that reported a result
+        problem = build_welfare_problem(rules, {i: game.private[i] for i in component.reported})
+        optimal_welfare = problem.welfare({i: optimum.allocation[i] for i in component.reported})
+    scales = compute_scales_centrally(rules, private_inputs.values())
+    reference, tolerance = error_scale_and_tolerance(
+        scales.fill_stopping_scale(rules), component.size, largest
+    )
     return _GoodsComparison(
-        allocation={i: optimum.allocation[i].tolist() for i in part.reported},
-        prices={i: optimum.prices[i].tolist() for i in part.reported},
+        allocation={i: optimum.allocation[i].tolist() for i in component.reported},
+        prices={i: optimum.prices[i].tolist() for i in component.reported},
         multiplier=optimum.multiplier.tolist(),
-        allocation_error=relative_error(off, reference),
-        price_error=relative_error(price_off, highest, float(scales.price_error_floor.max())),
-        welfare=environment.welfare(allocation),
+        allocation_error=relative_error(error, reference),
+        price_error=relative_error(price_error, highest, float(scales.price_error_floor.max())),
+        welfare=problem.welfare(allocation),
         optimal_welfare=optimal_welfare,
         tolerance=tolerance,
         reference=reference,
@@ -320,9 +347,11 @@ def _compare_component(
     )
 
 
-def _max_abs_difference(found: Mapping[str, Sequence[float] | Vector], wanted: Mapping[str, Vector]) -> float:
-    """Return the largest absolute difference between an agent's vector in ``found`` and in ``wanted``."""
-    return float(np.abs(np.array(list(found.values())) - np.array([wanted[i] for i in found])).max())
+def _max_abs_difference(
+    actual: Mapping[str, Sequence[float] | Vector], expected: Mapping[str, Vector]
+) -> float:
+    """Return the largest absolute difference between an agent's vector in ``actual`` and in ``expected``."""
+    return float(np.abs(np.array(list(actual.values())) - np.array([expected[i] for i in actual])).max())
 
 
 def error_scale_and_tolerance(rules: GoodsRules, agents: int, largest: float) -> tuple[float, float]:

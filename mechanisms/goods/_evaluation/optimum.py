@@ -80,20 +80,20 @@ class GoodsProblem(abc.ABC):
             for value in self._evaluate_each_agent(lambda i, u: np.array([u.value(allocation[i])]))
         )
 
-    def _evaluate_each_agent(self, ask: Ask) -> list[Vector]:
-        """Call ``ask`` for each agent in order of ids, adding the agent's id to any UtilityError."""
+    def _evaluate_each_agent(self, evaluate: Ask) -> list[Vector]:
+        """Call ``evaluate`` for each agent in order of ids, adding the agent's id to any UtilityError."""
         answers = []
         for agent, utility in self.utilities.items():
             try:
-                answers.append(ask(agent, utility))
+                answers.append(evaluate(agent, utility))
             except UtilityError as error:
                 raise UtilityError(f"agent {agent}: {error}") from error
         return answers
 
     def _solve_for_total(
-        self, total: Callable[[Vector], Vector], wanted: Vector, slopes: tuple[Vector, Vector], start: Vector
+        self, total: Callable[[Vector], Vector], target: Vector, slopes: tuple[Vector, Vector], start: Vector
     ) -> Vector:
-        """Find the point at which the function ``total`` equals ``wanted``.
+        """Find the point at which the function ``total`` equals ``target``.
 
         ``total`` must be the gradient of a concave function. ``slopes`` holds the lower and upper bounds on
         that function's curvature.
@@ -101,14 +101,14 @@ class GoodsProblem(abc.ABC):
         ridge = np.zeros(self.goods)
         # Limit the requested accuracy to what floating-point arithmetic allows: machine epsilon times the
         # magnitudes of the two sides of the equation.
-        accuracy = EPS * (np.abs(wanted) + np.abs(total(start)))
+        accuracy = EPS * (np.abs(target) + np.abs(total(start)))
         # Tell the solver how noisy total demand can be, since each agent's demand is itself found
         # numerically.
         noise = TOLERANCE * (1.0 + float(np.abs(start).max())) * float(slopes[1].max())
         if all(utility.separable for utility in self.utilities.values()):
-            return solve_separable_demand(total, wanted, ridge, slopes, start, accuracy, noise)
+            return solve_separable_demand(total, target, ridge, slopes, start, accuracy, noise)
         bounds = float(slopes[0].min()), float(slopes[1].max())
-        return solve_coupled_demand(total, wanted, ridge, bounds, start, accuracy, noise)
+        return solve_coupled_demand(total, target, ridge, bounds, start, accuracy, noise)
 
 
 class PrivateGoodsProblem(GoodsProblem):
@@ -138,8 +138,8 @@ class PrivateGoodsProblem(GoodsProblem):
         Raises:
             UtilityError: naming the agent, if a utility violates its interface.
         """
-        held = any(isinstance(utility, BoundedUtility) for utility in self.utilities.values())
-        multiplier = self._bisect_clearing_prices() if held else self._multiplier()
+        is_bounded = any(isinstance(utility, BoundedUtility) for utility in self.utilities.values())
+        multiplier = self._bisect_clearing_prices() if is_bounded else self._multiplier()
         shares = self._evaluate_each_agent(lambda agent, utility: utility.demand(multiplier))
         allocation = dict(zip(self.utilities, shares, strict=True))
         return Optimum(
@@ -157,18 +157,22 @@ class PrivateGoodsProblem(GoodsProblem):
         low = high = np.zeros(self.goods)
         step = 1.0
         while True:
-            few, many = wanted(low) < self.capacities, wanted(high) > self.capacities
-            if not (few.any() or many.any()):
+            too_little, too_much = wanted(low) < self.capacities, wanted(high) > self.capacities
+            if not (too_little.any() or too_much.any()):
                 break
             if not step < 1e300:
                 raise UtilityError(f"no prices at which demands add up to {self.capacities.tolist()}")
-            low, high, step = np.where(few, low - step, low), np.where(many, high + step, high), 2.0 * step
+            low, high, step = (
+                np.where(too_little, low - step, low),
+                np.where(too_much, high + step, high),
+                2.0 * step,
+            )
         while True:
             middle = 0.5 * (low + high)
             if ((middle == low) | (middle == high)).all():
                 return high
-            much = wanted(middle) > self.capacities
-            low, high = np.where(much, middle, low), np.where(much, high, middle)
+            exceeds = wanted(middle) > self.capacities
+            low, high = np.where(exceeds, middle, low), np.where(exceeds, high, middle)
 
     def _multiplier(self) -> Vector:
         diagonals, forms = _quadratic_coefficients(self.utilities.values())
@@ -185,7 +189,7 @@ class PrivateGoodsProblem(GoodsProblem):
             return _solve_with_refinement(
                 correctly_rounded_sum(inverses), correctly_rounded_sum(intercepts) - self.capacities
             )
-        fair = self.capacities / len(self.utilities)
+        equal_share = self.capacities / len(self.utilities)
         bounds = [u.curvature for u in self.utilities.values()]
         return self._solve_for_total(
             lambda price: correctly_rounded_sum(
@@ -197,7 +201,7 @@ class PrivateGoodsProblem(GoodsProblem):
                 correctly_rounded_sum([1.0 / low for low, _ in bounds]),
             ),
             start=correctly_rounded_sum(
-                self._evaluate_each_agent(lambda agent, utility: utility.gradient(fair))
+                self._evaluate_each_agent(lambda agent, utility: utility.gradient(equal_share))
             )
             / len(self.utilities),
         )
@@ -227,10 +231,10 @@ class PublicGoodsProblem(GoodsProblem):
         """
         x = self._features()
         allocation = dict.fromkeys(self.utilities, x)
-        worth = self._evaluate_each_agent(lambda agent, utility: utility.gradient(x))
+        marginal_values = self._evaluate_each_agent(lambda agent, utility: utility.gradient(x))
         return Optimum(
             allocation,
-            dict(zip(self.utilities, worth, strict=True)),
+            dict(zip(self.utilities, marginal_values, strict=True)),
             self.welfare(allocation),
             multiplier=np.empty(0),
         )
@@ -280,10 +284,10 @@ def _quadratic_coefficients(
     return (diagonals if len(diagonals) == len(forms) else None), forms
 
 
-def _solve_with_refinement(matrix: Matrix, wanted: Vector) -> Vector:
+def _solve_with_refinement(matrix: Matrix, target: Vector) -> Vector:
     """Solve the linear system ``matrix @ z = wanted`` for z, with one step of iterative refinement."""
-    z = np.linalg.solve(matrix, wanted)
-    return np.asarray(z + np.linalg.solve(matrix, wanted - matrix @ z))
+    z = np.linalg.solve(matrix, target)
+    return np.asarray(z + np.linalg.solve(matrix, target - matrix @ z))
 
 
 def correctly_rounded_sum(rows: Sequence[Vector] | Matrix) -> Vector:

@@ -36,11 +36,11 @@ def why_indivisible(game: Game) -> str | None:
     bounds = {"floor": 1} if rules.get("at_most") else {"floor": 1, "ceiling": -1}
     for k, capacity in enumerate(rules["capacities"]):
         share = capacity / len(game.private)
-        for agent, own in game.private.items():
+        for agent, private_input in game.private.items():
             for key, sign in bounds.items():
-                if key in own and sign * own[key][k] > sign * share:
+                if key in private_input and sign * private_input[key][k] > sign * share:
                     return (
-                        f"the {key} {own[key][k]:g} of agent {agent} excludes its equal share {share:g} of "
-                        f"good {k}, so its component may have no feasible allocation"
+                        f"the {key} {private_input[key][k]:g} of agent {agent} excludes its equal share "
+                        f"{share:g} of good {k}, so its component may have no feasible allocation"
                     )
     return None

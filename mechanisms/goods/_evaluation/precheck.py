@@ -77,9 +77,9 @@ def estimate_contraction(game: Game) -> ContractionEstimate:
         ValueError: if a parameter is invalid.
     """
     rules = goods_rules(game.rules)
-    hears = {i: tuple(sorted(game.graph.successors(i))) for i in game.private}
-    routes = lockstep.run({i: survey(i) for i in game.private}, hears).results
-    utilities = {i: build(own) for i, own in game.private.items()}
+    in_neighbours = {i: tuple(sorted(game.graph.successors(i))) for i in game.private}
+    routes = lockstep.run({i: survey(i) for i in game.private}, in_neighbours).results
+    utilities = {i: build(private_input) for i, private_input in game.private.items()}
     certificate = compute_parameters_centrally(
         [(routes[i], utilities[i]) for i in game.private], {**rules, "unguaranteed": True}
     )
@@ -97,23 +97,27 @@ def precheck_contraction(game: Game, *, thorough: bool = False) -> Precheck | No
     rules = goods_rules(game.rules)
     if reason := why_price_search(rules, game.private.values()):
         return Precheck(facts={"solver": f"price-search, because {reason}"})
-    always = rules["parameters"] in ("tuned", "eta") and all(
+    is_guaranteed = rules["parameters"] in ("tuned", "eta") and all(
         build(u).separable for u in game.private.values()
     )
-    if always and not rules.get("bounded") and (not thorough or len(game.private) > MAX_PRECHECKED_AGENTS):
+    if (
+        is_guaranteed
+        and not rules.get("bounded")
+        and (not thorough or len(game.private) > MAX_PRECHECKED_AGENTS)
+    ):
         return None
     try:
-        seen = estimate_contraction(game)
+        estimate = estimate_contraction(game)
     except (ValueError, NoConvergenceGuarantee) as error:
         return Precheck(refuse=f"mechanism: {error}")
-    agreed, radius = seen.certificate, seen.spectral_radius
-    doubt = seen.warning() or (bounds_convergence_warning(game) if rules.get("bounded") else None)
+    certificate, radius = estimate.certificate, estimate.spectral_radius
+    doubt = estimate.warning() or (bounds_convergence_warning(game) if rules.get("bounded") else None)
     facts = {
-        "xi": agreed.xi,
-        "delta": agreed.delta,
-        "contraction_bound": agreed.bound,
-        "norm": agreed.norm,
-        "guaranteed": agreed.guaranteed,
+        "xi": certificate.xi,
+        "delta": certificate.delta,
+        "contraction_bound": certificate.bound,
+        "norm": certificate.norm,
+        "guaranteed": certificate.guaranteed,
     }
     if radius is not None:
         facts["spectral_radius"] = f"{radius}  (of the Jacobian; not a norm bound)"
@@ -165,13 +169,15 @@ def spectral_radius(
         return None
     companion = np.zeros((width * delays, width * delays))
     companion[width:, :-width] = np.eye(width * (delays - 1))
-    for i, me in enumerate(agents):
-        others, own = _demand_derivatives(mechanism, -_hessian(utilities[me]), len(agents), xi, delta)
+    for i, agent in enumerate(agents):
+        cross_derivative, own_derivative = _demand_derivatives(
+            mechanism, -_hessian(utilities[agent]), len(agents), xi, delta
+        )
         rows = slice(i * goods, (i + 1) * goods)
         for r, other in enumerate(agents):
-            delay = routes[me].echo if r == i else routes[me].distance[other] - 1
+            delay = routes[agent].echo if r == i else routes[agent].distance[other] - 1
             start = delay * width + r * goods
-            companion[rows, start : start + goods] = own if r == i else others
+            companion[rows, start : start + goods] = own_derivative if r == i else cross_derivative
     return float(np.abs(np.linalg.eigvals(companion)).max())
 
 
@@ -189,10 +195,12 @@ def _demand_derivatives(
 
     These are C_i and E_i in ``spectral_radius``, where H_i is ``curvature``.
     """
-    one = np.eye(len(curvature))
+    identity = np.eye(len(curvature))
     if mechanism == "private-goods":
         slope = np.asarray(np.linalg.inv(curvature) / delta)
-        return np.asarray(one / (n - 1) - slope), -slope
-    stiff = delta * xi**2 * one + curvature / n**2
-    inverse = np.asarray(np.linalg.inv(stiff))
-    return inverse @ (delta / n * one - curvature / n**2), inverse * (delta * xi**2 - delta * (n - 1) / n)
+        return np.asarray(identity / (n - 1) - slope), -slope
+    payoff_curvature = delta * xi**2 * identity + curvature / n**2
+    inverse = np.asarray(np.linalg.inv(payoff_curvature))
+    return inverse @ (delta / n * identity - curvature / n**2), inverse * (
+        delta * xi**2 - delta * (n - 1) / n
+    )

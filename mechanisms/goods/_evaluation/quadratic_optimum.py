@@ -39,13 +39,18 @@ class QuadraticProblem:
     capacities: Sequence[float] | None
 
     @classmethod
-    def build(cls, rules: GoodsRules, own: Mapping[str, Mapping[str, object]]) -> QuadraticProblem | None:
+    def build(
+        cls, rules: GoodsRules, private_inputs: Mapping[str, Mapping[str, object]]
+    ) -> QuadraticProblem | None:
         """Return the problem, or None unless all utilities are separable quadratics without bounds."""
-        joined, shape = join_quadratics(own.values()), (len(own), count_goods(rules))
+        joined, shape = join_quadratics(private_inputs.values()), (len(private_inputs), count_goods(rules))
         if joined is None or joined.goods != math.prod(shape):
             return None
         return cls(
-            tuple(own), joined.theta.reshape(shape), joined.sigma.reshape(shape), rules.get("capacities")
+            tuple(private_inputs),
+            joined.theta.reshape(shape),
+            joined.sigma.reshape(shape),
+            rules.get("capacities"),
         )
 
     def optimum(self) -> Optimum:

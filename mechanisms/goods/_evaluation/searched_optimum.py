@@ -45,10 +45,13 @@ class PriceSearchProblem(GoodsProblem):
             replies = self._replies(candidates)
             search.narrow(candidates, sum_pairwise(replies), np.stack(replies, axis=-1))
         root, responses = search.estimate()
-        common, own = dict.fromkeys(self.utilities, root), dict(zip(self.utilities, responses.T, strict=True))
+        common, individual = (
+            dict.fromkeys(self.utilities, root),
+            dict(zip(self.utilities, responses.T, strict=True)),
+        )
         if self._public:
-            return Optimum(common, own, self.welfare(common), np.empty(0))
-        return Optimum(own, common, self.welfare(own), root)
+            return Optimum(common, individual, self.welfare(common), np.empty(0))
+        return Optimum(individual, common, self.welfare(individual), root)
 
     def optimality_violation(self, results: Mapping[str, StoredAllocationResult]) -> float:
         """Return the largest relative violation of the optimality conditions, without using the search.

@@ -44,7 +44,7 @@ class GoodsWithVcg(VcgMechanism):
             raise invalid(f"environment.{key}", f"got {spec.environment.goods} goods", expected)
 
     def explain_refusal(self, game: Game) -> str | None:
-        utilities = {i: build(own) for i, own in game.private.items()}
+        utilities = {i: build(private_input) for i, private_input in game.private.items()}
         for agent, utility in utilities.items():
             if not utility.separable:
                 return (
@@ -56,14 +56,18 @@ class GoodsWithVcg(VcgMechanism):
         return None if "price_cap" in game.rules else _find_indispensable_agent(game, utilities)
 
     def solve_welfare_without(self, run: FinishedRun, absent: str) -> float:
-        others = {i: own for i, own in run.game.private.items() if i != absent}
+        others = {i: private_input for i, private_input in run.game.private.items() if i != absent}
         rules = dict(run.game.rules)
         if "capacities" in rules:
             rules["capacities"] = [c * len(others) / (len(others) + 1) for c in rules["capacities"]]
-        typed, cap = goods_rules(rules), rules.get("price_cap")
-        if cap is None and not rules.get("at_most") and (quadratic := QuadraticProblem.build(typed, others)):
+        typed_rules, cap = goods_rules(rules), rules.get("price_cap")
+        if (
+            cap is None
+            and not rules.get("at_most")
+            and (quadratic := QuadraticProblem.build(typed_rules, others))
+        ):
             return quadratic.optimum().welfare
-        scales = compute_scales_centrally(typed, others.values())
+        scales = compute_scales_centrally(typed_rules, others.values())
         if cap is not None:
             # Two more agents sell and, if the capacities must be used up, dispose of any amount at the cap.
             zeros = [0.0] * len(rules["capacities"])
@@ -72,7 +76,11 @@ class GoodsWithVcg(VcgMechanism):
             if not rules.get("at_most"):
                 others["(disposer)"] = {**linear, "sigma": [-cap] * len(zeros), "floor": zeros}
         return (
-            PriceSearchProblem(typed, {i: build(own) for i, own in others.items()}, scales).optimum().welfare
+            PriceSearchProblem(
+                typed_rules, {i: build(private_input) for i, private_input in others.items()}, scales
+            )
+            .optimum()
+            .welfare
         )
 
     def measure_stakes(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Stakes:
@@ -81,10 +89,10 @@ class GoodsWithVcg(VcgMechanism):
             utility = build(run.game.private[agent])
             utilities[agent] = utility.value(np.array(amounts))
             stakes.append(measure_stake(utility, np.array(amounts), np.array(numbers["prices"][agent])))
-        least = compute_scales_centrally(
+        min_stake = compute_scales_centrally(
             goods_rules(run.game.rules), run.game.private.values()
         ).tax_error_floor
-        scale = (math.fsum(stakes) or least) / (len(utilities) - 1)
+        scale = (math.fsum(stakes) or min_stake) / (len(utilities) - 1)
         return Stakes(utilities, scale, max(map(abs, numbers["multiplier"]), default=0.0))
 
 

@@ -52,10 +52,10 @@ class GoodsDeviations(DeviationModel):
             view = contract.view({j: messages[j] for j in game.graph.successors(agent)})
 
             def payoff(strategy: Strategy, round_: int) -> float:
-                said = strategic_message(
+                message = strategic_message(
                     agent, strategy, contract, misreported_contract(contract, strategy), view, round_
                 )
-                outcome = contract.outcome(said, view)
+                outcome = contract.outcome(message, view)
                 return float(contract.utility.value(outcome.allocation)) - float(outcome.tax)
 
             return payoff

@@ -28,10 +28,10 @@ Records = Sequence[Mapping[str, Mapping[str, float]]]
 
 def workloads(name: str) -> Mapping[str, Workload]:
     """Return the synchronous and asynchronous workloads of the named mechanism."""
-    draw = {"private-goods": _sample_private_goods, "public-goods": _sample_public_goods}[name]
+    sampler = {"private-goods": _sample_private_goods, "public-goods": _sample_public_goods}[name]
     return {
-        "rounds": Workload(draw, find_run_problems, directed=True),
-        "free": Workload(asynchronous_sampler(draw), find_asynchronous_problems, directed=True, tick=0.05),
+        "rounds": Workload(sampler, find_run_problems, directed=True),
+        "free": Workload(asynchronous_sampler(sampler), find_asynchronous_problems, directed=True, tick=0.05),
     }
 
 
@@ -80,8 +80,10 @@ def _sample_public_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, 
         "learning": learning,
         "stopping": stopping,
     }
-    draw = _sample_non_separable_utility if features > 1 and rng.random() < 0.5 else sample_quadratic_utility
-    return rules, {i: draw(features, rng) for i in sorted(graph)}
+    sampler = (
+        _sample_non_separable_utility if features > 1 and rng.random() < 0.5 else sample_quadratic_utility
+    )
+    return rules, {i: sampler(features, rng) for i in sorted(graph)}
 
 
 def sample_quadratic_utility(goods: int, rng: random.Random) -> PrivateInput:
@@ -94,12 +96,13 @@ def sample_quadratic_utility(goods: int, rng: random.Random) -> PrivateInput:
 
 def _sample_non_separable_utility(goods: int, rng: random.Random) -> PrivateInput:
     """Sample a non-separable quadratic utility with curvatures between 0.4 and 4."""
-    meeting = [[rng.uniform(-0.4, 0.4) for _ in range(goods)] for _ in range(goods)]
-    own = [rng.uniform(-3.0, -1.2) for _ in range(goods)]
+    couplings = [[rng.uniform(-0.4, 0.4) for _ in range(goods)] for _ in range(goods)]
+    diagonal = [rng.uniform(-3.0, -1.2) for _ in range(goods)]
     return {
         "family": "quadratic-form",
         "hessian": [
-            [own[k] if k == j else meeting[min(k, j)][max(k, j)] for j in range(goods)] for k in range(goods)
+            [diagonal[k] if k == j else couplings[min(k, j)][max(k, j)] for j in range(goods)]
+            for k in range(goods)
         ],
         "sigma": [rng.uniform(1.0, 20.0) for _ in range(goods)],
     }
@@ -143,18 +146,18 @@ def find_accuracy_problems(
     stopping = rules["stopping"]
     first = next(iter(results.values()))
     stop = "stopped" if free else "play_rounds"
-    for fact in ("agents", "diameter", "parameters", "bound", "norm", "guaranteed", stop):
-        if any(getattr(result, fact) != getattr(first, fact) for result in results.values()):
-            yield f"the agents disagree on {fact}"
+    for field in ("agents", "diameter", "parameters", "bound", "norm", "guaranteed", stop):
+        if any(getattr(result, field) != getattr(first, field) for result in results.values()):
+            yield f"the agents disagree on {field}"
     satisfied = all(result.satisfied for result in results.values())
     if not satisfied and first.play_rounds != stopping.get("max_rounds"):
         yield f"stopped unsatisfied after {first.play_rounds} rounds"
     if satisfied:
-        optimum = build_welfare_problem(rules, {i: part.private for i, part in parts.items()}).optimum()
+        optimum = build_welfare_problem(rules, {i: config.private for i, config in parts.items()}).optimum()
         scale = allocation_error_scale(rules, len(parts))
-        off = max(float(np.abs(results[i].allocation - optimum.allocation[i]).max()) for i in parts)
-        if off > stopping["tolerance"] * scale:
-            yield f"satisfied, but {off / scale:.3g} off the optimum; promised {stopping['tolerance']:g}"
+        error = max(float(np.abs(results[i].allocation - optimum.allocation[i]).max()) for i in parts)
+        if error > stopping["tolerance"] * scale:
+            yield f"satisfied, but {error / scale:.3g} off the optimum; promised {stopping['tolerance']:g}"
     yield from find_tax_sum_errors([result.tax for result in results.values()])
 
 

@@ -132,13 +132,13 @@ def allocate(
     rules = goods_rules(part.rules)
     utility = utility_of(part)
     if resume is None:
-        table = yield from prepare(part, utility)
+        setup = yield from prepare(part, utility)
         inner = None
     else:
-        table, inner = GoodsSetup.unpack(resume[:-1]), resume[-1]
-    if seat := table.search_participant(part, utility):
-        return (yield from search_price(seat, answering))
-    game = game_of(part, utility, table)
+        setup, inner = GoodsSetup.unpack(resume[:-1]), resume[-1]
+    if participant := setup.search_participant(part, utility):
+        return (yield from search_price(participant, answering))
+    game = game_of(part, utility, setup)
     play = play_with_stopping_rule(
         lambda max_rounds, resume: repeated_play(
             game.contract,
@@ -149,11 +149,11 @@ def allocate(
             resume,
             answer=None if answering is None else answering(game.contract),
         ),
-        lambda resume: counters(table.routes.diameter, resume),
+        lambda resume: counters(setup.routes.diameter, resume),
         rules,
-        (len(table.routes.agents), table.routes.diameter),
-        table.certificate.bound,
-        table.pack(),
+        (len(setup.routes.agents), setup.routes.diameter),
+        setup.certificate.bound,
+        setup.pack(),
         inner,
     )
     # Forward the inner generator's messages in an explicit loop instead of using `yield from`. This function
@@ -165,7 +165,7 @@ def allocate(
         try:
             say = play.send(heard)
         except StopIteration as stop:
-            return table.result(stop.value)
+            return setup.result(stop.value)
 
 
 def utility_of(part: AgentConfig) -> Utility:
@@ -222,36 +222,36 @@ def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame
     factor = certificate.bound if certificate.guaranteed else ASSUMED_CONTRACTION_BOUND
     # The convergence test checks each good separately, but the contraction bound may use the Euclidean norm
     # over all goods. In that case, divide the test's threshold by sqrt(number of goods).
-    lengths = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
+    norm_factor = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
     accuracy = (stopping["tolerance"], allocation_error_scale(rules, n))
-    rest = ConvergenceTest(
-        threshold(*accuracy, factor, amplification) / lengths,
-        threshold(*accuracy, 0.0, amplification) / lengths,
+    convergence_test = ConvergenceTest(
+        threshold(*accuracy, factor, amplification) / norm_factor,
+        threshold(*accuracy, 0.0, amplification) / norm_factor,
     )
     if rules.get("bounded"):
-        rest = ConvergenceTest(
+        convergence_test = ConvergenceTest(
             threshold(*accuracy, 0.0, amplification_with_bounds(n, routes.diameter, certificate.xi))
         )
-    facts = {
+    constants = {
         "N": float(n),
         "diameter": float(routes.diameter),
         "xi": certificate.xi,
         "delta": certificate.delta,
         "contraction_bound": certificate.bound,
-        "threshold": rest.threshold,
+        "threshold": convergence_test.threshold,
     }
-    return LocalGame(contract, rest, facts)
+    return LocalGame(contract, convergence_test, constants)
 
 
 def _build_contract(
     rules: GoodsRules,
     routes: Routes,
-    part: AgentConfig,
+    config: AgentConfig,
     utility: Utility,
     certificate: ContractionCertificate,
 ) -> PrivateGoods | PublicGoods:
     """Create this agent's contract for private or public goods, as the rules specify."""
     parameters = (certificate.xi, certificate.delta)
     if rules["mechanism"] == "private-goods":
-        return PrivateGoods(routes, part.in_neighbours, utility, rules["capacities"], *parameters)
-    return PublicGoods(routes, part.in_neighbours, utility, rules["features"], *parameters)
+        return PrivateGoods(routes, config.in_neighbours, utility, rules["capacities"], *parameters)
+    return PublicGoods(routes, config.in_neighbours, utility, rules["features"], *parameters)

@@ -58,17 +58,17 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         set_up=partial(prepare, part, utility),
         # Pass diameter + 1 to the stopping rule. The accuracy proof in ``play_asynchronously`` requires the
         # extra round.
-        rule=lambda table, state: stalls.wrap_stopping_rule(
-            partial(counters, table.routes.diameter + 1),
-            table.certificate.bound,
-            table.routes.diameter,
+        rule=lambda setup, state: stalls.wrap_stopping_rule(
+            partial(counters, setup.routes.diameter + 1),
+            setup.certificate.bound,
+            setup.routes.diameter,
             state,
         ),
         fold=throughout,
-        work=lambda table, state: stalls.run_and_record_stall(
-            play_asynchronously(game_of(part, utility, table), len(part.in_neighbours), limit, state)
+        work=lambda setup, state: stalls.run_and_record_stall(
+            play_asynchronously(game_of(part, utility, setup), len(part.in_neighbours), limit, state)
         ),
-        result=lambda table, played, stopped, ticks: table.result(played, stopped),
+        result=lambda setup, played, stopped, ticks: setup.result(played, stopped),
         pack=GoodsSetup.pack,
         unpack=GoodsSetup.unpack,
     )
@@ -120,21 +120,21 @@ def play_asynchronously(
     if resume is None:
         message = anchor = contract.opening()
         residual = math.inf
-        quiet = False
+        converged = False
         ticks = 0
     else:
-        message, anchor, residual, quiet, ticks = resume
-    measured = game.facts if ticks == 0 else None
+        message, anchor, residual, converged, ticks = resume
+    record = game.facts if ticks == 0 else None
     while True:
         heard = yield Say(
             message,
             kind="play",
             accepts=contract.accepts,
-            report=quiet,
-            record=measured,
-            snapshot=(message, anchor, residual, quiet, ticks),
+            report=converged,
+            record=record,
+            snapshot=(message, anchor, residual, converged, ticks),
         )
-        measured = None
+        record = None
         if len(heard.messages) < neighbours:
             continue
         ticks += 1
@@ -147,8 +147,8 @@ def play_asynchronously(
         size = contract.size(reply)
         if not size < DIVERGED:
             raise Diverged(f"the next message has size {size:g} and residual {residual:g}")
-        quiet = contract.size(reply - anchor) <= max(threshold / 2.0, ROUNDING * size)
-        if not quiet:
+        converged = contract.size(reply - anchor) <= max(threshold / 2.0, ROUNDING * size)
+        if not converged:
             anchor = reply
         message = reply
-        measured = measurements(outcome, residual)
+        record = measurements(outcome, residual)

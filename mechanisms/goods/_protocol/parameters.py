@@ -92,16 +92,16 @@ def agree_on_parameters(
     """Agree with all other agents on the damping factor xi and the price scale delta, and return them with
     their contraction bound.
 
-    All agents enter and leave in the same round with the same certificate, or raise the same NoGuarantee in
-    the same round. See ``choose_parameters`` for arguments and errors.
+    All agents enter and leave in the same round with the same certificate, or raise the same
+    ``NoConvergenceGuarantee`` in the same round. See ``choose_parameters`` for arguments and errors.
     """
     choice = choose_parameters(routes, rules, utility)
-    ask = next(choice)
+    query = next(choice)
     while True:
-        flood = minimum if ask.smallest else maximum
-        answer = yield from flood(ask.values, routes.diameter)
+        flood = minimum if query.smallest else maximum
+        answer = yield from flood(query.values, routes.diameter)
         try:
-            ask = choice.send(answer)
+            query = choice.send(answer)
         except StopIteration as stop:
             certificate: ContractionCertificate = stop.value
             return certificate
@@ -117,21 +117,21 @@ def compute_parameters_centrally(
         NoConvergenceGuarantee, ValueError: as the agents would.
     """
     choices = [choose_parameters(routes, rules, utility) for routes, utility in everybody]
-    asks = [next(choice) for choice in choices]
+    queries = [next(choice) for choice in choices]
     while True:
-        pick = min if asks[0].smallest else max
+        pick = min if queries[0].smallest else max
         # Add 0.0 to turn -0.0 into 0.0. The agents' flooding protocol does the same, and the results must be
         # identical.
-        answer = tuple(pick(v) + 0.0 for v in zip(*(ask.values for ask in asks), strict=True))
-        following = []
+        answer = tuple(pick(v) + 0.0 for v in zip(*(query.values for query in queries), strict=True))
+        next_queries = []
         for choice in choices:
             try:
-                following.append(choice.send(answer))
+                next_queries.append(choice.send(answer))
             except StopIteration as stop:
                 certificate: ContractionCertificate = stop.value
-        if not following:
+        if not next_queries:
             return certificate
-        asks = following
+        queries = next_queries
 
 
 def choose_parameters(
@@ -159,12 +159,12 @@ def choose_parameters(
             met.
         ValueError: for an unknown method, xi or delta out of range, or a curvature outside (1/eta, eta).
     """
-    condition = contraction_formulas(rules["mechanism"])
+    formulas = contraction_formulas(rules["mechanism"])
     n, eta = len(routes.agents), float(rules["eta"] or math.inf)
-    own = condition.curvature_range(utility.curvature)
-    if not (1.0 / eta < own[0] and own[1] < eta):
+    curvatures = formulas.curvature_range(utility.curvature)
+    if not (1.0 / eta < curvatures[0] and curvatures[1] < eta):
         raise ValueError(
-            f"agent {routes.me}: {condition.QUANTITY} in [{own[0]:.6g}, {own[1]:.6g}], "
+            f"agent {routes.me}: {formulas.QUANTITY} in [{curvatures[0]:.6g}, {curvatures[1]:.6g}], "
             f"expected inside (1/eta, eta) = ({1 / eta:.6g}, {eta:.6g})"
         )
     block = False
@@ -174,18 +174,18 @@ def choose_parameters(
     span = (1.0 / eta, eta)
     match rules["parameters"]:
         case "tuned":
-            span = own
-            (highest,) = yield ExtremumQuery(False, (own[1],))
-            delta = condition.tuned_delta(n, highest)
-            eps = yield from _agree_on_best_eps(condition, routes, delta, span, block)
+            span = curvatures
+            (highest,) = yield ExtremumQuery(False, (curvatures[1],))
+            delta = formulas.tuned_delta(n, highest)
+            eps = yield from _agree_on_best_eps(formulas, routes, delta, span, block)
         case "eta":
-            delta = condition.tuned_delta(n, eta)
-            eps = yield from _agree_on_best_eps(condition, routes, delta, span, block)
+            delta = formulas.tuned_delta(n, eta)
+            eps = yield from _agree_on_best_eps(formulas, routes, delta, span, block)
         case "proof":
-            (halvings,) = yield ExtremumQuery(False, (float(condition.proof_halvings(routes, eta)),))
-            eps = condition.proof_eps(n, int(halvings))
-            (ratio,) = yield ExtremumQuery(True, (condition.proof_ratio(routes, eps),))
-            delta = condition.proof_delta(n, ratio)
+            (halvings,) = yield ExtremumQuery(False, (float(formulas.proof_halvings(routes, eta)),))
+            eps = formulas.proof_eps(n, int(halvings))
+            (ratio,) = yield ExtremumQuery(True, (formulas.proof_ratio(routes, eps),))
+            delta = formulas.proof_delta(n, ratio)
         case "explicit":
             xi, delta = float(rules["xi"]), float(rules["delta"])
             if not 0 < xi < 1 or not 0 < delta < math.inf:
@@ -195,12 +195,12 @@ def choose_parameters(
                     f"xi = {xi}: proxies of agents {routes.diameter} hops away are multiplied by "
                     f"xi^-{routes.diameter}, more than {_MAX_DECODING_FACTOR:g}; expected a xi nearer to 1"
                 )
-            eps, span = 1.0 - xi, own
+            eps, span = 1.0 - xi, curvatures
         case other:
             raise ValueError(
                 f"unknown choice of parameters {other!r}; expected tuned, eta, proof or explicit"
             )
-    row = condition.row_bound(routes, eps, delta, *span, block)
+    row = formulas.row_bound(routes, eps, delta, *span, block)
     worst, weight = yield ExtremumQuery(False, (row, private_contraction.decoding_weight_sum(routes, eps)))
     bound = max(1.0 - eps, worst)
     norm = BLOCK_NORM if block else MAXIMUM_NORM
@@ -216,7 +216,7 @@ def choose_parameters(
 
 
 def _agree_on_best_eps(
-    condition: ContractionFormulas, routes: Routes, delta: float, span: tuple[float, float], block: bool
+    formulas: ContractionFormulas, routes: Routes, delta: float, span: tuple[float, float], block: bool
 ) -> Generator[ExtremumQuery, Numbers, float]:
     """Agree on the damping factor xi that gives the network its best contraction bound, and return eps = 1 -
     xi.
@@ -226,9 +226,9 @@ def _agree_on_best_eps(
     If some agent has no such eps in the block norm, use the maximum norm as if goods did not interact,
     because a run without a guarantee still needs a xi.
     """
-    best = condition.best_eps(routes, delta, *span, block)
+    best = formulas.best_eps(routes, delta, *span, block)
     if not block:
         (eps,) = yield ExtremumQuery(True, (best,))
         return eps
-    found, otherwise = yield ExtremumQuery(True, (best, condition.best_eps(routes, delta, *span)))
-    return found or otherwise
+    block_eps, fallback_eps = yield ExtremumQuery(True, (best, formulas.best_eps(routes, delta, *span)))
+    return block_eps or fallback_eps

@@ -94,8 +94,8 @@ def row_bound(
         return max(jacobian_row_sum(routes, eps, delta, low), jacobian_row_sum(routes, eps, delta, high))
     n = len(routes.agents)
     passed_on = max(abs(delta / n - h / n**2) / _payoff_curvature(routes, eps, delta, h) for h in (low, high))
-    own = _own_demand_feedback(routes, eps, delta) / _payoff_curvature(routes, eps, delta, low)
-    return own + decoding_weight_sum(routes, eps) * passed_on
+    feedback = _own_demand_feedback(routes, eps, delta) / _payoff_curvature(routes, eps, delta, low)
+    return feedback + decoding_weight_sum(routes, eps) * passed_on
 
 
 def tuned_delta(agents: int, high: float) -> float:

@@ -139,14 +139,14 @@ def derive_scales(maxima: Numbers, rules: GoodsRules, agents: int) -> ProblemSca
     # arbitrary value does no harm.
     amount = _first_positive(np.maximum(share, forced), np.minimum(wanted, bound), wanted, bound, 1.0)
     price = _first_positive(np.maximum(slope, flattest * amount), 1.0)
-    tables = "variant" not in rules
+    is_full_table = "variant" not in rules
     reasons = {
         "the scenario asks for the price search": rules.get("solver") == "price-search",
         "a utility is linear": linear,
         "capacities are upper limits": rules.get("at_most"),
         "shares have floors or ceilings": rules.get("bounded"),
-        "there are only two agents": tables and agents == 2,
-        "curvatures differ too much": tables
+        "there are only two agents": is_full_table and agents == 2,
+        "curvatures differ too much": is_full_table
         and steepest.max() * response.max() > MAX_CURVATURE_RATIO * (1 + 1e-9),
     }
     search = next((reason for reason, holds in reasons.items() if holds), None)
@@ -160,15 +160,21 @@ def allows_price_search(rules: GoodsRules) -> bool:
     return rules.get("solver") in ("auto", "price-search")
 
 
-def compute_scales_centrally(rules: GoodsRules, own: Collection[Mapping[str, object]]) -> ProblemScales:
+def compute_scales_centrally(
+    rules: GoodsRules, private_inputs: Collection[Mapping[str, object]]
+) -> ProblemScales:
     """Compute centrally the typical share and price on which agents with these utility functions
     will agree.
     """
-    if (joined := join_quadratics(own)) is not None:
-        maxima = np.append([0.0, 0.0], _utility_magnitudes(joined).reshape(6, len(own), -1).max(axis=1))
+    if (joined := join_quadratics(private_inputs)) is not None:
+        maxima = np.append(
+            [0.0, 0.0], _utility_magnitudes(joined).reshape(6, len(private_inputs), -1).max(axis=1)
+        )
     else:
-        maxima = np.max([local_scale_inputs(build(spec)) for spec in own], axis=0)
-    return derive_scales(tuple(maxima.tolist()), rules, len(own))
+        maxima = np.max(
+            [local_scale_inputs(build(private_input)) for private_input in private_inputs], axis=0
+        )
+    return derive_scales(tuple(maxima.tolist()), rules, len(private_inputs))
 
 
 def why_price_search(rules: GoodsRules, own: Collection[Mapping[str, object]]) -> str | None:

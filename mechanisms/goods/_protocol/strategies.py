@@ -42,30 +42,39 @@ class _StrategyAdapter(HonestSearchBehaviour):
         self.agent, self.strategy = agent, strategy
 
     def __call__(self, contract: Any) -> Answer:
-        side = misreported_contract(contract, self.strategy)
-        return lambda round_, view: strategic_message(self.agent, self.strategy, contract, side, view, round_)
+        misreported = misreported_contract(contract, self.strategy)
+        return lambda round_, view: strategic_message(
+            self.agent, self.strategy, contract, misreported, view, round_
+        )
 
-    def respond(self, seat: SearchParticipant, round_: int, candidate: Vector) -> Vector:
-        true, claimed = seat.contract.utility, misreported_contract(seat.contract, self.strategy).utility
-        price = claimed.gradient(candidate) if seat.public else candidate
-        wanted = candidate if seat.public else claimed.demand(candidate)
+    def respond(self, participant: SearchParticipant, round_: int, candidate: Vector) -> Vector:
+        true, claimed = (
+            participant.contract.utility,
+            misreported_contract(participant.contract, self.strategy).utility,
+        )
+        price = claimed.gradient(candidate) if participant.public else candidate
+        wanted = candidate if participant.public else claimed.demand(candidate)
         finite = np.where(np.isfinite(wanted), wanted, 0.0)
-        seen = StrategyContext(self.agent, round_, price, true, seat.public)
-        extra = validate_strategy_output(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
+        context = StrategyContext(self.agent, round_, price, true, participant.public)
+        extra = validate_strategy_output(self.strategy.ask(finite.copy(), context), finite, "ask") - finite
         # For a public good, an agent asks for more by overstating its marginal value instead of its demand.
         # Marginal value falls with quantity, so the agent overstates it by evaluating it at a smaller
         # quantity than the proposed one.
         return np.asarray(
             claimed.gradient(candidate - extra)
-            if seat.public
+            if participant.public
             else np.clip(wanted + extra, *share_bounds(true))
         )
 
-    def announce(self, seat: SearchParticipant, round_: int, found: Outcome, message: Matrix) -> Matrix:
-        seen = StrategyContext(self.agent, round_, found.price, seat.contract.utility, seat.public)
-        owed = message[seat.contract.repeated]
-        message[seat.contract.repeated] = validate_strategy_output(
-            self.strategy.repeat(owed.copy(), seen), owed, "repeat"
+    def announce(
+        self, participant: SearchParticipant, round_: int, outcome: Outcome, message: Matrix
+    ) -> Matrix:
+        context = StrategyContext(
+            self.agent, round_, outcome.price, participant.contract.utility, participant.public
+        )
+        relayed = message[participant.contract.repeated]
+        message[participant.contract.repeated] = validate_strategy_output(
+            self.strategy.repeat(relayed.copy(), context), relayed, "repeat"
         )
         return message
 
@@ -92,14 +101,14 @@ def misreported_contract(contract: GoodsContract, strategy: Strategy) -> GoodsCo
         ValueError: if the contract has no best response to such a utility.
     """
     public = is_public_good(contract)
-    lie = strategy.lie(public)
-    if lie.truth:
+    misreport = strategy.lie(public)
+    if misreport.truth:
         return contract
-    if not (lie.scale > 0.0 or public):
+    if not (misreport.scale > 0.0 or public):
         raise ValueError("a utility of scale 0 demands a private good without bound; expected a scale > 0")
-    side = copy.copy(contract)
-    side.utility = ReportedUtility(contract.utility, lie)
-    return side
+    misreported = copy.copy(contract)
+    misreported.utility = ReportedUtility(contract.utility, misreport)
+    return misreported
 
 
 def strategic_message(
@@ -123,21 +132,25 @@ def strategic_message(
     """
     reply = side.best_response(view)
     outcome = side.outcome(reply, view)
-    seen = StrategyContext(agent, round_, outcome.price, contract.utility, is_public_good(contract))
-    asked = validate_strategy_output(strategy.ask(outcome.allocation.copy(), seen), outcome.allocation, "ask")
+    context = StrategyContext(agent, round_, outcome.price, contract.utility, is_public_good(contract))
+    asked = validate_strategy_output(
+        strategy.ask(outcome.allocation.copy(), context), outcome.allocation, "ask"
+    )
     if not np.array_equal(asked, outcome.allocation):
         # The utility is undefined outside the agent's floor and ceiling, so keep the request between them.
         asked = np.clip(asked, *share_bounds(contract.utility))
         demand = reply[0] + (asked - outcome.allocation) / side.slope
         reply = _with_demand(side, reply, demand, view)
-    owed = reply[side.repeated]
-    reply[side.repeated] = validate_strategy_output(strategy.repeat(owed.copy(), seen), owed, "repeat")
+    relayed = reply[side.repeated]
+    reply[side.repeated] = validate_strategy_output(
+        strategy.repeat(relayed.copy(), context), relayed, "repeat"
+    )
     return reply
 
 
-def _with_demand(side: GoodsContract, reply: Matrix, demand: Matrix, view: Any) -> Matrix:
-    if isinstance(side, Proxies):
-        return side.repeating(demand, view)
+def _with_demand(misreported: GoodsContract, reply: Matrix, demand: Matrix, view: Any) -> Matrix:
+    if isinstance(misreported, Proxies):
+        return misreported.repeating(demand, view)
     changed = reply.copy()
     changed[0] = demand
     return changed

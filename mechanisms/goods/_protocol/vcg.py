@@ -79,7 +79,7 @@ def _add_payment(config: AgentConfig, market: AllocationResult) -> Protocol:
 
 
 def compute_vcg_payment(
-    me: AgentId,
+    agent: AgentId,
     rules: Mapping[str, Any],
     utility: Utility,
     allocation: Vector,
@@ -99,7 +99,7 @@ def compute_vcg_payment(
     """
     public, goods = "features" in rules, utility.goods
     centre = (allocation if public else price) if solved else np.zeros(goods)
-    tree = yield from convergecast(me, maxima=[float(not solved), *centre, *local_scale_inputs(utility)])
+    tree = yield from convergecast(agent, maxima=[float(not solved), *centre, *local_scale_inputs(utility)])
     if tree.maxima[0]:
         return VcgPayment(failure="no VCG payments, because the market did not converge")
     if tree.agents == 1:
@@ -130,7 +130,7 @@ def compute_vcg_payment(
     if least is NOT_FINITE and claims.error is not None:
         least = NoTax(f"{NOT_FINITE.reason} ({claims.error})")
     tax = -least if public and not isinstance(least, NoTax) else least
-    return (yield from settle_taxes(tree, me, tax, rules["payments"]))
+    return (yield from settle_taxes(tree, agent, tax, rules["payments"]))
 
 
 def measure_stake(utility: Utility, allocation: Vector, price: Vector) -> float:
@@ -168,22 +168,22 @@ class _Claims:
             moved = np.arange(len(self._centre)) == good
             return np.array([self._evaluate(np.where(moved, x, self._centre)) for x in points]) - self.central
         theta, sigma = self._quadratic.theta[good], self._quadratic.sigma[good]
-        at = np.append(points, self._centre[good])
+        point = np.append(points, self._centre[good])
         if self._endowment is None:
-            claims = -(theta * at + sigma) * at
+            claims = -(theta * point + sigma) * point
         else:
-            wanted = (at - sigma) / (2.0 * theta) if theta else np.where(at < sigma, np.inf, -np.inf)
+            wanted = (point - sigma) / (2.0 * theta) if theta else np.where(point < sigma, np.inf, -np.inf)
             wanted = np.minimum(np.maximum(wanted, self._low[good]), self._high[good])
-            claims = (theta * wanted + (sigma - at)) * wanted + at * self._endowment[good]
+            claims = (theta * wanted + (sigma - point)) * wanted + point * self._endowment[good]
         return np.asarray(claims[:-1] - claims[-1])
 
-    def _evaluate(self, at: Vector) -> float:
+    def _evaluate(self, point: Vector) -> float:
         """Return the claim at one point, or NaN if the utility fails there. The run then stalls."""
         try:
             if self._endowment is None:
-                return -self._utility.value(at)
-            wanted = np.clip(self._utility.demand(at), self._low, self._high)
-            return self._utility.value(wanted) - math.fsum(at * (wanted - self._endowment))
+                return -self._utility.value(point)
+            wanted = np.clip(self._utility.demand(point), self._low, self._high)
+            return self._utility.value(wanted) - math.fsum(point * (wanted - self._endowment))
         except (UtilityError, ArithmeticError) as error:
             self.error = self.error or f"{type(error).__name__}: {error}"
             return math.nan

@@ -60,20 +60,20 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """
     members = tuple(sorted(parts))
     utilities = {i: utility_of(parts[i]) for i in members}
-    tables = yield from step_protocols_in_turn(
+    setups = yield from step_protocols_in_turn(
         {i: prepare(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
     )
     searches = {
-        i: search_price(seat)
+        i: search_price(participant)
         for i in members
-        if (seat := tables[i].search_participant(parts[i], utilities[i]))
+        if (participant := setups[i].search_participant(parts[i], utilities[i]))
     }
     if searches:
         return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))
-    games = [game_of(parts[i], utilities[i], tables[i]) for i in members]
-    rules, first = goods_rules(parts[members[0]].rules), tables[members[0]]
+    games = [game_of(parts[i], utilities[i], setups[i]) for i in members]
+    rules, first = goods_rules(parts[members[0]].rules), setups[members[0]]
     limit = sufficient_rounds(rules, first.certificate.bound, first.routes.diameter)
-    setting = VectorisedPlaySetup(
+    play_setup = VectorisedPlaySetup(
         members,
         "play+counters",
         games[0].rest,
@@ -81,12 +81,12 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         measured=frozenset(members),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
-    routes = [tables[i].routes for i in members]
+    routes = [setups[i].routes for i in members]
     contracts = [cast("Proxies", game.contract) for game in games]
-    crowd = _FullTableBatch(members, [parts[i].hears for i in members], routes, contracts, utilities)
+    batch = _FullTableBatch(members, [parts[i].hears for i in members], routes, contracts, utilities)
     counters = VectorisedCounters(IncomingEdges({i: parts[i].hears for i in members}), routes[0].diameter)
-    played = yield from play_vectorised(setting, crowd, counters)
-    return {i: tables[i].result(mark_if_stalled(played[i], limit)) for i in members}
+    played = yield from play_vectorised(play_setup, batch, counters)
+    return {i: setups[i].result(mark_if_stalled(played[i], limit)) for i in members}
 
 
 class _FullTableBatch:
@@ -99,83 +99,87 @@ class _FullTableBatch:
     def __init__(
         self,
         members: Sequence[AgentId],
-        hears: Sequence[Sequence[AgentId]],
+        in_neighbours: Sequence[Sequence[AgentId]],
         routes: Sequence[Routes],
         contracts: Sequence[Proxies],
         utilities: Mapping[AgentId, Utility],
     ) -> None:
         # The agents' allocation and tax rules differ only in a few arrays, which are stacked below. One
         # contract object can therefore evaluate the rules for all these agents.
-        self._rules = copy.copy(contracts[0])
-        self._rules.utility = cast("Utility", UtilityBatch(utilities))
+        self._contract = copy.copy(contracts[0])
+        self._contract.utility = cast("Utility", UtilityBatch(utilities))
         rows, goods = contracts[0].shape
         self._shape = (len(members), rows, goods)
-        place = {i: k * rows for k, i in enumerate(members)}
-        self._outside = [j for j in dict.fromkeys(j for near in hears for j in near) if j not in place]
-        place.update((j, (len(members) + k) * rows) for k, j in enumerate(self._outside))
-        read = [
-            demand_row_indices(own, {j: place[j] for j in near})
-            for own, near in zip(routes, hears, strict=True)
+        first_row = {i: k * rows for k, i in enumerate(members)}
+        self._outside = [
+            j
+            for j in dict.fromkeys(j for neighbours in in_neighbours for j in neighbours)
+            if j not in first_row
         ]
-        self._proxies = np.stack([proxies for proxies, _ in read])
-        self._repeated = np.stack([repeated for _, repeated in read])
-        self._scale = np.stack([one.scale for one in contracts])
-        self._echo = np.array([[one.echo] for one in contracts])
+        first_row.update((j, (len(members) + k) * rows) for k, j in enumerate(self._outside))
+        row_indices = [
+            demand_row_indices(agent_routes, {j: first_row[j] for j in neighbours})
+            for agent_routes, neighbours in zip(routes, in_neighbours, strict=True)
+        ]
+        self._proxies = np.stack([proxies for proxies, _ in row_indices])
+        self._repeated = np.stack([repeated for _, repeated in row_indices])
+        self._scale = np.stack([contract.scale for contract in contracts])
+        self._echo = np.array([[contract.echo] for contract in contracts])
         self._all = np.arange(len(members))
-        self._me = np.array([own.agents.index(own.me) for own in routes])
+        self._me = np.array([agent_routes.agents.index(agent_routes.me) for agent_routes in routes])
 
     def opening(self) -> Matrix:
         """Return the initial messages, which are all zero."""
         return np.zeros(self._shape)
 
-    def of(self, said: Matrix, k: int) -> Matrix:
-        """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
-        return np.asarray(said[k])
+    def of(self, messages: Matrix, k: int) -> Matrix:
+        """Extract the message of the group's k-th agent from ``messages``, the array of all messages."""
+        return np.asarray(messages[k])
 
     def accepts(self, k: int) -> Accepts:
         """Return the message validator, which is the same for all agents in the group."""
-        return self._rules.accepts
+        return self._contract.accepts
 
-    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> ProxyView:
+    def view(self, messages: Matrix, outside: Mapping[AgentId, Matrix]) -> ProxyView:
         """Decode the neighbours' messages for every agent in the group, as ``Proxies.view`` does for one
         agent.
 
         In the result, ``targets`` has shape (n, N, K) and the other fields have shape (n, K).
         """
-        messages = said.reshape(-1, self._shape[2])
+        rows = messages.reshape(-1, self._shape[2])
         if self._outside:
-            messages = np.concatenate([messages, *(outside[j] for j in self._outside)])
-        proxies = messages[self._proxies]
+            rows = np.concatenate([rows, *(outside[j] for j in self._outside)])
+        proxies = rows[self._proxies]
         return ProxyView(
             demands=(proxies * self._scale).sum(axis=1),
             own=proxies[self._all, self._me] * self._echo,
-            targets=self._rules.xi * messages[self._repeated],
+            targets=self._contract.xi * rows[self._repeated],
         )
 
     def best_response(self, view: ProxyView) -> Matrix:
         """Return the best-response message of every agent in the group; see ``Proxies.repeating``."""
-        demand = self._rules.demand(view)
+        demand = self._contract.demand(view)
         reply = np.empty(self._shape)
         reply[:, 0] = demand
         reply[:, 1:] = view.targets
-        reply[self._all, 1 + self._me] = self._rules.xi * demand
+        reply[self._all, 1 + self._me] = self._contract.xi * demand
         return reply
 
-    def residual(self, reply: Matrix, said: Matrix, view: ProxyView) -> Vector:
+    def residual(self, reply: Matrix, messages: Matrix, view: ProxyView) -> Vector:
         """Return, for each agent, the largest absolute difference between its best response and its
         message.
         """
-        return self.size(reply - said)
+        return self.size(reply - messages)
 
-    def size(self, said: Matrix) -> Vector:
+    def size(self, messages: Matrix) -> Vector:
         """Return the largest absolute entry of each agent's message."""
-        return np.asarray(np.abs(said).max(axis=(1, 2)))
+        return np.asarray(np.abs(messages).max(axis=(1, 2)))
 
-    def outcomes(self, said: Matrix, view: ProxyView) -> tuple[Matrix, Matrix, Vector]:
+    def outcomes(self, messages: Matrix, view: ProxyView) -> tuple[Matrix, Matrix, Vector]:
         """Return the allocations, prices and taxes of all agents in the group; see ``Proxies.outcome``."""
-        rules, demand = self._rules, said[:, 0]
-        allocation, price = rules.allocation(demand, view), rules.price(view)
-        off = said[:, 1:] - view.targets
-        off[self._all, self._me] = said[self._all, 1 + self._me] - rules.xi * demand
-        squares = (rules.penalty * np.square(off)).reshape(len(off), -1).sum(axis=1)
-        return allocation, price, rules.bill(allocation, price) + squares + rules.anchor(demand, view)
+        contract, demand = self._contract, messages[:, 0]
+        allocation, price = contract.allocation(demand, view), contract.price(view)
+        errors = messages[:, 1:] - view.targets
+        errors[self._all, self._me] = messages[self._all, 1 + self._me] - contract.xi * demand
+        squares = (contract.penalty * np.square(errors)).reshape(len(errors), -1).sum(axis=1)
+        return allocation, price, contract.bill(allocation, price) + squares + contract.anchor(demand, view)

@@ -58,11 +58,11 @@ class PrivateGoodsEnvironment(Environment):
         if names is not None and not len(names) == len(set(names) - {""}) == environment.goods:
             expected = f"{environment.goods} different names, one for each of environment.capacities"
             raise invalid("environment.names", f"got {format_name_list(names)}", expected)
-        own = build_utility_specs(spec.utilities, environment, tuple(graph), spec.seed, folder)
+        private_inputs = build_utility_specs(spec.utilities, environment, tuple(graph), spec.seed, folder)
         if getattr(environment, "bounded", False):
-            own = share_bounds.add_share_bounds(environment, own)
-        solver_settings.check_problem_is_solvable(spec, own)
-        return own
+            private_inputs = share_bounds.add_share_bounds(environment, private_inputs)
+        solver_settings.check_problem_is_solvable(spec, private_inputs)
+        return private_inputs
 
     def shared_capacity_settings(
         self, capacities: Mapping[str, float], agents: Sequence[str]
@@ -92,8 +92,8 @@ class PrivateGoodsEnvironment(Environment):
         """Return the allocation that maximises welfare, or raise UtilityError if there is none."""
         from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem
 
-        best = build_welfare_problem(goods_rules(game.rules), game.private).optimum()
-        return {i: x.tolist() for i, x in best.allocation.items()}
+        optimum = build_welfare_problem(goods_rules(game.rules), game.private).optimum()
+        return {i: x.tolist() for i, x in optimum.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return the agent's utility from receiving these quantities of the goods."""
@@ -121,8 +121,8 @@ class PrivateGoodsEnvironment(Environment):
 
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return the utility's formula and parameters for display."""
-        given = {key: value for key, value in own.items() if key != "family"}
-        return _UTILITY_HEADINGS[own["family"]].format(own.get("class")), own.get("parameters", given)
+        parameters = {key: value for key, value in own.items() if key != "family"}
+        return _UTILITY_HEADINGS[own["family"]].format(own.get("class")), own.get("parameters", parameters)
 
 
 class PublicGoodsEnvironment(PrivateGoodsEnvironment):

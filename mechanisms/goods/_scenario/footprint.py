@@ -19,20 +19,20 @@ if TYPE_CHECKING:
 _MANY_GOODS = 64
 
 
-def count_utility_parameters(spec: Scenario, size: ProblemSize) -> ProblemSize:
+def count_utility_parameters(scenario: Scenario, size: ProblemSize) -> ProblemSize:
     """Return ``size``, updated with the number of utility parameters. Built-in utility families are
     counted as two parameters per agent and good, which is their minimum.
     """
-    listed = spec.utilities.family not in ("quadratic", "quadratic-form", "log-cosh")
-    return size if listed else replace(size, numbers=2 * size.agents * spec.environment.goods)
+    listed = scenario.utilities.family not in ("quadratic", "quadratic-form", "log-cosh")
+    return size if listed else replace(size, numbers=2 * size.agents * scenario.environment.goods)
 
 
-def estimate_full_table_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_full_table_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of the mechanisms in which each agent has a route to every agent and relays all
     demands.
     """
-    agents, goods = size.agents, spec.environment.goods
-    table, reply = 8 * (agents + 1) * goods, _estimate_reply_bytes(spec, size)
+    agents, goods = size.agents, scenario.environment.goods
+    table, reply = 8 * (agents + 1) * goods, _estimate_reply_bytes(scenario, size)
     advice = 'mechanism.name = "summary" sends and stores only sums of demands'
     # Give other advice if switching to the ``summary`` mechanism would not make the messages smaller.
     if agents <= 7 or reply > table:
@@ -45,11 +45,11 @@ def estimate_full_table_memory(spec: Scenario, size: ProblemSize) -> Footprint:
     )
 
 
-def estimate_summary_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_summary_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of the summary mechanism, whose messages have a row for each neighbour in the
     spanning tree.
     """
-    goods, reply = spec.environment.goods, _estimate_reply_bytes(spec, size)
+    goods, reply = scenario.environment.goods, _estimate_reply_bytes(scenario, size)
     rows = 1 + (size.degree if size.edges == 2 * (size.agents - 1) else 1)
     return Footprint(
         agent=8000 + 2500 * goods,
@@ -60,18 +60,18 @@ def estimate_summary_memory(spec: Scenario, size: ProblemSize) -> Footprint:
     )
 
 
-def _estimate_reply_bytes(spec: Scenario, size: ProblemSize) -> int:
+def _estimate_reply_bytes(scenario: Scenario, size: ProblemSize) -> int:
     """Return the size in bytes of an agent's reply to a batch of candidate prices. Return 0 if there are
     few goods, or if the run is not known to use the price search.
     """
-    if not size.private or spec.environment.goods < _MANY_GOODS:
+    if not size.private or scenario.environment.goods < _MANY_GOODS:
         return 0
     from vicinal.mechanisms.goods._protocol.price_search.bracket import CANDIDATES_PER_BATCH, REPLY_ROWS
     from vicinal.mechanisms.goods._protocol.scales import why_price_search
 
-    rules = goods_rules(plugins.load_mechanism(spec.mechanism.name).rules(spec))
+    rules = goods_rules(plugins.load_mechanism(scenario.mechanism.name).rules(scenario))
     return (
-        8 * CANDIDATES_PER_BATCH * REPLY_ROWS * spec.environment.goods
+        8 * CANDIDATES_PER_BATCH * REPLY_ROWS * scenario.environment.goods
         if why_price_search(rules, size.private.values())
         else 0
     )

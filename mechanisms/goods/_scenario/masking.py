@@ -29,22 +29,22 @@ if TYPE_CHECKING:
 class GoodsMasking(MaskingSupport):
     """Masked sums cover the price search. Best-response play shows each demand to the neighbours."""
 
-    def check_settings(self, spec: Scenario) -> None:
-        if spec.mechanism.solver == "best-response":
+    def check_settings(self, scenario: Scenario) -> None:
+        if scenario.mechanism.solver == "best-response":
             reason = "best responses show each demand to the neighbours"
             raise masking_conflict("mechanism.solver", 'got "best-response"', '"price-search"', reason)
-        for key, value, wanted in list_settings_blocking_search(spec):
-            got, expected = f"got {format_for_error(value)}", format_for_error(wanted)
+        for key, value, required in list_settings_blocking_search(scenario):
+            got, expected = f"got {format_for_error(value)}", format_for_error(required)
             raise masking_conflict(key, got, expected, "the price search needs it")
-        goods = spec.environment.goods
+        goods = scenario.environment.goods
         require_maskable_length(
             "environment", f"has {goods} goods", CANDIDATES_PER_BATCH * REPLY_ROWS * goods
         )
 
-    def check_inputs(self, spec: Scenario, private: Mapping[str, PrivateInput]) -> None:
+    def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:
         scales = compute_scales_centrally(
-            goods_rules(load_mechanism(spec.mechanism.name).rules(spec)), private.values()
+            goods_rules(load_mechanism(scenario.mechanism.name).rules(scenario)), private.values()
         )
-        for what, sizes in (("share", scales.amount), ("marginal value", scales.price)):
+        for quantity, sizes in (("share", scales.amount), ("marginal value", scales.price)):
             for size in (np.min(sizes), np.max(sizes)):
-                require_maskable_magnitude("utilities", f"a typical {what} is", float(size))
+                require_maskable_magnitude("utilities", f"a typical {quantity} is", float(size))

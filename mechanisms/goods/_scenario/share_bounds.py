@@ -39,10 +39,10 @@ def add_share_bounds(
     return utilities
 
 
-def _insert_bound(environment: PrivateGoodsSection, key: str, utilities: Mapping[str, PrivateInput]) -> None:
+def _insert_bound(section: PrivateGoodsSection, key: str, utilities: Mapping[str, PrivateInput]) -> None:
     """Give each utility its ``floor`` or ``ceiling``: the agent's own if it has one, else the common one."""
-    common = getattr(environment, key)
-    by_agent = getattr(environment, f"{key}s") or {}
+    common = getattr(section, key)
+    by_agent = getattr(section, f"{key}s") or {}
     for i in by_agent:
         if i not in utilities:
             expected = f"one of {format_name_list(list(utilities))}{did_you_mean(i, list(utilities))}"
@@ -50,7 +50,7 @@ def _insert_bound(environment: PrivateGoodsSection, key: str, utilities: Mapping
     for i, utility in utilities.items():
         source = f"environment.{key}s.{i}" if i in by_agent else f"environment.{key}"
         if (value := by_agent.get(i, common)) is not None:
-            utility[key] = _one_value_per_good(environment, value, source)
+            utility[key] = _one_value_per_good(section, value, source)
 
 
 def _require_separable(agent: str, utility: PrivateInput) -> None:
@@ -64,17 +64,17 @@ def _require_separable(agent: str, utility: PrivateInput) -> None:
 
 
 def _require_capacity_within_bounds(
-    environment: PrivateGoodsSection, good: int, utilities: Collection[PrivateInput]
+    section: PrivateGoodsSection, good: int, utilities: Collection[PrivateInput]
 ) -> None:
     """Raise ``Invalid`` unless a good's capacity can be divided within the floors and ceilings."""
-    capacity = environment.capacities[good]
+    capacity = section.capacities[good]
     floors = math.fsum(u["floor"][good] if "floor" in u else -math.inf for u in utilities)
     ceilings = math.fsum(u["ceiling"][good] if "ceiling" in u else math.inf for u in utilities)
     rounding = 4.0 * math.ulp(capacity)
     if capacity < floors - rounding:
         got = f"all floors of good {good} add up to {floors:.6g}"
         raise Invalid(Problem("environment.floor", got, f"a sum of at most its capacity, {capacity:.6g}"))
-    if capacity > ceilings + rounding and not environment.at_most:
+    if capacity > ceilings + rounding and not section.at_most:
         got = f"all ceilings of good {good} add up to {ceilings:.6g}"
         expected = f"a sum of at least its capacity, {capacity:.6g}, or environment.at_most = true"
         raise Invalid(Problem("environment.ceiling", got, expected))
@@ -85,10 +85,10 @@ def strip_share_bounds(own: Mapping[str, PrivateInput]) -> dict[str, PrivateInpu
     return {i: {key: v for key, v in utility.items() if key not in BOUND_KEYS} for i, utility in own.items()}
 
 
-def _one_value_per_good(environment: PrivateGoodsSection, value: PerGood, key: str) -> list[float]:
+def _one_value_per_good(section: PrivateGoodsSection, value: PerGood, key: str) -> list[float]:
     if not isinstance(value, tuple):
-        return [value] * environment.goods
-    if len(value) != environment.goods:
-        expected = f"{environment.goods}, one per {environment.each}, or a single number"
+        return [value] * section.goods
+    if len(value) != section.goods:
+        expected = f"{section.goods}, one per {section.each}, or a single number"
         raise Invalid(Problem(key, f"got {len(value)} numbers", expected))
     return list(value)

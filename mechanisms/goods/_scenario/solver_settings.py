@@ -22,20 +22,20 @@ if TYPE_CHECKING:
 MAX_INFORMATIVE_ETA = 1000.0
 
 
-def selected_solver(spec: Scenario) -> str | None:
+def selected_solver(scenario: Scenario) -> str | None:
     """Return the scenario's solver: "auto", "best-response", "price-search" or None.
 
     None also selects best response. The agents then use the fixed constants of the thesis, and do not derive
     scales from the problem.
     """
-    mechanism, environment = spec.mechanism, spec.environment
+    mechanism, environment = scenario.mechanism, scenario.environment
     if not hasattr(mechanism, "solver"):  # A user-defined mechanism for goods may have no solver setting.
         return None
-    if is_masked(spec):
+    if is_masked(scenario):
         return "price-search"
     if mechanism.solver is not None:
         return str(mechanism.solver)
-    if spec.defaults == 1 or mechanism.parameters in ("eta", "proof"):
+    if scenario.defaults == 1 or mechanism.parameters in ("eta", "proof"):
         return None
     corners = getattr(environment, "bounded", False) or getattr(environment, "at_most", None)
     if (
@@ -44,61 +44,63 @@ def selected_solver(spec: Scenario) -> str | None:
         and eta <= MAX_INFORMATIVE_ETA
     ):
         return None
-    return "best-response" if _setting_blocking_search(spec) else "auto"
+    return "best-response" if _setting_blocking_search(scenario) else "auto"
 
 
-def curvature_bound(spec: Scenario) -> float | None:
+def curvature_bound(scenario: Scenario) -> float | None:
     """Return eta, the public bound that puts all curvatures of utilities between 1/eta and eta. Return None
     if the scenario sets none and the agents need none.
     """
-    eta = explicit_setting(spec.environment, "eta")
-    if eta is None and (selected_solver(spec) is None or spec.mechanism.parameters in ("eta", "proof")):
+    eta = explicit_setting(scenario.environment, "eta")
+    if eta is None and (
+        selected_solver(scenario) is None or scenario.mechanism.parameters in ("eta", "proof")
+    ):
         return THESIS_ETA
     return eta
 
 
-def allows_price_search(spec: Scenario) -> bool:
+def allows_price_search(scenario: Scenario) -> bool:
     """Return whether the scenario allows the price search."""
-    return selected_solver(spec) in ("auto", "price-search")
+    return selected_solver(scenario) in ("auto", "price-search")
 
 
-def require_price_search(spec: Scenario, key: str, got: str) -> None:
+def require_price_search(scenario: Scenario, key: str, got: str) -> None:
     """Raise ``Invalid`` if the scenario does not allow the price search. ``key`` names the setting that needs
     it.
     """
-    if not allows_price_search(spec):
-        setting = _setting_blocking_search(spec) or 'mechanism.solver = "auto"'
+    if not allows_price_search(scenario):
+        setting = _setting_blocking_search(scenario) or 'mechanism.solver = "auto"'
         raise invalid(key, got, f"{setting}, because only the price search solves such a problem")
 
 
-def check_solver_settings(spec: Scenario) -> None:
+def check_solver_settings(scenario: Scenario) -> None:
     """Raise Invalid if ``mechanism.solver`` allows the price search but another setting rules it out."""
-    if allows_price_search(spec) and (setting := _setting_blocking_search(spec)):
+    if allows_price_search(scenario) and (setting := _setting_blocking_search(scenario)):
         raise invalid(
             "mechanism.solver",
-            f"got {format_for_error(selected_solver(spec))}",
+            f"got {format_for_error(selected_solver(scenario))}",
             f'"best-response", or {setting}',
         )
 
 
-def check_problem_is_solvable(spec: Scenario, own: Mapping[str, PrivateInput]) -> None:
+def check_problem_is_solvable(scenario: Scenario, private_inputs: Mapping[str, PrivateInput]) -> None:
     """Raise Invalid if the problem has no optimum, or needs the price search and cannot use it."""
-    linear = [i for i, utility in own.items() if 0.0 in utility.get("theta", ())]
+    linear = [i for i, utility in private_inputs.items() if 0.0 in utility.get("theta", ())]
     if linear:
         key, got = "utilities", f"agent {linear[0]} has theta = 0"
-        _check_finite_optimum(spec, {i: own[i] for i in linear}, len(own))
-    elif getattr(spec.environment, "at_most", None):
+        _check_finite_optimum(scenario, {i: private_inputs[i] for i in linear}, len(private_inputs))
+    elif getattr(scenario.environment, "at_most", None):
         key, got = "environment.at_most", "got true"
-    elif len(own) == 2 and spec.mechanism.name in ("private-goods", "public-goods"):
+    elif len(private_inputs) == 2 and scenario.mechanism.name in ("private-goods", "public-goods"):
         key, got = "topology", "got 2 agents"
-    elif selected_solver(spec) == "price-search":
+    elif selected_solver(scenario) == "price-search":
         key, got = "mechanism.solver", 'got "price-search"'
     else:
         return
-    require_price_search(spec, key, got)
-    for i, utility in own.items():
+    require_price_search(scenario, key, got)
+    for i, utility in private_inputs.items():
         if not build(utility).separable:
-            if is_masked(spec):
+            if is_masked(scenario):
                 raise masking_conflict(
                     "utilities", f"goods depend on each other for agent {i}", "separable utilities"
                 )
@@ -106,10 +108,10 @@ def check_problem_is_solvable(spec: Scenario, own: Mapping[str, PrivateInput]) -
             raise invalid(key, f"{got}, and goods depend on each other for agent {i}", expected)
 
 
-def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], agents: int) -> None:
-    for k in range(spec.environment.goods):
+def _check_finite_optimum(scenario: Scenario, linear: Mapping[str, PrivateInput], agents: int) -> None:
+    for k in range(scenario.environment.goods):
         slopes = [(utility["sigma"][k], i) for i, utility in linear.items() if utility["theta"][k] == 0.0]
-        if not hasattr(spec.environment, "capacities"):
+        if not hasattr(scenario.environment, "capacities"):
             if len(slopes) == agents:
                 raise invalid("utilities", f"all are linear in feature {k}", "theta < 0 for some agent")
             continue
@@ -118,24 +120,26 @@ def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], ag
         if not sellers:
             continue
         cost, seller = min(sellers)
-        if (buyers and max(buyers)[0] > cost) or (spec.environment.at_most and cost <= 0.0):
+        if (buyers and max(buyers)[0] > cost) or (scenario.environment.at_most and cost <= 0.0):
             got = f"agent {seller} has theta = 0 and would give up an unlimited amount of good {k}"
             raise invalid("utilities", got, f"environment.floor or environment.floors.{seller}")
 
 
-def _setting_blocking_search(spec: Scenario) -> str | None:
+def _setting_blocking_search(scenario: Scenario) -> str | None:
     """Find a setting that prevents the price search, and return the text ``key = value`` that would fix
     it. Return None if there is no such setting.
     """
-    return next((f"{key} = {format_for_error(x)}" for key, _, x in list_settings_blocking_search(spec)), None)
+    return next(
+        (f"{key} = {format_for_error(x)}" for key, _, x in list_settings_blocking_search(scenario)), None
+    )
 
 
-def list_settings_blocking_search(spec: Scenario) -> list[tuple[str, str, str]]:
+def list_settings_blocking_search(scenario: Scenario) -> list[tuple[str, str, str]]:
     """Return (key, value, required value) for each setting that prevents the price search."""
     settings = (
-        ("learning.dynamics", spec.learning.dynamics, "cournot"),
-        ("synchrony.mode", spec.synchrony.mode, "rounds"),
-        ("mechanism.parameters", getattr(spec.mechanism, "parameters", "tuned"), "tuned"),
-        ("mechanism.variant", getattr(spec.mechanism, "variant", "anchored"), "anchored"),
+        ("learning.dynamics", scenario.learning.dynamics, "cournot"),
+        ("synchrony.mode", scenario.synchrony.mode, "rounds"),
+        ("mechanism.parameters", getattr(scenario.mechanism, "parameters", "tuned"), "tuned"),
+        ("mechanism.variant", getattr(scenario.mechanism, "variant", "anchored"), "anchored"),
     )
     return [(key, value, required) for key, value, required in settings if value != required]

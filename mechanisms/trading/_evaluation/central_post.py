@@ -75,49 +75,53 @@ class CentralTradingPost:
 
     def prices(self, bids: BidProfile) -> dict[str, float]:
         """Return each link's price q, or 0 if no agent pays for the link. A bandwidth x costs q x^power."""
-        every: dict[str, list[float | None]] = {j: [] for j in self.supplies}
-        for i, own in bids.items():
-            for j, cost in own.items():
-                every[j].append(self._normalised_cost(i, j, cost))
+        link_costs: dict[str, list[float | None]] = {j: [] for j in self.supplies}
+        for i, agent_bids in bids.items():
+            for j, cost in agent_bids.items():
+                link_costs[j].append(self._normalised_cost(i, j, cost))
         return {
             j: pooled_bid_cost(costs, self.power) / saturating_power(self.supplies[j], self.power)
-            for j, costs in every.items()
+            for j, costs in link_costs.items()
         }
 
     def allocate(self, bids: BidProfile) -> dict[str, dict[str, float]]:
         """Return the amount that each agent gets of each link."""
         prices = self.prices(bids)
-        got: dict[str, dict[str, float]] = {}
+        allocation: dict[str, dict[str, float]] = {}
         asked: dict[str, float] = dict.fromkeys(self.supplies, 0.0)
-        for i, own in bids.items():
-            room = {j: self.supplies[j] / self._units_per_job(i, j) for j in own}
+        for i, agent_bids in bids.items():
+            room = {j: self.supplies[j] / self._units_per_job(i, j) for j in agent_bids}
             paid = {
                 j: amount_bought(c, self._units_per_job(i, j) * prices[j], room[j], self.power)
-                for j, c in own.items()
+                for j, c in agent_bids.items()
                 if c
             }
-            free = [j for j, cost in own.items() if cost is None and not prices[j]]
+            free = [j for j, cost in agent_bids.items() if cost is None and not prices[j]]
             claim = min([*paid.values(), *(room[j] for j in free)]) if paid else 0.0
-            got[i] = {**dict.fromkeys(own, 0.0), **paid, **dict.fromkeys(free, claim)}
+            allocation[i] = {**dict.fromkeys(agent_bids, 0.0), **paid, **dict.fromkeys(free, claim)}
             for j in free:
                 asked[j] += self._units_per_job(i, j) * claim
-        over = {j for j, amount in asked.items() if amount > self.supplies[j] * (1.0 + FREE_CAPACITY_MARGIN)}
-        for i, own in bids.items():
-            if any(cost is None and j in over for j, cost in own.items()):
-                got[i] = dict.fromkeys(own, 0.0)
-        return got
+        oversubscribed = {
+            j for j, amount in asked.items() if amount > self.supplies[j] * (1.0 + FREE_CAPACITY_MARGIN)
+        }
+        for i, agent_bids in bids.items():
+            if any(cost is None and j in oversubscribed for j, cost in agent_bids.items()):
+                allocation[i] = dict.fromkeys(agent_bids, 0.0)
+        return allocation
 
     def utilities(self, bids: BidProfile) -> dict[str, float]:
         """Return each agent's utility, which is its smallest bandwidth on any link that it needs."""
-        got = self.allocate(bids)
-        return {i: min(got[i].get(j, 0.0) for j in self.needs[i]) for i in bids}
+        allocation = self.allocate(bids)
+        return {i: min(allocation[i].get(j, 0.0) for j in self.needs[i]) for i in bids}
 
     def offers(self, bids: BidProfile, agent: str) -> dict[str, LinkOffer]:
         """Return the supply and the competing bids on each link that ``agent`` needs. The other bids are
         summed directly, because subtracting the agent's bid from the total would lose precision.
         """
         return {
-            j: self._offer_facing(agent, j, {i: own[j] for i, own in bids.items() if j in own})
+            j: self._offer_facing(
+                agent, j, {i: agent_bids[j] for i, agent_bids in bids.items() if j in agent_bids}
+            )
             for j in sorted(self.needs[agent])
         }
 
@@ -125,10 +129,10 @@ class CentralTradingPost:
         """Return an agent's exact best response."""
 
         def fits(link: str, costs: BidCosts) -> bool:
-            if any(own.get(link) for i, own in bids.items() if i != agent):
+            if any(agent_bids.get(link) for i, agent_bids in bids.items() if i != agent):
                 return False
-            got = self.allocate({**bids, agent: costs})
-            return any(got[agent].values())
+            allocation = self.allocate({**bids, agent: costs})
+            return any(allocation[agent].values())
 
         return best_response(self.offers(bids, agent), self.power, fits)
 
@@ -137,16 +141,16 @@ class CentralTradingPost:
         fraction is infinite for an agent without bandwidth.
         """
         users: dict[str, dict[str, float | None]] = {j: {} for j in self.supplies}
-        for i, own in bids.items():
-            for j, cost in own.items():
+        for i, agent_bids in bids.items():
+            for j, cost in agent_bids.items():
                 users[j][i] = cost
-        found = {}
+        regrets = {}
         for i, amount in self.utilities(bids).items():
             offers = [self._offer_facing(i, j, users[j]) for j in self.needs[i]]
-            found[i] = (
+            regrets[i] = (
                 max(max_attainable_bandwidth(offers, self.power) / amount - 1.0, 0.0) if amount else math.inf
             )
-        return found
+        return regrets
 
     def is_equilibrium(self, bids: BidProfile, tolerance: float = 1e-9) -> bool:
         """Return whether no agent can raise its bandwidth by more than the fraction ``tolerance``."""
@@ -159,14 +163,14 @@ class CentralTradingPost:
         and nothing of the others. It spends its whole budget. The paper states only the last two and treats
         them as equivalent to an equilibrium (docs/design/errata.md).
         """
-        got, prices = self.allocate(bids), self.prices(bids)
+        allocation, prices = self.allocate(bids), self.prices(bids)
         for i, amount in self.utilities(bids).items():
             if not amount > 0.0:
                 return False
             wanted = {
                 j: amount if j in self.needs[i] else 0.0 for j in {*bids[i], *self.needs[i]} if prices[j]
             }
-            if any(abs(got[i].get(j, 0.0) - x) > tolerance * amount for j, x in wanted.items()):
+            if any(abs(allocation[i].get(j, 0.0) - x) > tolerance * amount for j, x in wanted.items()):
                 return False
             if abs(math.fsum(cost or 0.0 for cost in bids[i].values()) - 1.0) > tolerance:
                 return False

@@ -144,16 +144,19 @@ class _ComponentPost:
         }
 
 
-def _relative_gain(more: float, amount: float) -> float:
-    """Return an agent's relative gain if its bandwidth changes from ``amount`` to ``more``."""
-    return more / amount - 1.0 if amount else (INFINITE_GAIN if more else 0.0)
+def _relative_gain(new_amount: float, amount: float) -> float:
+    """Return an agent's relative gain if its bandwidth changes from ``amount`` to ``new_amount``."""
+    return new_amount / amount - 1.0 if amount else (INFINITE_GAIN if new_amount else 0.0)
 
 
 def _worst_recorded_overload(run: FinishedRun) -> float:
     assert run.record is not None
-    part = run.finished_components[0]
-    loads = (plot_series.link_load_series(piece, run.game, part) for piece in run.record._scan(part.epoch))
-    return max((float(found[1].max()) - 1.0 for found in loads if found and found[1].size), default=0.0)
+    component = run.finished_components[0]
+    loads = (
+        plot_series.link_load_series(chunk, run.game, component)
+        for chunk in run.record._scan(component.epoch)
+    )
+    return max((float(series[1].max()) - 1.0 for series in loads if series and series[1].size), default=0.0)
 
 
 def trading_post_checks(found: Result) -> Iterator[Check]:
@@ -172,12 +175,12 @@ def trading_post_checks(found: Result) -> Iterator[Check]:
         )
     else:
         yield _unproved_check(EFFICIENCY, found.missing, tolerance, text, group)
-    off = f"{found.allocation_error:.1e}"
+    error_text = f"{found.allocation_error:.1e}"
     yield shown(
         "amounts",
         found.allocation_error,
         "largest error, relative to the largest amount",
-        value=off,
+        value=error_text,
         group=group,
     )
     group = "guarantees"
@@ -188,8 +191,8 @@ def trading_post_checks(found: Result) -> Iterator[Check]:
     )
     text = "largest gain from other bids, relative to the agent's amount"
     if found.proved:
-        most, text = tolerance * (1.0 + BUDGET_ROUNDING), f"{text}; limited by stopping.tolerance"
-        yield measured(DEVIATION, found.regret, most, text, flaw, group=group)
+        limit, text = tolerance * (1.0 + BUDGET_ROUNDING), f"{text}; limited by stopping.tolerance"
+        yield measured(DEVIATION, found.regret, limit, text, flaw, group=group)
     else:
         yield _unproved_check(DEVIATION, found.regret, tolerance, text, group)
     yield measured(

@@ -36,7 +36,9 @@ SOLVER_TOLERANCE = 1e-13
 
 def link_capacities(own: Mapping[str, PrivateInput]) -> dict[str, float]:
     """Return the capacity of every link that these agents manage, sorted by link name."""
-    return dict(sorted((j, float(s)) for each in own.values() for j, s in each["holds"].items()))
+    return dict(
+        sorted((j, float(s)) for private_input in own.values() for j, s in private_input["holds"].items())
+    )
 
 
 def reachable_needs(game: Game) -> dict[str, tuple[str, ...]]:
@@ -44,11 +46,11 @@ def reachable_needs(game: Game) -> dict[str, tuple[str, ...]]:
     the link's managing agent has left or is not a neighbour.
     """
     return {
-        i: tuple(own["needs"])
-        if all(h == i or game.graph.has_edge(i, h) for h in own["needs"].values())
+        i: tuple(private_input["needs"])
+        if all(h == i or game.graph.has_edge(i, h) for h in private_input["needs"].values())
         else ()
-        for i, own in sorted(trading_inputs(game).items())
-        if own["needs"] or "idle" in own
+        for i, private_input in sorted(trading_inputs(game).items())
+        if private_input["needs"] or "idle" in private_input
     }
 
 
@@ -67,15 +69,15 @@ def optimal_bandwidths(game: Game, rho: float) -> dict[str, float]:
     it needs.
     """
     links, needs = link_capacities(game.private), reachable_needs(game)
-    served = {i: own for i, own in needs.items() if own}
+    served = {i: needed for i, needed in needs.items() if needed}
     if not served:
         return dict.fromkeys(needs, 0.0)
     if rho == -math.inf and "coefficients" in game.rules:
         return allocate_dominant_fair_jobs(links, demands_per_job(game))
     if rho == -math.inf:
-        users = {j: sum(j in own for own in served.values()) for j in links}
+        users = {j: sum(j in needed for needed in served.values()) for j in links}
         least = min(s / users[j] for j, s in links.items() if users[j])
-        return {i: least if own else 0.0 for i, own in needs.items()}
+        return {i: least if needed else 0.0 for i, needed in needs.items()}
     amounts, _ = solve_bandwidths_and_prices(served, links, rho, demands_per_job(game))
     return {i: amounts.get(i, 0.0) for i in needs}
 
@@ -124,76 +126,83 @@ def solve_bandwidths_and_prices(
     Raises:
         ArithmeticError: if the iteration does not end.
     """
-    names = [j for j in links if any(j in own for own in needs.values())]
-    at, power = {j: k for k, j in enumerate(names)}, 1.0 - rho
-    pairs = [(i, at[j]) for i, own in enumerate(needs.values()) for j in own]
-    who, what = np.array(pairs).T
-    need = np.array([coefficients[i][j] if coefficients else 1.0 for i, own in needs.items() for j in own])
-    prices = _solve_link_prices(who, what, need, np.array([links[j] for j in names]), power)
-    amounts = np.bincount(who, need * prices[what]) ** (-1.0 / power)
+    names = [j for j in links if any(j in needed for needed in needs.values())]
+    link_index, power = {j: k for k, j in enumerate(names)}, 1.0 - rho
+    pairs = [(i, link_index[j]) for i, needed in enumerate(needs.values()) for j in needed]
+    agent_of, link_of = np.array(pairs).T
+    need = np.array(
+        [coefficients[i][j] if coefficients else 1.0 for i, needed in needs.items() for j in needed]
+    )
+    prices = _solve_link_prices(agent_of, link_of, need, np.array([links[j] for j in names]), power)
+    amounts = np.bincount(agent_of, need * prices[link_of]) ** (-1.0 / power)
     return dict(zip(needs, amounts.tolist(), strict=True)), dict(zip(names, prices.tolist(), strict=True))
 
 
-def _solve_link_prices(who: Index, what: Index, need: Vector, supplies: Vector, power: float) -> Vector:
+def _solve_link_prices(
+    agent_of: Index, link_of: Index, need: Vector, supplies: Vector, power: float
+) -> Vector:
     """Return the optimal link prices q, computed by a primal-dual interior-point method.
 
     Newton's method solves demand(q) + z = supplies and q z = centre for positive prices q and slacks z, while
     ``centre`` falls to 0.
 
     Args:
-        who, what: the agent and the link of each need, sorted by agent.
+        agent_of, link_of: the agent and the link of each need, sorted by agent.
         need: the coefficient of each need.
     """
     size = len(supplies)
-    counts = np.bincount(who)
+    counts = np.bincount(agent_of)
     # List all pairs of links that the same agent needs. Each pair contributes to the Hessian, because the
     # price of one link affects the demand for the other.
-    partners, first = counts[who], (np.cumsum(counts) - counts)[who]
-    one = np.repeat(np.arange(len(who)), partners)
-    other = np.arange(len(one)) - (np.cumsum(partners) - partners - first)[one]
-    agent = who[one]
-    one, other, product = what[one], what[other], need[one] * need[other]
+    partners, first = counts[agent_of], (np.cumsum(counts) - counts)[agent_of]
+    link_a = np.repeat(np.arange(len(agent_of)), partners)
+    link_b = np.arange(len(link_a)) - (np.cumsum(partners) - partners - first)[link_a]
+    agent = agent_of[link_a]
+    link_a, link_b, product = link_of[link_a], link_of[link_b], need[link_a] * need[link_b]
     # Start from prices so high that no link's demand exceeds its supply.
     least = np.full(size, np.inf)
-    np.minimum.at(least, what, need)
-    prices = (np.bincount(what, need) / supplies) ** power / least
+    np.minimum.at(least, link_of, need)
+    prices = (np.bincount(link_of, need) / supplies) ** power / least
     slack = np.full(size, np.nan)
     for _ in range(MAX_STEPS):
-        worth = np.bincount(who, need * prices[what])
-        amounts = worth ** (-1.0 / power)
-        demand = np.bincount(what, need * amounts[who])
+        total_price = np.bincount(agent_of, need * prices[link_of])
+        amounts = total_price ** (-1.0 / power)
+        demand = np.bincount(link_of, need * amounts[agent_of])
         if np.isnan(slack[0]):
             slack = np.maximum(supplies - demand, 0.01 * supplies)
-        off = np.abs(demand + slack - supplies) / supplies
+        error = np.abs(demand + slack - supplies) / supplies
         # Test complementary slackness: each link is either free or full. Prices span many orders of
         # magnitude, so a link counts as free if every agent spends a negligible share of its budget on it.
         spent = np.zeros(size)
-        np.maximum.at(spent, what, need * prices[what] / worth[who])
+        np.maximum.at(spent, link_of, need * prices[link_of] / total_price[agent_of])
         left = slack / supplies
-        if off.max() < SOLVER_TOLERANCE and np.minimum(left, spent).max() < SOLVER_TOLERANCE:
+        if error.max() < SOLVER_TOLERANCE and np.minimum(left, spent).max() < SOLVER_TOLERANCE:
             return np.where(left > spent, 0.0, prices)
         centre = 0.1 * float(np.mean(prices * slack))
         flat = np.bincount(
-            one * size + other, product * (amounts / worth / power)[agent], size * size
+            link_a * size + link_b, product * (amounts / total_price / power)[agent], size * size
         ).astype(float)
-        bend: Vector = flat.reshape(size, size) + np.diag(slack / prices)
-        scale = np.sqrt(np.diag(bend))
+        hessian: Vector = flat.reshape(size, size) + np.diag(slack / prices)
+        scale = np.sqrt(np.diag(hessian))
         # Regularise the Newton system, because the optimal prices need not be unique. All of them give the
         # same allocation.
-        bend = bend / scale / scale[:, None] + SOLVER_TOLERANCE * np.eye(size)
-        step = np.linalg.solve(bend, (demand - supplies + centre / prices) / scale) / scale
+        hessian = hessian / scale / scale[:, None] + SOLVER_TOLERANCE * np.eye(size)
+        step = np.linalg.solve(hessian, (demand - supplies + centre / prices) / scale) / scale
         change = (centre - slack * step) / prices - slack
         falls = [
             (0.995, prices, step),
             (0.995, slack, change),
             (
                 min(0.7, 5.0 * power),
-                worth,
-                np.bincount(who, need * step[what]),
+                total_price,
+                np.bincount(agent_of, need * step[link_of]),
             ),  # an agent's demand is very sensitive to its total price, so limit how far that price falls
         ]
-        length = min(1.0, *(part / max(float((-by / of).max()), 1e-300) for part, of, by in falls))
+        length = min(
+            1.0,
+            *(fraction / max(float((-delta / current).max()), 1e-300) for fraction, current, delta in falls),
+        )
         prices, slack = prices + length * step, slack + length * change
     raise ArithmeticError(
-        f"no optimum after {MAX_STEPS} steps; a supply is missed by {off.max():.1e} of itself"
+        f"no optimum after {MAX_STEPS} steps; a supply is missed by {error.max():.1e} of itself"
     )

@@ -30,19 +30,19 @@ def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:
     )
 
 
-def find_misreported_fields(evidence: RecordedRun) -> Iterator[ExpectedField]:
+def find_misreported_fields(run: RecordedRun) -> Iterator[ExpectedField]:
     """For each field that an agent of a recorded run reported wrongly, yield the correct value."""
-    results = evidence.results
-    recomputation = _Recomputation(evidence.loaded.game(), results, free=evidence.free)
+    results = run.results
+    recomputation = _Recomputation(run.loaded.game(), results, free=run.free)
     if invalid := recomputation.find_invalid_bids():
         yield from invalid
         return  # the outcome cannot be recomputed from invalid bids
     yield from recomputation.find_wrong_outcomes()
     yield from recomputation.find_wrong_attainable_amounts()
-    if not evidence.free:
+    if not run.free:
         for i, result in results.items():
             # Discovering a graph of diameter D takes 2 D + 2 rounds, and each bidding round takes two.
-            rounds = (evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 1) // 2
+            rounds = (run.accounts[i]["rounds"] - 2 * result["diameter"] - 1) // 2
             yield ExpectedField(i, "play_rounds", rounds)
 
 

@@ -30,15 +30,15 @@ class TradingPostDeviations(DeviationModel):
         """
         links, needs = (
             link_capacities(game.private),
-            {i: own for i, own in reachable_needs(game).items() if own},
+            {i: needed for i, needed in reachable_needs(game).items() if needed},
         )
         bids = {i: dict(trading_results(results)[i]["costs"]) for i in needs}
         truth = CentralTradingPost(links, needs, trading_rules(game)["rho"], demands_per_job(game))
 
         def held(agent: str) -> Payoff:
             def payoff(strategy: Strategy, round_: int) -> float:
-                said = tuple(claimed_links(trading_inputs(game)[agent], strategy))
-                post = CentralTradingPost(links, {**needs, agent: said}, truth.rho, truth.coefficients)
+                claimed = tuple(claimed_links(trading_inputs(game)[agent], strategy))
+                post = CentralTradingPost(links, {**needs, agent: claimed}, truth.rho, truth.coefficients)
                 return truth.utilities({**bids, agent: post.best(bids, agent).costs})[agent]
 
             return payoff

@@ -26,18 +26,21 @@ def build_bandwidth_workload(rules: Mapping[str, object], **choices: tuple[objec
     """
 
     def sample_instance(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-        own: dict[str, PrivateInput] = {}
+        private_inputs: dict[str, PrivateInput] = {}
         for i in sorted(graph):
-            near = sorted([i, *graph.successors(i)])
-            needs = sorted(rng.sample(near, rng.randint(1, min(4, len(near)))))
-            own[i] = {"needs": {j: j for j in needs}, "holds": {i: round(rng.uniform(0.5, 2.0), 3)}}
+            reachable = sorted([i, *graph.successors(i)])
+            needs = sorted(rng.sample(reachable, rng.randint(1, min(4, len(reachable)))))
+            private_inputs[i] = {
+                "needs": {j: j for j in needs},
+                "holds": {i: round(rng.uniform(0.5, 2.0), 3)},
+            }
         drawn = {key: rng.choice(values) for key, values in choices.items()}
         few = len(graph) <= 10
         stopping = {
             "tolerance": rng.choice((1e-2, 1e-4, 1e-6)) if few else 1e-1,
             "max_rounds": 2000 if few else rng.randint(5, 60),
         }
-        return {**rules, **drawn, "stopping": stopping}, own
+        return {**rules, **drawn, "stopping": stopping}, private_inputs
 
     return Workload(sample_instance)
 

@@ -95,15 +95,15 @@ def run_bidding_until_stopped(
 ) -> Generator[Say, Heard, TradingPostResult]:
     """Run the bidding and its stopping rule, given the size and diameter of the graph."""
     monitor = StallMonitor(enabled="detect_stall" in trading_rules(part))
-    traded: TradingPostResult = yield from together(
+    result: TradingPostResult = yield from together(
         lambda resume: _alternate_bids_and_prices(part, agents, diameter, strategy, monitor),
         lambda resume: monitor.add_stall_detection(lambda state: counters(diameter, state), diameter, resume),
     )
-    return traded
+    return result
 
 
 def _alternate_bids_and_prices(
-    part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None, monitor: StallMonitor
+    config: AgentConfig, agents: int, diameter: int, strategy: Strategy | None, monitor: StallMonitor
 ) -> Generator[Say, Heard, TradingPostResult]:
     """Alternate rounds of bids and rounds of prices.
 
@@ -111,13 +111,13 @@ def _alternate_bids_and_prices(
     therefore report whether round k - 2 had converged. The result is the profile of the round in which all
     had converged.
     """
-    stopping, me = trading_rules(part)["stopping"], part.agent
-    bidder, links = LinkBidder(part, strategy), HostedLinks(part)
+    stopping, agent = trading_rules(config)["stopping"], config.agent
+    bidder, links = LinkBidder(config, strategy), HostedLinks(config)
     # Agents learn that they have all converged with a delay of 2 * diameter message rounds. Keep the recent
     # outcomes, so that the agent can return the one from the round of convergence.
     profiles: deque[BiddingRoundOutcome] = deque(maxlen=diameter + 3)
-    measured: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
-    quiet = False
+    record: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
+    converged = False
     limit = stopping.get("max_rounds")
     round_ = 0
     closed = 0
@@ -126,44 +126,48 @@ def _alternate_bids_and_prices(
         """Return the result of bidding round ``index``, which must still be in ``profiles``."""
         return profiles[index - closed].to_result(agents, diameter, round_ + 1, satisfied=satisfied)
 
-    def result_at_stop(verdict: int) -> TradingPostResult:
+    def result_at_stop(stop_round: int) -> TradingPostResult:
         if monitor.progress.stalled:
             return replace(result_of_round(closed - 1, False), stalled=monitor.progress.stalled)
-        return result_of_round(converged_bidding_round(verdict, diameter), True)
+        return result_of_round(converged_bidding_round(stop_round, diameter), True)
 
     while True:
         bids, monitor.position = bidder.bids_by_recipient(), bidder.current_spending()
         heard = yield Say(
             None,
-            to={src: own for src, own in bids.items() if src != me},
+            to={src: link_bids for src, link_bids in bids.items() if src != agent},
             kind="bids",
             accepts=lambda body, src: body is None,
             accepts_told=links.accepts,
-            report=quiet,
-            record=measured,
+            report=converged,
+            record=record,
         )
         if heard.decision is not None:
             return result_at_stop(heard.decision)
         if monitor.progress.faltered:
             links.disable_momentum()
-        links.deliver_bids(heard.direct, bids.get(me, ()))
-        grants = links.price_replies
+        links.deliver_bids(heard.direct, bids.get(agent, ()))
+        price_replies = links.price_replies
         heard = yield Say(
-            grants, kind="prices", accepts=bidder.accepts, accepts_told=lambda told, src: False, report=quiet
+            price_replies,
+            kind="prices",
+            accepts=bidder.accepts,
+            accepts_told=lambda body, src: False,
+            report=converged,
         )
         if heard.decision is not None:
             return result_at_stop(heard.decision)
-        bidder.process_replies({**heard.messages, me: grants})
-        quiet = False
+        bidder.process_replies({**heard.messages, agent: price_replies})
+        converged = False
         if round_:
             profiles.append(
                 BiddingRoundOutcome(bidder.allocation, bidder.costs, links.previous_prices, bidder.could)
             )
             closed += 1
-            quiet = bidder.satisfied and links.all_converged
-            measured = round_measurements(links.previous_prices, bidder.allocation, bidder.regret)
+            converged = bidder.satisfied and links.all_converged
+            record = round_measurements(links.previous_prices, bidder.allocation, bidder.regret)
         if limit is not None and round_ >= max(limit, 1):
-            return result_of_round(round_ - 1, quiet)
+            return result_of_round(round_ - 1, converged)
         round_ += 1
 
 

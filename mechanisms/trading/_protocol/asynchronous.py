@@ -40,7 +40,7 @@ def asynchronous_trading_protocol(
         ),
         fold=throughout,
         work=lambda routes, state: _bid_asynchronously(part, routes, state, monitor),
-        result=lambda routes, traded, stopped, ticks: replace(traded, stopped=stopped, play_rounds=ticks),
+        result=lambda routes, result, stopped, ticks: replace(result, stopped=stopped, play_rounds=ticks),
         pack=Routes.pack,
         unpack=Routes.unpack,
     )
@@ -48,41 +48,43 @@ def asynchronous_trading_protocol(
 
 
 def _bid_asynchronously(
-    part: AgentConfig, routes: Routes, resume: Any, monitor: StallMonitor
+    config: AgentConfig, routes: Routes, resume: Any, monitor: StallMonitor
 ) -> Generator[Say, Heard, TradingPostResult]:
     """Run one agent's asynchronous bidding. At every tick, it sends both its bids and the prices of the links
     that it manages.
     """
-    bidder = LinkBidder(part)
-    links = HostedLinks(part)
-    me = part.agent
-    limit = trading_rules(part)["stopping"].get("max_rounds")
+    bidder = LinkBidder(config)
+    links = HostedLinks(config)
+    agent = config.agent
+    limit = trading_rules(config)["stopping"].get("max_rounds")
     ticks = 0
-    quiet = False
+    converged = False
     priced = False
-    measured: dict[str, float] = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
+    record: dict[str, float] = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
     if resume is not None:
-        bidder.state, links.state, (ticks, quiet, priced) = resume
-        measured = round_measurements(links.previous_prices, bidder.allocation, bidder.regret)
+        bidder.state, links.state, (ticks, converged, priced) = resume
+        record = round_measurements(links.previous_prices, bidder.allocation, bidder.regret)
     while True:
         bids, monitor.position = bidder.bids_by_recipient(), bidder.current_spending()
         heard = yield Say(
             links.price_replies if priced else None,
-            to={src: own for src, own in bids.items() if src != me},
+            to={src: link_bids for src, link_bids in bids.items() if src != agent},
             kind="trading",
             accepts=bidder.accepts,
             accepts_told=links.accepts,
-            report=quiet,
-            record=measured,
-            snapshot=(bidder.state, links.state, (ticks, quiet, priced)),
+            report=converged,
+            record=record,
+            snapshot=(bidder.state, links.state, (ticks, converged, priced)),
         )
-        if heard.direct or me in bids:
-            links.deliver_bids(heard.direct, bids.get(me, ()))
+        if heard.direct or agent in bids:
+            links.deliver_bids(heard.direct, bids.get(agent, ()))
             priced = True
         # Skip neighbours that sent no prices. A link has no price until it has received a bid.
-        said = {src: grants for src, grants in heard.messages.items() if grants is not None}
-        if all(holder in said or holder == me for holder in bids):
-            bidder.process_replies({**said, me: links.price_replies if priced else ()})
+        replies = {
+            src: price_replies for src, price_replies in heard.messages.items() if price_replies is not None
+        }
+        if all(holder in replies or holder == agent for holder in bids):
+            bidder.process_replies({**replies, agent: links.price_replies if priced else ()})
             ticks += 1
         if heard.decision is not None or ticks == limit:
             return TradingPostResult(
@@ -96,7 +98,7 @@ def _bid_asynchronously(
                 heard.decision is not None and not monitor.progress.stalled,
                 stalled=monitor.progress.stalled,
             )
-        quiet, measured = (
+        converged, record = (
             bidder.satisfied and links.all_converged,
             round_measurements(links.previous_prices, bidder.allocation, bidder.regret),
         )

@@ -37,13 +37,13 @@ class _BidderRound(NamedTuple):
 
     Attributes:
         costs: the cost of each bid.
-        got: the amount bought on each link; None for a free request, which is decided a round later.
+        bought: the amount bought on each link; None for a free request, which is decided a round later.
         offers: each link's supply and competing bids.
         price: the sum of the links' prices.
     """
 
     costs: BidCosts
-    got: Mapping[str, float | None]
+    bought: Mapping[str, float | None]
     offers: Mapping[str, LinkOffer]
     price: float
 
@@ -52,10 +52,10 @@ class _BidderRound(NamedTuple):
         """The bandwidth that the agent requests on zero-price links. It asks only for what it can use: the
         smallest bandwidth that it bought on its other links.
         """
-        paid = [amount for amount in self.got.values() if amount is not None]
+        paid = [amount for amount in self.bought.values() if amount is not None]
         if not paid:
             return 0.0
-        return min([*paid, *(self.offers[j].supply for j, amount in self.got.items() if amount is None)])
+        return min([*paid, *(self.offers[j].supply for j, amount in self.bought.items() if amount is None)])
 
 
 class LinkBidder:
@@ -69,21 +69,25 @@ class LinkBidder:
     """
 
     def __init__(self, part: AgentConfig, strategy: Strategy | None = None) -> None:
-        own, rules = trading_input(part), trading_rules(part)
+        private_input, rules = trading_input(part), trading_rules(part)
         self._power, self._best = 1.0 - rules["rho"], rules["response"] == "best"
         self._tolerance = rules["stopping"]["tolerance"]
-        self._needs = tuple(own["needs"])
-        played = claimed_links(own, strategy)
+        self._needs = tuple(private_input["needs"])
+        claimed = claimed_links(private_input, strategy)
         # A link is unusable if its managing agent has left. An agent needs all its links together, so it bids
         # on none if one is unusable.
-        there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
-        self._links: dict[str, str] = dict(sorted(played.items())) if there else {}
-        self._costs: BidCosts = _opening_budget_split(self._links, own.get("opening", {}), self._power)
-        given = own.get("coefficients", {})
-        self._coefficients = {j: given.get(j, 1.0) for j in self._links} if "coefficients" in rules else {}
+        reachable = all(holder in (part.agent, *part.in_neighbours) for holder in claimed.values())
+        self._links: dict[str, str] = dict(sorted(claimed.items())) if reachable else {}
+        self._costs: BidCosts = _opening_budget_split(
+            self._links, private_input.get("opening", {}), self._power
+        )
+        coefficients = private_input.get("coefficients", {})
+        self._coefficients = (
+            {j: coefficients.get(j, 1.0) for j in self._links} if "coefficients" in rules else {}
+        )
         self._amount = 1.0
         self._last: _BidderRound | None = None
-        self.allocation: tuple[float, ...] = (0.0,) if self._needs or "idle" in own else ()
+        self.allocation: tuple[float, ...] = (0.0,) if self._needs or "idle" in private_input else ()
         self.costs: BidCosts = {}
         self.could, self.satisfied = 0.0, not self._links
         self.regret: float | None = 0.0
@@ -99,8 +103,8 @@ class LinkBidder:
         self._costs, self._amount, last, closed = state
         self.allocation, self.costs, self.could, self.satisfied, self.regret = closed
         if last is not None:
-            costs, got, offers, price = last
-            last = _BidderRound(costs, got, {j: LinkOffer(*offer) for j, offer in offers.items()}, price)
+            costs, bought, offers, price = last
+            last = _BidderRound(costs, bought, {j: LinkOffer(*offer) for j, offer in offers.items()}, price)
         self._last = last
 
     def bids_by_recipient(self) -> dict[str, tuple[LinkBid, ...]]:
@@ -109,14 +113,14 @@ class LinkBidder:
         A bid holds the link's name, the bid's cost, the amount that this agent can afford, the bid's weight
         in the price update, and this agent's amount in the previous round.
         """
-        said: dict[str, tuple[LinkBid, ...]] = {}
+        bids: dict[str, tuple[LinkBid, ...]] = {}
         claim = self._last.free_link_request if self._last is not None else 0.0
         for link, holder in self._links.items():
             cost = self._costs[link]
             weight = 0.5 * (min(cost or 0.0, 1.0) + 1.0 / len(self._links))
             coefficient = (self._coefficients[link],) if self._coefficients else ()
-            said[holder] = (*said.get(holder, ()), (link, cost, self._amount, weight, claim, *coefficient))
-        return said
+            bids[holder] = (*bids.get(holder, ()), (link, cost, self._amount, weight, claim, *coefficient))
+        return bids
 
     def current_spending(self) -> tuple[float, ...]:
         """Return what this agent currently spends on each link, for stall detection."""
@@ -127,20 +131,25 @@ class LinkBidder:
 
         Of the links that this agent bids on, the message must cover exactly those that ``src`` manages.
         """
-        if not _REPLIES_SHAPE(body) or any(self._links.get(grant[0], src) != src for grant in body):
+        if not _REPLIES_SHAPE(body) or any(self._links.get(reply[0], src) != src for reply in body):
             return False
-        return {link for link, holder in self._links.items() if holder == src} <= {grant[0] for grant in body}
+        return {link for link, holder in self._links.items() if holder == src} <= {reply[0] for reply in body}
 
     def process_replies(self, said: Mapping[str, Sequence[NamedPriceReply]]) -> None:
         """Process the links' replies: evaluate the previous round and choose new bids."""
         if not self._links:
             return
-        grants = {reply[0]: reply[1:] for own in said.values() for reply in own if reply[0] in self._links}
+        link_replies = {
+            reply[0]: reply[1:]
+            for holder_replies in said.values()
+            for reply in holder_replies
+            if reply[0] in self._links
+        }
         # This agent counts its allocation in jobs, and one job uses ``need`` units of a link. Convert each
         # link's prices and capacity from link units to jobs.
         for j, need in self._coefficients.items():
-            price, paid, others, supply, fits = grants[j]
-            grants[j] = (
+            price, paid, others, supply, fits = link_replies[j]
+            link_replies[j] = (
                 need * price,
                 need * paid,
                 others * saturating_power(need, 1.0 - self._power),
@@ -149,10 +158,10 @@ class LinkBidder:
             )
         if self._last is not None:
             self._evaluate_round(
-                self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None)
+                self._last, all(link_replies[j][4] for j, cost in self._last.costs.items() if cost is None)
             )
-        self._last = self._summarise_round(grants)
-        prices = {j: grants[j][0] for j in self._links}
+        self._last = self._summarise_round(link_replies)
+        prices = {j: link_replies[j][0] for j in self._links}
         if not any(prices.values()):  # all prices are zero only if some link's manager is dishonest
             prices = dict.fromkeys(prices, 1.0)
         if self._best:
@@ -163,19 +172,19 @@ class LinkBidder:
                 affordable_bandwidth(prices.values(), self._power),
             )
 
-    def _summarise_round(self, grants: Mapping[str, PriceReply]) -> _BidderRound:
-        got: dict[str, float | None] = {}
+    def _summarise_round(self, link_replies: Mapping[str, PriceReply]) -> _BidderRound:
+        bought: dict[str, float | None] = {}
         offers = {}
         for j, cost in self._costs.items():
-            _, paid, rest, supply, _ = grants[j]
-            mine = amount_bought(cost, paid, supply, self._power) if cost and paid else 0.0
+            _, paid, rest, supply, _ = link_replies[j]
+            amount = amount_bought(cost, paid, supply, self._power) if cost and paid else 0.0
             # Work out the competing bids by subtracting this agent's share from the total. That loses
             # precision if the agent buys over half of the link, so in that case use the value from the link's
             # reply.
-            others = rest if 2.0 * mine > supply else paid * saturating_power(supply - mine, self._power)
-            got[j] = None if cost is None and not paid else mine
+            others = rest if 2.0 * amount > supply else paid * saturating_power(supply - amount, self._power)
+            bought[j] = None if cost is None and not paid else amount
             offers[j] = LinkOffer(supply, others)
-        return _BidderRound(self._costs, got, offers, math.fsum(grants[j][1] for j in self._costs))
+        return _BidderRound(self._costs, bought, offers, math.fsum(link_replies[j][1] for j in self._costs))
 
     def _evaluate_round(self, last: _BidderRound, fits: bool) -> None:
         """Compute the outcome of a round and test it for convergence.
@@ -184,13 +193,15 @@ class LinkBidder:
         costs, the links can bound the shortfall in welfare.
         """
         amount = last.free_link_request if fits else 0.0
-        own = [last.got.get(j, 0.0) for j in self._needs]
-        self.allocation = (min(amount if x is None else x for x in own) if fits else 0.0,) if own else ()
+        amounts = [last.bought.get(j, 0.0) for j in self._needs]
+        self.allocation = (
+            (min(amount if x is None else x for x in amounts) if fits else 0.0,) if amounts else ()
+        )
         self.costs = last.costs
         self.could = max_attainable_bandwidth(last.offers.values(), self._power)
         self.regret = self.could / amount - 1.0 if amount else None
-        dear = saturating_power(amount, -self._power) <= (1.0 + 0.5 * self._tolerance) * last.price
-        self.satisfied = self.regret is not None and self.regret <= self._tolerance and dear
+        is_priced_fully = saturating_power(amount, -self._power) <= (1.0 + 0.5 * self._tolerance) * last.price
+        self.satisfied = self.regret is not None and self.regret <= self._tolerance and is_priced_fully
 
     def _move_towards_best_response(self, prices: Mapping[str, float]) -> None:
         """Move the bids halfway to the best response, on a logarithmic scale. Full steps could cycle."""

@@ -44,12 +44,12 @@ def pooled_bid_cost(costs: Iterable[float | None], power: float) -> float:
 
     A bid b costs b^power, so the result is (sum of cost^(1/power))^power.
     """
-    every = [cost for cost in costs if cost]
-    top = max(every, default=0.0)
+    positive = [cost for cost in costs if cost]
+    top = max(positive, default=0.0)
     if not top:
         return 0.0
     return top * saturating_power(
-        math.fsum(saturating_power(cost / top, 1.0 / power) for cost in every), power
+        math.fsum(saturating_power(cost / top, 1.0 / power) for cost in positive), power
     )
 
 
@@ -103,9 +103,9 @@ def max_attainable_bandwidth(offers: Iterable[LinkOffer], power: float) -> float
 
     The budget limits the amount on contested links. On other links, any positive bid buys the whole supply.
     """
-    every = list(offers)
-    contested = [offer for offer in every if offer.others]
-    cap = min((offer.supply for offer in every if not offer.others), default=math.inf)
+    all_offers = list(offers)
+    contested = [offer for offer in all_offers if offer.others]
+    cap = min((offer.supply for offer in all_offers if not offer.others), default=math.inf)
     return min(cap, _bandwidth_for_whole_budget(contested, power)[0]) if contested else cap
 
 
@@ -125,18 +125,18 @@ def _bandwidth_for_whole_budget(offers: list[LinkOffer], power: float) -> tuple[
     for _ in range(100):
         left = least / (1.0 + math.exp(z))  # the smallest link's supply minus what the agent buys
         amount = least / (1.0 + math.exp(-z))
-        terms = [log + power * (math.log(amount) - math.log(more + left)) for log, more in logs]
+        terms = [log + power * (math.log(amount) - math.log(extra + left)) for log, extra in logs]
         top = max(terms)
         weights = [math.exp(term - top) for term in terms]
         total = math.fsum(weights)
         costs = [weight / total for weight in weights]
-        off = top + math.log(total)
-        low, high = (z, high) if off < 0.0 else (low, z)
+        error = top + math.log(total)
+        low, high = (z, high) if error < 0.0 else (low, z)
         slope = power * math.fsum(
-            w * (left / least) * (least + more) / (more + left)
-            for w, (_, more) in zip(weights, logs, strict=True)
+            w * (left / least) * (least + extra) / (extra + left)
+            for w, (_, extra) in zip(weights, logs, strict=True)
         )
-        step = off * total / slope if slope else math.inf
+        step = error * total / slope if slope else math.inf
         new = z - step if low < z - step < high else 0.5 * (low + high)
         if abs(new - z) <= 1e-15 * max(1.0, abs(z)):
             break

@@ -86,13 +86,13 @@ class LinkMarket:
     @property
     def state(self) -> tuple[object, ...]:
         """The mutable state as plain values, for saving and restoring snapshots."""
-        known = self._price, self._paid, self._rest, self._fits, self.was, self.settled
-        return self._bids, known, self._rule.memory
+        fields = self._price, self._paid, self._rest, self._fits, self.was, self.settled
+        return self._bids, fields, self._rule.memory
 
     @state.setter
     def state(self, state: tuple[Any, ...]) -> None:
-        self._bids, known, self._rule.memory = state
-        self._price, self._paid, self._rest, self._fits, self.was, self.settled = known
+        self._bids, fields, self._rule.memory = state
+        self._price, self._paid, self._rest, self._fits, self.was, self.settled = fields
 
     def is_valid_bid(self, bid: BidTerms) -> bool:
         """Return whether a bid costs at most the bidder's budget and claims at most this link's capacity."""
@@ -105,22 +105,22 @@ class LinkMarket:
         coefficient = _units_per_job(bid)
         if not 1.0 / MAX_BID_AMOUNT < coefficient < MAX_BID_AMOUNT:
             return False
-        most = self._supply / coefficient * (1.0 + FREE_CAPACITY_MARGIN)
-        if not (amount > 0.0 and MIN_BID_WEIGHT <= weight <= 1.0 and 0.0 <= claim <= most):
+        max_claim = self._supply / coefficient * (1.0 + FREE_CAPACITY_MARGIN)
+        if not (amount > 0.0 and MIN_BID_WEIGHT <= weight <= 1.0 and 0.0 <= claim <= max_claim):
             return False
         # Reject bids with numbers so extreme that later computations could overflow. But accept a tiny
         # ``claim`` (the bandwidth that the bidder got last round): honest agents may get almost nothing when
         # the welfare exponent rho is near 1.
-        worth = [
+        values = [
             saturating_power(amount, -self._power),
             max(saturating_power(claim, self._rho), 1.0) if claim else 1.0,
         ]
         if coefficient != 1.0:
-            worth += [
+            values += [
                 saturating_power(coefficient * amount, -self._power),
                 saturating_power(coefficient, self._rho),
             ]
-        return all(1.0 / MAX_BID_AMOUNT < number < MAX_BID_AMOUNT for number in worth)
+        return all(1.0 / MAX_BID_AMOUNT < number < MAX_BID_AMOUNT for number in values)
 
     def process_bids(self, bids: Mapping[str, BidTerms]) -> None:
         """Update the link's price from one round's bids, and test whether the previous round had converged.
@@ -135,8 +135,8 @@ class LinkMarket:
             {i: _units_per_job(bid) * bid[3] for i, bid in bids.items()},
         )
         self._bids = bids
-        wanted = [self._parse_bid(bid) for bid in bids.values()]
-        costs = [one.cost / one.factor for one in wanted]
+        demands = [self._parse_bid(bid) for bid in bids.values()]
+        costs = [demand.cost / demand.factor for demand in demands]
         size = saturating_power(self._supply, self._power)
         top = max(costs, default=0.0)
         rest = list(costs)
@@ -154,9 +154,11 @@ class LinkMarket:
             # bids imply.
             self._price = self._paid
         elif bids:
-            self._price = self._rule.next_price(self._price, self._paid, wanted)
+            self._price = self._rule.next_price(self._price, self._paid, demands)
             if self._lasting:
-                least = min(saturating_power(one.amount, -self._power) / one.factor for one in wanted)
+                least = min(
+                    saturating_power(demand.amount, -self._power) / demand.factor for demand in demands
+                )
                 self._price = max(self._price, NEGLIGIBLE_SPENDING * least)
 
     def _parse_bid(self, bid: BidTerms) -> BidderDemand:
@@ -177,7 +179,7 @@ class LinkMarket:
         """
         return self._price, self._paid, self._rest, self._supply, self._fits
 
-    def _test_convergence(self, got: Mapping[str, float], loads: Mapping[str, float]) -> None:
+    def _test_convergence(self, amounts: Mapping[str, float], loads: Mapping[str, float]) -> None:
         """Test the previous round for convergence.
 
         A priced link must be fully used, unless all its bids are negligible. This brings amounts close to the
@@ -186,22 +188,22 @@ class LinkMarket:
         the shortfall in welfare: W(u*)/W(u) <= sum u_i^(rho-1) u_i* / sum v_i. The bidders' test bounds the
         numerator by (1 + tolerance/2) sum q_j s_j, and this test bounds that by (1 + tolerance/2) sum v_i.
         """
-        there = {i: bid for i, bid in self._bids.items() if i in got}
-        free = math.fsum(loads[i] for i, bid in there.items() if bid[0] is None)
+        previous_bids = {i: bid for i, bid in self._bids.items() if i in amounts}
+        free = math.fsum(loads[i] for i, bid in previous_bids.items() if bid[0] is None)
         self.was, self._fits = (
             self._paid,
             bool(self._paid) or free <= self._supply * (1.0 + FREE_CAPACITY_MARGIN),
         )
-        if not all(got[i] > 0.0 for i in there):
+        if not all(amounts[i] > 0.0 for i in previous_bids):
             self.settled = False
             return
-        worth = {i: saturating_power(got[i], self._rho) for i in there}
-        spent = math.fsum((there[i][0] or 0.0) * v for i, v in worth.items())
-        allowed = math.fsum(there[i][2] * v for i, v in worth.items())
+        values = {i: saturating_power(amounts[i], self._rho) for i in previous_bids}
+        spent = math.fsum((previous_bids[i][0] or 0.0) * v for i, v in values.items())
+        allowed = math.fsum(previous_bids[i][2] * v for i, v in values.items())
         used = math.fsum(loads.values()) >= self._supply * (1.0 - self._tolerance)
-        dear = any((cost or 0.0) > self._tolerance for cost, *_ in there.values())
-        worthy = self._paid * self._supply <= spent + self._tolerance * allowed
-        self.settled = self._fits and (used or not dear) and worthy
+        has_real_bids = any((cost or 0.0) > self._tolerance for cost, *_ in previous_bids.values())
+        is_price_justified = self._paid * self._supply <= spent + self._tolerance * allowed
+        self.settled = self._fits and (used or not has_real_bids) and is_price_justified
 
 
 def _units_per_job(bid: BidTerms) -> float:
@@ -226,8 +228,8 @@ class HostedLinks:
 
     @state.setter
     def state(self, state: tuple[Any, ...]) -> None:
-        for link, own in zip(self._links.values(), state, strict=True):
-            link.state = own
+        for link, link_state in zip(self._links.values(), state, strict=True):
+            link.state = link_state
 
     def disable_momentum(self) -> None:
         """Switch to the safer price update without momentum. This applies only if the scenario leaves the
@@ -250,8 +252,8 @@ class HostedLinks:
     def deliver_bids(self, told: Mapping[str, Sequence[LinkBid]], own: Sequence[LinkBid]) -> None:
         """Deliver the neighbours' and this agent's bids to the links, in order of bidder id."""
         bids: dict[str, dict[str, BidTerms]] = {name: {} for name in self._links}
-        for src, every in sorted({**told, self._me: own}.items()):
-            for bid in every:
+        for src, sender_bids in sorted({**told, self._me: own}.items()):
+            for bid in sender_bids:
                 bids[bid[0]][src] = bid[1:]
         for name, link in self._links.items():
             link.process_bids(bids[name])

@@ -83,7 +83,7 @@ class MultiplicativePriceRule:
 
     def next_price(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
         """Return the next price; see ``LinkPriceRule.next_price``."""
-        demand, (last,) = math.fsum(one.amount for one in wanted), self.memory
+        demand, (last,) = math.fsum(bidder.amount for bidder in wanted), self.memory
         if not price and not last:
             return paid  # the link has never had a positive price
         if not price:
@@ -91,7 +91,7 @@ class MultiplicativePriceRule:
         new = price * saturating_power(paid / price, self._relaxation)
         if (
             demand < self._supply * (1.0 - FREE_LINK_SLACK)
-            and max(one.cost for one in wanted) < NEGLIGIBLE_SPENDING
+            and max(bidder.cost for bidder in wanted) < NEGLIGIBLE_SPENDING
         ):
             self.memory = (new,)
             return 0.0
@@ -134,7 +134,7 @@ class PredictedDemandPriceRule:
         self.memory = (new, theta)
         return max(new + push * moved, 0.25 * new)
 
-    def _predicted_clearing_price(self, price: float, wanted: Sequence[BidderDemand]) -> float:
+    def _predicted_clearing_price(self, price: float, demands: Sequence[BidderDemand]) -> float:
         """Return the link's next price x >= 0, at which the bidders' predicted demand equals the supply.
 
         The equation is sum_i (P_i + (x - q) / w_i)^(-1/power) = supply. Here q is the previous price, P_i is
@@ -144,23 +144,26 @@ class PredictedDemandPriceRule:
         the left side concave and almost linear, so Newton's method rises to the root from its second step on.
         """
         power = self._power
-        budgets = [saturating_power(one.amount, -power) for one in wanted]
-        sides = [
-            _linear_total_price_model(total, one.cost, 1.0 / one.weight)
-            for total, one in zip(budgets, wanted, strict=True)
+        budgets = [saturating_power(bidder.amount, -power) for bidder in demands]
+        models = [
+            _linear_total_price_model(total, bidder.cost, 1.0 / bidder.weight)
+            for total, bidder in zip(budgets, demands, strict=True)
         ]
-        sides = [(rest, slope * one.factor) for (rest, slope), one in zip(sides, wanted, strict=True)]
+        models = [
+            (rest, slope * bidder.factor) for (rest, slope), bidder in zip(models, demands, strict=True)
+        ]
         # Start Newton's method at the highest price that any bidder saw for this link, because every bidder's
         # predicted demand is defined there. In asynchronous mode a bidder may have seen a stale price.
         # Recover that price from its bid, as (fraction of budget spent here) * (total price of its links).
         start = max(
-            price, *(total * one.cost / one.factor for total, one in zip(budgets, wanted, strict=True))
+            price,
+            *(total * bidder.cost / bidder.factor for total, bidder in zip(budgets, demands, strict=True)),
         )
-        goal = saturating_power(self._supply, -power)
-        lowest = max(-rest / slope for rest, slope in sides)
+        target = saturating_power(self._supply, -power)
+        lowest = max(-rest / slope for rest, slope in models)
         x = start
         for _ in range(100):
-            terms = [(rest + x * slope, slope) for rest, slope in sides]
+            terms = [(rest + x * slope, slope) for rest, slope in models]
             least = min(term for term, _ in terms)
             # Rounding has pushed the trial price x so low that a bidder's predicted total price is not
             # positive. Its demand is then undefined, so move x back towards the starting price.
@@ -172,8 +175,10 @@ class PredictedDemandPriceRule:
             ]
             count = math.fsum(ratio for ratio, _ in ratios)
             value = least * saturating_power(count, -power)
-            slope = saturating_power(count, -power - 1.0) * math.fsum(ratio * own for ratio, own in ratios)
-            new = x + (goal - value) / slope
+            slope = saturating_power(count, -power - 1.0) * math.fsum(
+                ratio * term_slope for ratio, term_slope in ratios
+            )
+            new = x + (target - value) / slope
             if new <= max(0.0, lowest):
                 if x == 0.0:
                     return 0.0

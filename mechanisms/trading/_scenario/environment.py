@@ -134,8 +134,8 @@ class BandwidthSection(Section):
         """Return the amount of each link that each agent needs per job, as ``{agent: {link: amount}}``. Zero
         amounts are omitted, as are agents that list their links without amounts.
         """
-        tables = {i: own for i, own in (self.needs or {}).items() if isinstance(own, dict)}
-        return {i: {j: float(x) for j, x in sorted(own.items()) if x} for i, own in tables.items()}
+        tables = {i: amounts for i, amounts in (self.needs or {}).items() if isinstance(amounts, dict)}
+        return {i: {j: float(x) for j, x in sorted(amounts.items()) if x} for i, amounts in tables.items()}
 
 
 def resolve_links_and_needs(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Needs]:
@@ -208,10 +208,10 @@ def choose_link_managers(needs: Needs, *, hosted: bool) -> dict[str, str]:
     the smallest id. Otherwise each link gets a dedicated agent, named after the link.
     """
     users: dict[str, list[str]] = {}
-    for i, own in needs.items():
-        for j in own:
+    for i, needed in needs.items():
+        for j in needed:
             users.setdefault(j, []).append(i)
-    return {j: min(every) if hosted else j for j, every in sorted(users.items())}
+    return {j: min(link_users) if hosted else j for j, link_users in sorted(users.items())}
 
 
 class BandwidthEnvironment(Environment):
@@ -253,7 +253,11 @@ class BandwidthEnvironment(Environment):
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
         """Return, for each link, its total use by the agents in ``results`` and its capacity."""
-        supplies = {j: supply for own in trading_inputs(game).values() for j, supply in own["holds"].items()}
+        supplies = {
+            j: supply
+            for private_input in trading_inputs(game).values()
+            for j, supply in private_input["holds"].items()
+        }
         loads = dict.fromkeys(supplies, 0.0)
         for i, result in trading_results(results).items():
             for j in trading_inputs(game)[i]["needs"]:
@@ -296,29 +300,36 @@ class BandwidthEnvironment(Environment):
         """
         links, needs = resolve_links_and_needs(spec.environment, spec.seed)
         holders = choose_link_managers(needs, hosted=spec.environment.hosted)
-        held: dict[str, list[str]] = {}
+        links_by_holder: dict[str, list[str]] = {}
         for j, holder in holders.items():
-            held.setdefault(holder, []).append(j)
-        own: dict[str, BandwidthInput] = {}
+            links_by_holder.setdefault(holder, []).append(j)
+        private_inputs: dict[str, BandwidthInput] = {}
         for i in graph:
             wanted = needs.get(i, ())
-            reach = sorted(j for near in graph.successors(i) for j in held.get(near, ()) if j not in wanted)
-            own[i] = {
+            reach = sorted(
+                j
+                for neighbour in graph.successors(i)
+                for j in links_by_holder.get(neighbour, ())
+                if j not in wanted
+            )
+            private_inputs[i] = {
                 "needs": {j: holders[j] for j in wanted},
-                "holds": {j: links[j] for j in held.get(i, ())},
+                "holds": {j: links[j] for j in links_by_holder.get(i, ())},
             }
             if wanted and reach:
-                own[i]["reach"] = {j: holders[j] for j in reach}
+                private_inputs[i]["reach"] = {j: holders[j] for j in reach}
             if i in needs and not wanted:
-                own[i]["idle"] = True
+                private_inputs[i]["idle"] = True
         for i, table in spec.environment.amounts_per_job().items():
-            own[i]["coefficients"] = table
+            private_inputs[i]["coefficients"] = table
         if spec.environment.informed:
             for i in filter(needs.get, needs):
-                own[i]["known"] = {k: list(wanted) for k, wanted in needs.items() if k != i and wanted}
+                private_inputs[i]["known"] = {
+                    k: list(wanted) for k, wanted in needs.items() if k != i and wanted
+                }
         if spec.environment.opening is not None:
-            _add_random_opening_bids(own, [*needs], [*links], spec.environment.opening)
-        return cast("dict[str, PrivateInput]", own)
+            _add_random_opening_bids(private_inputs, [*needs], [*links], spec.environment.opening)
+        return cast("dict[str, PrivateInput]", private_inputs)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return scenario sections that list all supplies and needs explicitly."""
@@ -364,12 +375,12 @@ class BandwidthEnvironment(Environment):
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading, the links that the agent needs and the links that it manages, for display."""
         table = own.get("coefficients")
-        told = {
+        fields = {
             "needs": ", ".join(f"{j} ({table[j]:g})" if table else j for j in own["needs"]),
             "holds": ", ".join(f"{j} ({s:g})" for j, s in own["holds"].items()),
         }
         return "[environment]  private: the links that an agent needs, or holds (supply)", {
-            key: text for key, text in told.items() if text
+            key: text for key, text in fields.items() if text
         }
 
     def legend(self, game: Game) -> Legend:
@@ -378,9 +389,15 @@ class BandwidthEnvironment(Environment):
         """
         from vicinal.interface.legend import Legend, Link
 
-        supplies = {j: supply for own in trading_inputs(game).values() for j, supply in own["holds"].items()}
+        supplies = {
+            j: supply
+            for private_input in trading_inputs(game).values()
+            for j, supply in private_input["holds"].items()
+        }
         roles = {
-            i: f"holds {', '.join(own['holds'])}" for i, own in trading_inputs(game).items() if own["holds"]
+            i: f"holds {', '.join(private_input['holds'])}"
+            for i, private_input in trading_inputs(game).items()
+            if private_input["holds"]
         }
         return Legend(links=[Link(j, supplies[j], {}) for j in sorted(supplies)], roles=roles)
 
@@ -390,19 +407,21 @@ def _build_private_inputs(links: str, needs: Needs, holders: Mapping[str, str]) 
         expected = '"hub" (agents are connected to the links that they need) or "complete" (to all links)'
         raise Invalid(Problem("topology.links", 'got "ring"', expected))
     graph: nx.Graph = nx.Graph()
-    every = sorted(set(holders.values()))
-    graph.add_nodes_from(sorted({*needs, *every}))
-    for i, own in needs.items():
-        wanted = every if links == "complete" else (holders[j] for j in own)
+    managers = sorted(set(holders.values()))
+    graph.add_nodes_from(sorted({*needs, *managers}))
+    for i, needed in needs.items():
+        wanted = managers if links == "complete" else (holders[j] for j in needed)
         graph.add_edges_from((i, holder) for holder in wanted if holder != i)
     if len(graph) < 2:
         raise Invalid(Problem("environment.needs", f"has {len(graph)} agent", "at least 2, links included"))
-    parts = sorted(min(part & set(every) or part) for part in map(set, nx.connected_components(graph)))
-    graph.add_edges_from(itertools.pairwise(parts))
-    both: nx.DiGraph = nx.DiGraph()
-    both.add_nodes_from(graph)
-    both.add_edges_from(sorted(graph.to_directed().edges))
-    return both
+    representatives = sorted(
+        min(component & set(managers) or component) for component in map(set, nx.connected_components(graph))
+    )
+    graph.add_edges_from(itertools.pairwise(representatives))
+    directed_graph: nx.DiGraph = nx.DiGraph()
+    directed_graph.add_nodes_from(graph)
+    directed_graph.add_edges_from(sorted(graph.to_directed().edges))
+    return directed_graph
 
 
 def _check_managers_reachable(
@@ -412,19 +431,21 @@ def _check_managers_reachable(
         raise Invalid(
             Problem("topology", "has directed edges", "an undirected graph, because links reply to bids")
         )
-    there, wanted = set(graph), {*needs, *holders.values()}
-    if strange := sorted(there ^ wanted):
-        got = "is neither an agent nor a link" if strange[0] in there else "is not in the graph"
-        raise Invalid(Problem("topology", f"{strange[0]} {got}", "every agent and every link that is needed"))
-    for i, own in needs.items():
-        for j in own:
+    nodes, wanted = set(graph), {*needs, *holders.values()}
+    if mismatched := sorted(nodes ^ wanted):
+        got = "is neither an agent nor a link" if mismatched[0] in nodes else "is not in the graph"
+        raise Invalid(
+            Problem("topology", f"{mismatched[0]} {got}", "every agent and every link that is needed")
+        )
+    for i, needed in needs.items():
+        for j in needed:
             if holders[j] != i and not graph.has_edge(i, holders[j]):
                 got = f"no edge between {i} and {holders[j]}, which holds {j}"
                 raise Invalid(Problem("topology", got, "one between every agent and each link that it needs"))
 
 
 def _add_random_opening_bids(
-    own: dict[str, BandwidthInput], agents: list[str], links: list[str], seed: int
+    private_inputs: dict[str, BandwidthInput], agents: list[str], links: list[str], seed: int
 ) -> None:
     """Add random opening bids exp(z), with z standard normal for each agent and link.
 
@@ -432,4 +453,4 @@ def _add_random_opening_bids(
     """
     z = np.random.default_rng(seed).normal(size=(len(agents), len(links)))
     for i, row in zip(agents, z, strict=True):
-        own[i]["opening"] = {j: float(row[links.index(j)]) for j in own[i]["needs"]}
+        private_inputs[i]["opening"] = {j: float(row[links.index(j)]) for j in private_inputs[i]["needs"]}

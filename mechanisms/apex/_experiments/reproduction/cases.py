@@ -73,16 +73,16 @@ class ApexCase:
 
 def list_cases(seeds: Sequence[int], *, quick: bool) -> list[ApexCase]:
     """Return the parameters of all experiments to run. ``quick`` omits the slowest ones."""
-    found = [ApexCase("delta", n, rounds, seed) for n, rounds in REFERENCE_DISTANCES for seed in seeds]
-    found += [
+    cases = [ApexCase("delta", n, rounds, seed) for n, rounds in REFERENCE_DISTANCES for seed in seeds]
+    cases += [
         ApexCase("regret", n, rounds, seed, k, beta)
         for n, k, beta, rounds in REFERENCE_REGRETS
         for seed in seeds
     ]
     if quick:
-        found = [case for case in found if (case.agents <= 20 and case.rounds <= 1000) or case.agents == 5]
-    found += [ApexCase("theorem5", 5, 1500, seed) for seed in range(4 if quick else 12)]
-    return [*found, *(ApexCase(name) for name in EXAMPLES)]
+        cases = [case for case in cases if (case.agents <= 20 and case.rounds <= 1000) or case.agents == 5]
+    cases += [ApexCase("theorem5", 5, 1500, seed) for seed in range(4 if quick else 12)]
+    return [*cases, *(ApexCase(name) for name in EXAMPLES)]
 
 
 def run_on_star(
@@ -96,8 +96,8 @@ def run_on_star(
     ``AssignmentReplay`` of their bids, which is None for a vote.
     """
     names = [f"a{k:03d}" for k in range(len(scores))]
-    near = {i: tuple(names[1:]) if i == names[0] else (names[0],) for i in names}
-    contract = {
+    neighbours = {i: tuple(names[1:]) if i == names[0] else (names[0],) for i in names}
+    public_rules = {
         "mechanism": mechanism,
         "life": stored_protocol_name(PROTOCOL_PATHS[mechanism]),
         "rounds": rounds,
@@ -110,12 +110,15 @@ def run_on_star(
         **rules,
     }
     shared = {"sides": [[names[k] for k in side] for side in sides]} if sides else {}
-    own = {i: {"scores": list(row), **shared} for i, row in zip(names, scores, strict=True)}
-    lives = {i: protocol_of(AgentConfig(i, "apex", near[i], near[i], own[i], contract)) for i in names}
-    results = dict(lockstep.run(lives, near).results)
+    private_inputs = {i: {"scores": list(row), **shared} for i, row in zip(names, scores, strict=True)}
+    protocols = {
+        i: protocol_of(AgentConfig(i, "apex", neighbours[i], neighbours[i], private_inputs[i], public_rules))
+        for i in names
+    }
+    results = dict(lockstep.run(protocols, neighbours).results)
     bids = {i: result.bids for i, result in results.items()}
     return results, AssignmentReplay(
-        typed_rules(contract), typed_inputs(own), bids
+        typed_rules(public_rules), typed_inputs(private_inputs), bids
     ) if mechanism != "apex-voting" else None
 
 
@@ -124,29 +127,29 @@ def measure_case(case: ApexCase) -> dict[str, float]:
     rng = np.random.default_rng(case.seed)
     if case.what == "delta":
         scores = 0.7 * rng.random(case.agents) + 0.3 * rng.random((case.agents, case.agents))
-        _, again = run_on_star("apex-allocation", scores.tolist(), case.rounds)
-        assert again is not None
-        return again.compare_with_equilibrium()
+        _, replay = run_on_star("apex-allocation", scores.tolist(), case.rounds)
+        assert replay is not None
+        return replay.compare_with_equilibrium()
     if case.what == "regret":
         scores = rng.random((case.agents, case.alternatives))
         results, _ = run_on_star("apex-voting", scores.tolist(), case.rounds, beta=case.beta)
-        every = list(results.values())
-        return {"regret": max(r.regret for r in every), "bound": max(r.bound for r in every)}
+        agent_results = list(results.values())
+        return {"regret": max(r.regret for r in agent_results), "bound": max(r.bound for r in agent_results)}
     if case.what == "theorem5":
         return _measure_theorem5(rng.integers(0, 10, (case.agents, case.agents)).astype(float), case.rounds)
     return EXAMPLES[case.what]()
 
 
 def _measure_theorem5(scores: Vector, rounds: int) -> dict[str, float]:
-    results, again = run_on_star("apex-allocation", scores.tolist(), rounds)
-    assert again is not None
+    results, replay = run_on_star("apex-allocation", scores.tolist(), rounds)
+    assert replay is not None
     half = rounds // 2
     bids = np.array([r.bids[half:] for r in results.values()], float).mean(axis=1) / UNIT
-    utilities = again.market.own / UNIT
-    found = refine_to_equilibrium(utilities, bids, again.second_half_lotteries())
-    if found is None:
+    utilities = replay.market.own / UNIT
+    equilibrium = refine_to_equilibrium(utilities, bids, replay.second_half_lotteries())
+    if equilibrium is None:
         return {"found": 0.0}
-    return {"found": 1.0, "residual": max(equilibrium_residuals(utilities, found).values())}
+    return {"found": 1.0, "residual": max(equilibrium_residuals(utilities, equilibrium).values())}
 
 
 def _run_compromise_example() -> dict[str, float]:
@@ -163,10 +166,10 @@ def _run_non_vcg_example() -> dict[str, float]:
     """
     raw = np.array([[11.0, 9.0, 14.0, 0.0]] * 2 + [[0.0, 0.0, 10.0, 0.0]] * 2)
     halves = np.array([[0.5, 0.5, 0.0, 0.0]] * 2 + [[0.0, 0.0, 0.5, 0.5]] * 2)
-    missed = best_affordable_utilities(raw, np.array([1.1, 0.9, 2.0, 0.0])) - (raw * halves).sum(axis=1)
-    _, again = run_on_star("apex-allocation", raw.tolist(), 2000)
-    assert again is not None
-    return {"missed": float(np.abs(missed).max()), "third": float(again.second_half_lotteries()[0, 2])}
+    shortfall = best_affordable_utilities(raw, np.array([1.1, 0.9, 2.0, 0.0])) - (raw * halves).sum(axis=1)
+    _, replay = run_on_star("apex-allocation", raw.tolist(), 2000)
+    assert replay is not None
+    return {"missed": float(np.abs(shortfall).max()), "third": float(replay.second_half_lotteries()[0, 2])}
 
 
 def _run_equal_rows_example() -> dict[str, float]:

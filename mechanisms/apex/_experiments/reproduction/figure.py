@@ -22,14 +22,16 @@ def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> None:
         PlotUnavailable: without matplotlib.
         OSError: if the file cannot be written.
     """
-    found: dict[int, dict[int, list[float]]] = {}
+    distances: dict[int, dict[int, list[float]]] = {}
     for row in rows:
         if row["what"] == "delta":
-            found.setdefault(row["agents"], {}).setdefault(row["rounds"], []).append(row["found"]["delta"])
+            distances.setdefault(row["agents"], {}).setdefault(row["rounds"], []).append(
+                row["found"]["delta"]
+            )
     with figure_saved_on_exit(path, (WIDTH, _HEIGHT)) as figure:
         axes = figure.subplots()
-        for k, (agents, runs) in enumerate(sorted(found.items())):
-            look: dict[str, Any] = {
+        for k, (agents, runs) in enumerate(sorted(distances.items())):
+            style: dict[str, Any] = {
                 "color": PALETTE[k % len(PALETTE)],
                 "marker": MARKERS[k % len(MARKERS)],
                 "markersize": 6,
@@ -37,17 +39,19 @@ def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> None:
             x = sorted(runs)
             y = [statistics.median(runs[rounds]) for rounds in x]
             axes.plot(
-                x, y, linestyle=DASHES[k % len(DASHES)], linewidth=1.4, label=f"{agents} agents", **look
+                x, y, linestyle=DASHES[k % len(DASHES)], linewidth=1.4, label=f"{agents} agents", **style
             )
-            theirs = [(rounds, delta) for (n, rounds), delta in REFERENCE_DISTANCES.items() if n == agents]
+            references = [
+                (rounds, delta) for (n, rounds), delta in REFERENCE_DISTANCES.items() if n == agents
+            ]
             # Shift the markers sideways so that those for the same number of rounds do not overlap.
             shift = 1.0 + 0.02 * (k - 2)
             axes.plot(
-                [r * shift for r, _ in theirs],
-                [d for _, d in theirs],
+                [r * shift for r, _ in references],
+                [d for _, d in references],
                 linestyle="",
                 fillstyle="none",
-                **look,
+                **style,
             )
         axes.plot([], [], "o", color="black", fillstyle="none", markersize=6, label="centralised reference")
         axes.set_xscale("log")

@@ -52,8 +52,8 @@ def equilibrium_residuals(utilities: Matrix, found: Theorem5Equilibrium) -> dict
     weights = bids[:, None] * utilities
     column = solve_assignment(np.round(weights * 2**40).astype(np.int64)).column
     best = float(weights[np.arange(len(column)), column].sum())
-    paid, had = chances @ prices, (utilities * chances).sum(axis=1)
-    idle = np.where(had >= utilities.max(axis=1) - 1e-9, 0.0, np.abs(1.0 - paid))
+    paid, realised_utility = chances @ prices, (utilities * chances).sum(axis=1)
+    idle = np.where(realised_utility >= utilities.max(axis=1) - 1e-9, 0.0, np.abs(1.0 - paid))
     sums = np.concatenate([chances.sum(axis=0), chances.sum(axis=1)])
     return {
         "bistochastic": max(float(np.abs(sums - 1.0).max()), float(-chances.min())),
@@ -61,7 +61,7 @@ def equilibrium_residuals(utilities: Matrix, found: Theorem5Equilibrium) -> dict
         "optimal assignments only": best - float((weights * chances).sum()),
         "everybody pays 1 or has favourites": max(float(idle.max()), float((paid - 1.0).max())),
         "nothing better for 1": float(
-            (best_affordable_utilities(utilities, prices * (1.0 - 1e-12)) - had).max()
+            (best_affordable_utilities(utilities, prices * (1.0 - 1e-12)) - realised_utility).max()
         ),
     }
 
@@ -76,92 +76,104 @@ def refine_to_equilibrium(
         bids, chances: the run's mean bids and mean assignment matrix.
     """
     prices = vcg_prices(bids[:, None] * utilities)
-    for rare in SUPPORT_THRESHOLDS:
-        found = _solve_by_newton(utilities, bids, chances, prices, chances > rare)
-        if found is not None and max(equilibrium_residuals(utilities, found).values()) <= tolerance:
-            return found
+    for threshold in SUPPORT_THRESHOLDS:
+        equilibrium = _solve_by_newton(utilities, bids, chances, prices, chances > threshold)
+        if (
+            equilibrium is not None
+            and max(equilibrium_residuals(utilities, equilibrium).values()) <= tolerance
+        ):
+            return equilibrium
     return None
 
 
 def _solve_by_newton(
-    utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: SupportMask
+    utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, support: SupportMask
 ) -> Theorem5Equilibrium | None:
-    n, (row, column) = len(bids), np.nonzero(taken)
+    n, (row, column) = len(bids), np.nonzero(support)
     # Mark the agents that must spend their whole income of 1. The only exceptions are agents that get nothing
     # but their favourite items, because they may spend less than 1 even with a higher bid.
-    paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
-    places = len(row)
-    at = np.arange(places)
-    worth = bids[:, None] * utilities - prices
-    surplus = worth.max(axis=1)
-    tied = _price_uniqueness_equations(taken, surplus[:, None] - worth, prices)
+    paying = (support & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
+    pair_count = len(row)
+    pair_indices = np.arange(pair_count)
+    net_values = bids[:, None] * utilities - prices
+    surplus = net_values.max(axis=1)
+    tied = _price_uniqueness_equations(support, surplus[:, None] - net_values, prices)
     z = np.concatenate([bids, surplus, prices, chances[row, column]])
     for _ in range(MAX_NEWTON_STEPS):
         lam = z[:n]
         a = z[n : 2 * n]
         c = z[2 * n : 3 * n]
         x = z[3 * n :]
-        size = places + 3 * n + len(tied)
-        off, slope = np.zeros(size), np.zeros((size, len(z)))
+        size = pair_count + 3 * n + len(tied)
+        residual, jacobian = np.zeros(size), np.zeros((size, len(z)))
         # In equilibrium, every item j that agent i may get yields that agent the same surplus: surplus_i =
         # bid_i * utility_ij - price_j.
-        off[:places] = a[row] + c[column] - lam[row] * utilities[row, column]
-        slope[at, row] = -utilities[row, column]
-        slope[at, n + row] = 1.0
-        slope[at, 2 * n + column] = 1.0
+        residual[:pair_count] = a[row] + c[column] - lam[row] * utilities[row, column]
+        jacobian[pair_indices, row] = -utilities[row, column]
+        jacobian[pair_indices, n + row] = 1.0
+        jacobian[pair_indices, 2 * n + column] = 1.0
         for i in range(n):
-            mine, theirs = 3 * n + np.flatnonzero(row == i), 3 * n + np.flatnonzero(column == i)
-            off[places + i], slope[places + i, mine] = z[mine].sum() - 1.0, 1.0
-            off[places + n + i], slope[places + n + i, theirs] = z[theirs].sum() - 1.0, 1.0
-            k = places + 2 * n + i
+            of_agent, of_item = (
+                3 * n + np.flatnonzero(row == i),
+                3 * n + np.flatnonzero(column == i),
+            )
+            residual[pair_count + i], jacobian[pair_count + i, of_agent] = (
+                z[of_agent].sum() - 1.0,
+                1.0,
+            )
+            residual[pair_count + n + i], jacobian[pair_count + n + i, of_item] = (
+                z[of_item].sum() - 1.0,
+                1.0,
+            )
+            k = pair_count + 2 * n + i
             if paying[i]:
-                off[k] = float(c[column[row == i]] @ x[row == i]) - 1.0
-                slope[k, mine] = c[column[row == i]]
-                slope[k, 2 * n + column[row == i]] = x[row == i]
+                residual[k] = float(c[column[row == i]] @ x[row == i]) - 1.0
+                jacobian[k, of_agent] = c[column[row == i]]
+                jacobian[k, 2 * n + column[row == i]] = x[row == i]
             else:
-                off[k], slope[k, i] = lam[i] - bids[i], 1.0
-        for k, (i, j) in enumerate(tied, places + 3 * n):
-            off[k], slope[k, 2 * n + j] = c[j], 1.0
+                residual[k], jacobian[k, i] = lam[i] - bids[i], 1.0
+        for k, (i, j) in enumerate(tied, pair_count + 3 * n):
+            residual[k], jacobian[k, 2 * n + j] = c[j], 1.0
             if i < n:
-                off[k] += a[i] - lam[i] * utilities[i, j]
-                slope[k, i], slope[k, n + i] = -utilities[i, j], 1.0
-        step = np.linalg.lstsq(slope, off, rcond=None)[0]
+                residual[k] += a[i] - lam[i] * utilities[i, j]
+                jacobian[k, i], jacobian[k, n + i] = -utilities[i, j], 1.0
+        step = np.linalg.lstsq(jacobian, residual, rcond=None)[0]
         z = z - step * min(1.0, 1.0 / max(1e-300, float(np.abs(step).max())))
         if not np.isfinite(z).all():
             return None
         if np.abs(step).max() < 1e-14:
             break
-    found = np.zeros((n, n))
-    found[row, column] = z[3 * n :]
-    return Theorem5Equilibrium(z[:n], found, z[2 * n : 3 * n]) if (z[:n] > 0).all() else None
+    refined_chances = np.zeros((n, n))
+    refined_chances[row, column] = z[3 * n :]
+    return Theorem5Equilibrium(z[:n], refined_chances, z[2 * n : 3 * n]) if (z[:n] > 0).all() else None
 
 
-def _price_uniqueness_equations(taken: SupportMask, missing: Matrix, prices: Vector) -> list[tuple[int, int]]:
+def _price_uniqueness_equations(support: SupportMask, slack: Matrix, prices: Vector) -> list[tuple[int, int]]:
     """Return extra equations that make the equilibrium item prices unique.
 
-    ``taken`` is the support: the (agent, item) pairs with positive probability. Its equations alone may leave
-    some prices undetermined.
+    ``support`` marks the (agent, item) pairs with positive probability. Its equations alone may leave some
+    prices undetermined.
 
     Together with the support, they connect every item to one with price 0.
 
     Returns:
         Pairs (i, j): agent i would take item j at any lower price. A pair (n, j) means that item j is free.
     """
-    n = len(taken)
+    n = len(support)
     # A union-find structure. Its nodes are the agents, one node that stands for price 0, and the items.
-    piece = list(range(2 * n + 1))
+    parent = list(range(2 * n + 1))
 
     def find_root(k: int) -> int:
-        while piece[k] != k:
-            k = piece[k]
+        while parent[k] != k:
+            k = parent[k]
         return k
 
-    for i, j in zip(*np.nonzero(taken), strict=True):
-        piece[find_root(int(i))] = find_root(n + 1 + int(j))
-    found = []
-    for place in np.argsort(np.vstack([missing, prices]), axis=None, kind="stable").tolist():
-        i, j = divmod(place, n)
+    for i, j in zip(*np.nonzero(support), strict=True):
+        parent[find_root(int(i))] = find_root(n + 1 + int(j))
+    pairs = []
+    for flat_index in np.argsort(np.vstack([slack, prices]), axis=None, kind="stable").tolist():
+        i, j = divmod(flat_index, n)
         if find_root(i) != find_root(n + 1 + j):
-            piece[find_root(i)] = find_root(n + 1 + j)
-            found.append((i, j))
-    return found
+            parent[find_root(i)] = find_root(n + 1 + j)
+            pairs.append((i, j))
+    return pairs

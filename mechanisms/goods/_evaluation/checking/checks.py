@@ -65,56 +65,58 @@ def list_goods_checks(evidence: RecordedRun) -> list[Check]:
     return list(check_recorded_run(evidence))
 
 
-def check_recorded_run(evidence: RecordedRun) -> Iterator[Check]:
+def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
     """Run the checks of a recorded run one at a time and yield their results, the fastest check first."""
     try:
-        if why_price_search(goods_rules(evidence.rules), evidence.loaded.utilities.values()):
-            yield from price_search_checks.check_price_search_run(evidence)
+        if why_price_search(goods_rules(run.rules), run.loaded.utilities.values()):
+            yield from price_search_checks.check_price_search_run(run)
         else:
-            yield from _BestResponseChecks(evidence).run_checks()
+            yield from _BestResponseChecks(run).run_checks()
     except UtilityError as error:
-        raise UserError(f"{evidence.loaded.path}: utilities: {error}") from None
+        raise UserError(f"{run.loaded.path}: utilities: {error}") from None
 
 
 @dataclass
 class _BestResponseChecks:
     """A recorded run with the contracts, optimum and scales that its checks share."""
 
-    evidence: RecordedRun
+    run: RecordedRun
 
     def __post_init__(self) -> None:
-        evidence = self.evidence
-        self.rules = goods_rules(evidence.rules)
-        self.agents = evidence.agents
-        self.results = evidence.results
+        run = self.run
+        self.rules = goods_rules(run.rules)
+        self.agents = run.agents
+        self.results = run.results
         self.private = "capacities" in self.rules
         try:
-            self.rebuilt: RebuiltContracts = rebuild_contracts(evidence.loaded.game())
+            self.rebuilt: RebuiltContracts = rebuild_contracts(run.loaded.game())
         except ValueError as error:
-            raise UserError(f"{evidence.loaded.path}: the agents would refuse to run: {error}") from None
+            raise UserError(f"{run.loaded.path}: the agents would refuse to run: {error}") from None
         self.messages, self.allocation, self.taxes = reported_outcomes.read_reported_outcomes(
-            evidence, self.rebuilt.contracts
+            run, self.rebuilt.contracts
         )
-        self.environment = build_welfare_problem(self.rules, evidence.loaded.utilities)
-        self.utilities: dict[str, Utility] = self.environment.utilities
+        self.problem = build_welfare_problem(self.rules, run.loaded.utilities)
+        self.utilities: dict[str, Utility] = self.problem.utilities
         try:
-            self.optimum: Optimum = self.environment.optimum()
+            self.optimum: Optimum = self.problem.optimum()
         except UtilityError as error:
-            raise UserError(f"{evidence.loaded.path}: utilities: there is no optimum: {error}") from None
-        self.scales = compute_scales_centrally(self.rules, evidence.loaded.utilities.values())
+            raise UserError(f"{run.loaded.path}: utilities: there is no optimum: {error}") from None
+        self.scales = compute_scales_centrally(self.rules, run.loaded.utilities.values())
         completed = self.scales.fill_stopping_scale(self.rules)
         largest = max(float(np.abs(x).max()) for x in self.optimum.allocation.values())
-        self.largest, self.promised = error_scale_and_tolerance(completed, len(self.agents), largest)
+        self.largest, self.accuracy = error_scale_and_tolerance(completed, len(self.agents), largest)
         self.scale = allocation_error_scale(completed, len(self.agents))
-        self.asked = float(self.rules["stopping"]["tolerance"])
-        self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
+        self.requested_tolerance = float(self.rules["stopping"]["tolerance"])
+        self.accuracy_label = (
+            "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
+        )
 
     def run_checks(self) -> Iterator[Check]:
-        drift = reported_outcomes.bound_message_drift(self.rebuilt, free=self.evidence.free)
+        drift = reported_outcomes.bound_message_drift(self.rebuilt, free=self.run.free)
         yield reported_outcomes.check_recomputed_outcomes(
-            self.results, self.evidence.loaded.graph, self.rebuilt.contracts, self.scales, drift
+            self.results, self.run.loaded.graph, self.rebuilt.contracts, self.scales, drift
         )
-        yield check_contraction_rate(self.evidence, self.rebuilt, self.messages)
+        yield check_contraction_rate(self.run, self.rebuilt, self.messages)
         for check in (
             self.check_equilibrium,
             self.check_feasibility,
@@ -129,15 +131,19 @@ class _BestResponseChecks:
 
     def check_efficiency(self) -> Check:
         """Compare the reported shares with the solution of a convex program."""
-        loaded = self.evidence.loaded
+        loaded = self.run.loaded
         try:
             if self.private:
                 capacities = np.array(self.rules["capacities"], dtype=np.float64)
-                best = convex_planner.solve_private_goods(loaded.utilities, capacities)
-                off = error_bounds.private_goods_error_bound(best, self.utilities, capacities)
+                cvxpy_optimum = convex_planner.solve_private_goods(loaded.utilities, capacities)
+                solver_error = error_bounds.private_goods_error_bound(
+                    cvxpy_optimum, self.utilities, capacities
+                )
             else:
-                best = convex_planner.solve_public_good(loaded.utilities, self.rules["features"])
-                off = error_bounds.public_good_error_bound(best[self.agents[0]], self.utilities)
+                cvxpy_optimum = convex_planner.solve_public_good(loaded.utilities, self.rules["features"])
+                solver_error = error_bounds.public_good_error_bound(
+                    cvxpy_optimum[self.agents[0]], self.utilities
+                )
         except convex_planner.UtilityNotExpressible as error:
             return self._check_optimum_without_cvxpy(str(error))
         except convex_planner.OptimumNotFound as error:
@@ -146,22 +152,22 @@ class _BestResponseChecks:
         # The comparison with cvxpy adds the solver's error to the tolerance, which could hide a wrong
         # allocation. So also compare with vicinal's exact optimum at the original tolerance.
         exact = max(float(np.abs(self.allocation[i] - x).max()) for i, x in self.optimum.allocation.items())
-        missed = max(float(np.abs(self.allocation[i] - best[i]).max()) for i in self.agents) / size
-        if missed <= self.promised + off / size and exact / size > self.promised:
+        distance = max(float(np.abs(self.allocation[i] - cvxpy_optimum[i]).max()) for i in self.agents) / size
+        if distance <= self.accuracy + solver_error / size and exact / size > self.accuracy:
             return measured(
-                EFFICIENCY, exact / size, self.promised, "largest |x - x*|, x* by the exact planner"
+                EFFICIENCY, exact / size, self.accuracy, "largest |x - x*|, x* by the exact planner"
             )
-        short = self.environment.welfare(best) - self.environment.welfare(self.allocation)
+        shortfall = self.problem.welfare(cvxpy_optimum) - self.problem.welfare(self.allocation)
         return measured(
             EFFICIENCY,
-            missed,
-            self.promised + off / size,
+            distance,
+            self.accuracy + solver_error / size,
             f"largest |x - x*| relative to the largest |x*|, x* by cvxpy and Clarabel; "
-            f"{self.word} {self.promised:.3g}, solver error at most {off / size:.1e}; "
-            f"welfare {short:.1e} below the optimum",
+            f"{self.accuracy_label} {self.accuracy:.3g}, solver error at most {solver_error / size:.1e}; "
+            f"welfare {shortfall:.1e} below the optimum",
         )
 
-    def _check_optimum_without_cvxpy(self, why: str) -> Check:
+    def _check_optimum_without_cvxpy(self, cause: str) -> Check:
         """Check that the allocation is optimal when cvxpy gives no solution. This fallback never reports a
         pass, because it relies on the same gradient code as the agents.
 
@@ -175,16 +181,16 @@ class _BestResponseChecks:
                 error_bounds.public_good_error_bound(x, self.utilities) for x in self.allocation.values()
             )
         bound /= self.largest
-        off = max(float(np.abs(self.allocation[i] - self.optimum.allocation[i]).max()) for i in self.agents)
-        if off / self.largest > self.promised:
+        error = max(float(np.abs(self.allocation[i] - self.optimum.allocation[i]).max()) for i in self.agents)
+        if error / self.largest > self.accuracy:
             return measured(
                 EFFICIENCY,
-                off / self.largest,
-                self.promised,
-                f"{why}; error of x according to the utilities' gradients",
+                error / self.largest,
+                self.accuracy,
+                f"{cause}; error of x according to the utilities' gradients",
             )
-        reason = f"{why}; the gradients and declared curvature put x within {bound:.1e} of the optimum"
-        return unchecked(EFFICIENCY, reason, bound, self.promised)
+        reason = f"{cause}; the gradients and declared curvature put x within {bound:.1e} of the optimum"
+        return unchecked(EFFICIENCY, reason, bound, self.accuracy)
 
     # -- the game ------------------------------------------------------------------------------------
 
@@ -209,54 +215,61 @@ class _BestResponseChecks:
 
     def check_deviations(self) -> Check:
         """Compare each agent's payoff with the best it could get while the other messages stay fixed."""
-        every = len(self.agents)
+        agent_count = len(self.agents)
         searched = {
-            self.agents[k * every // min(every, MAX_SEARCHED_AGENTS)]
-            for k in range(min(every, MAX_SEARCHED_AGENTS))
+            self.agents[k * agent_count // min(agent_count, MAX_SEARCHED_AGENTS)]
+            for k in range(min(agent_count, MAX_SEARCHED_AGENTS))
         }
         worst = -math.inf
         tried = 0
         flaw = None
-        words, tolerance = "", self._allowed_gain()
+        description, tolerance = "", self._allowed_gain()
         for k, i in enumerate(self.agents):
             contract = self.rebuilt.contracts[i]
             view = self.rebuilt.view(i, self.messages)
-            near: list[Matrix] = [self.messages[j] for j in self.rebuilt.hears[i]]
+            neighbour_messages: list[Matrix] = [self.messages[j] for j in self.rebuilt.hears[i]]
             best = find_best_deviation(
                 contract,
                 view,
                 self.messages[i],
-                near,
-                [k, every],
+                neighbour_messages,
+                [k, agent_count],
                 search=i in searched,
                 amount=self.scale,
                 money=self.scales.tax_error_floor,
             )
-            has = self.utilities[i].value(self.allocation[i]) - self.taxes[i]
+            payoff = self.utilities[i].value(self.allocation[i]) - self.taxes[i]
             tried += best.tried
-            gain = (best.payoff - has) / best.scale
+            gain = (best.payoff - payoff) / best.scale
             if gain > worst:
                 worst = gain
-                words = f"{i} has payoff {has:.9g} and would gain {best.payoff - has:.1e} by {best.how}"
+                description = (
+                    f"{i} has payoff {payoff:.9g} and would gain {best.payoff - payoff:.1e} by {best.how}"
+                )
             if flaw is None and -gain > tolerance:
                 flaw = (
-                    f"agent {i} reports a payoff of {has:.9g}, {has - best.payoff:.1e} more than the best "
-                    "message found gives"
+                    f"agent {i} reports a payoff of {payoff:.9g}, {payoff - best.payoff:.1e} more than "
+                    "the best message found gives"
                 )
-        whom = "every agent" if len(searched) == every else f"{len(searched)} agents, the closed form for all"
+        scope = (
+            "every agent"
+            if len(searched) == agent_count
+            else f"{len(searched)} agents, the closed form for all"
+        )
         return measured(
             DEVIATION,
             worst,
             tolerance,
-            f"largest gain relative to the terms of the payoff: {words}; best responses in closed form and "
-            f"{tried:,} messages searched, sizes {STEP_SIZES[0]:g} to {STEP_SIZES[-1]:g}, for {whom}; "
+            f"largest gain relative to the terms of the payoff: {description}; "
+            f"best responses in closed form and {tried:,} messages searched, "
+            f"sizes {STEP_SIZES[0]:g} to {STEP_SIZES[-1]:g}, for {scope}; "
             f"{self._explain_allowed_gain()}",
             flaw,
         )
 
     def _allowed_gain(self) -> float:
-        if self.evidence.free or self.rules.get("bounded"):
-            return MAX_RELATIVE_GAIN + 2.0 * self.promised
+        if self.run.free or self.rules.get("bounded"):
+            return MAX_RELATIVE_GAIN + 2.0 * self.accuracy
         # Agents stop at a small distance r from their best responses, so a deviation can still gain up to
         # c * r^2 / 2, where c is the payoff's curvature. Tolerate that gain. The utility contributes to c,
         # and so do two parts of the tax. These are the penalties for inaccurate relaying (curvature 2 each),
@@ -264,15 +277,15 @@ class _BestResponseChecks:
         first = self.rebuilt.contracts[self.agents[0]]
         delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
-        steep = max(float(u.curvature[1].max()) for u in self.utilities.values()) + stiffness
+        curvature = max(float(u.curvature[1].max()) for u in self.utilities.values()) + stiffness
         numbers = max(message.size for message in self.messages.values())
         return (
             MAX_RELATIVE_GAIN
-            + 0.5 * steep * numbers * self.rebuilt.threshold**2 / self.scales.tax_error_floor
+            + 0.5 * curvature * numbers * self.rebuilt.threshold**2 / self.scales.tax_error_floor
         )
 
     def _explain_allowed_gain(self) -> str:
-        if self.evidence.free:
+        if self.run.free:
             return "the limit allows for final messages from different ticks in asynchronous mode"
         if self.rules.get("bounded"):
             return "the limit allows a share to exceed its bound by the run's tolerance"
@@ -283,28 +296,28 @@ class _BestResponseChecks:
     def check_feasibility(self) -> Check:
         """Check that shares add up to the capacities, or that all agents get the same public good."""
         ends = [np.array([self.allocation[i] for i in self.agents])]
-        told = "not guaranteed before convergence"
-        if self.evidence.free:
-            where = "at the end (asynchronous mode has no common rounds)"
-        elif missing := self.evidence.missing_rounds():
-            where = f"at the end; {missing}"
+        remark = "not guaranteed before convergence"
+        if self.run.free:
+            scope = "at the end (asynchronous mode has no common rounds)"
+        elif missing := self.run.missing_rounds():
+            scope = f"at the end; {missing}"
         else:
-            restful, worst = self._split_converged_rounds()
-            ends += restful
-            where = f"at the end and in {len(restful)} recorded rounds in which all had converged"
-            told = f"not guaranteed before convergence, when it reached {worst:.2g}"
-        off = max(self._relative_infeasibility(x) for x in ends)
+            converged, worst = self._split_converged_rounds()
+            ends += converged
+            scope = f"at the end and in {len(converged)} recorded rounds in which all had converged"
+            remark = f"not guaranteed before convergence, when it reached {worst:.2g}"
+        error = max(self._relative_infeasibility(x) for x in ends)
         if self.private:
-            what = "|sum x - c| relative to the largest capacity"
-            tolerance = self.asked * self.scale * len(self.agents) / self._capacity_scale()
+            quantity = "|sum x - c| relative to the largest capacity"
+            tolerance = self.requested_tolerance * self.scale * len(self.agents) / self._capacity_scale()
         else:
-            what = "spread of x among agents, relative to the largest x*"
-            tolerance = 2.0 * self.promised
+            quantity = "spread of x among agents, relative to the largest x*"
+            tolerance = 2.0 * self.accuracy
         return measured(
             FEASIBILITY,
-            off,
+            error,
             tolerance,
-            f"largest {what}, {where}; {told}; the limit follows from the {self.word}",
+            f"largest {quantity}, {scope}; {remark}; the limit follows from the {self.accuracy_label}",
         )
 
     def _split_converged_rounds(self) -> tuple[list[Matrix], float]:
@@ -314,15 +327,19 @@ class _BestResponseChecks:
         Return the allocations of the converged rounds, and the largest relative violation of feasibility in
         the other rounds.
         """
-        rounds, residuals = self.evidence.complete("residual")
-        at, values = self.evidence.complete("allocation")
-        enough = max(self.rebuilt.threshold, message_rounding_error(self.rebuilt, self.messages))
-        quiet = {int(r) for r, row in zip(rounds, residuals, strict=True) if row.max() <= enough}
-        restful = [x for r, x in zip(at, values, strict=True) if int(r) in quiet]
+        rounds, residuals = self.run.complete("residual")
+        allocation_rounds, values = self.run.complete("allocation")
+        threshold = max(self.rebuilt.threshold, message_rounding_error(self.rebuilt, self.messages))
+        converged_rounds = {
+            int(r) for r, row in zip(rounds, residuals, strict=True) if row.max() <= threshold
+        }
+        converged = [x for r, x in zip(allocation_rounds, values, strict=True) if int(r) in converged_rounds]
         others = [
-            self._relative_infeasibility(x) for r, x in zip(at, values, strict=True) if int(r) not in quiet
+            self._relative_infeasibility(x)
+            for r, x in zip(allocation_rounds, values, strict=True)
+            if int(r) not in converged_rounds
         ]
-        return restful, max(others, default=0.0)
+        return converged, max(others, default=0.0)
 
     def _relative_infeasibility(self, x: Matrix) -> float:
         """Return the relative difference between the total allocation and the capacities. For a public good,
@@ -348,26 +365,27 @@ class _BestResponseChecks:
         from the last recorded round, if available.
         """
         ends = [{i: float(self.results[i][name]) for i in self.agents}]
-        if not self.evidence.free and self.evidence.missing_rounds() is None:
-            _, values = self.evidence.complete(name)
+        if not self.run.free and self.run.missing_rounds() is None:
+            _, values = self.run.complete(name)
             if len(values):
                 ends.append(dict(zip(self.agents, values[-1, :, 0].tolist(), strict=True)))
         return ends
 
     def check_budget_balance(self) -> Check:
         """Check that taxes sum to zero, as they must in the Nash equilibrium (strong budget balance)."""
-        worst, told = 0.0, 0.0
+        worst, tax_sum = 0.0, 0.0
         for taxes in self._final_values("tax"):
             total, size = math.fsum(taxes[i] for i in self.agents), math.fsum(map(abs, taxes.values()))
-            off = abs(total) / max(size, self._payments_at_optimum(), self.scales.tax_error_floor)
-            if off >= worst:
-                worst, told = off, total
+            imbalance = abs(total) / max(size, self._payments_at_optimum(), self.scales.tax_error_floor)
+            if imbalance >= worst:
+                worst, tax_sum = imbalance, total
         return measured(
             TAXES,
             worst,
-            self.promised,
-            f"|sum of taxes| ({told:.2e}) relative to total payments, at the end and in the last "
-            f"recorded round; taxes balance only at the equilibrium, so the limit is the {self.word}",
+            self.accuracy,
+            f"|sum of taxes| ({tax_sum:.2e}) relative to total payments, at the end and in the last "
+            f"recorded round; taxes balance only at the equilibrium, "
+            f"so the limit is the {self.accuracy_label}",
         )
 
     def _payments_at_optimum(self) -> float:
@@ -382,37 +400,40 @@ class _BestResponseChecks:
 
         That option is a free equal share of the private goods, or no public good.
         """
-        worst, who = -math.inf, ""
+        worst, description = -math.inf, ""
         share = (
             np.array(self.rules["capacities"], dtype=np.float64) / len(self.agents)
             if self.private
             else np.zeros(self.rules["features"])
         )
-        able = [i for i in self.agents if reported_outcomes.is_within_bounds(self.utilities[i], share)]
-        if not able:
+        eligible = [i for i in self.agents if reported_outcomes.is_within_bounds(self.utilities[i], share)]
+        if not eligible:
             return inapplicable(RATIONALITY, reported_outcomes.NO_OUTSIDE_OPTION)
         recorded = self._final_values("tax")
         shares: list[dict[str, Vector]] = [self.allocation]
         if len(recorded) > 1:
-            _, values = self.evidence.complete("allocation")
+            _, values = self.run.complete("allocation")
             shares.append(dict(zip(self.agents, values[-1], strict=True)))
         for taxes, x in zip(recorded, shares, strict=True):
-            for i in able:
-                alone = self.utilities[i].value(share)
-                has = self.utilities[i].value(x[i]) - taxes[i]
+            for i in eligible:
+                outside_payoff = self.utilities[i].value(share)
+                payoff = self.utilities[i].value(x[i]) - taxes[i]
                 size = max(
                     self.scales.tax_error_floor,
-                    abs(alone),
-                    abs(has),
+                    abs(outside_payoff),
+                    abs(payoff),
                     float(np.abs(self.optimum.prices[i] * x[i]).sum()),
                 )
-                if (alone - has) / size > worst:
-                    worst, who = (alone - has) / size, f"{i} gets {has:.6g} instead of {alone:.6g}"
+                if (outside_payoff - payoff) / size > worst:
+                    worst, description = (
+                        (outside_payoff - payoff) / size,
+                        f"{i} gets {payoff:.6g} instead of {outside_payoff:.6g}",
+                    )
         outside = "a free equal share" if self.private else "no public good"
         return measured(
             RATIONALITY,
             worst,
-            self.promised,
-            f"largest loss against {outside}, relative to the payoff ({who}); "
-            f"no agent loses at the equilibrium, so the limit is the {self.word}",
+            self.accuracy,
+            f"largest loss against {outside}, relative to the payoff ({description}); "
+            f"no agent loses at the equilibrium, so the limit is the {self.accuracy_label}",
         )

@@ -72,9 +72,9 @@ def check_contraction_rate(
         return _check_only_rounding_remains(rounds, residuals, noise, rebuilt.settled, missing)
     rate, pair = _slowest_contraction(rounds, residuals, noise, rebuilt.constant, rebuilt.factor)
     first, last = _round_range_above_noise(rounds, residuals, noise)
-    words = f"rounds {pair[0]} to {pair[1]}" if pair else "none"
+    description = f"rounds {pair[0]} to {pair[1]}" if pair else "none"
     if rebuilt.constant != 1.0 and rounds.size > MAX_COMPARED_ROUNDS:
-        words += f"; {MAX_COMPARED_ROUNDS} of {rounds.size:,} were compared"
+        description += f"; {MAX_COMPARED_ROUNDS} of {rounds.size:,} were compared"
     mean = (
         f", {_mean_contraction_factor(rounds, residuals, first, last):.6g} on average" if last > first else ""
     )
@@ -83,12 +83,12 @@ def check_contraction_rate(
         CONTRACTION,
         rate,
         rebuilt.factor * (1.0 + RATE_TOLERANCE),
-        f"the largest factor per round between two recorded rounds ({words}){constant}{mean}; at most the "
-        f"bound, {rebuilt.norm}",
+        f"the largest factor per round between two recorded rounds ({description}){constant}{mean}; "
+        f"at most the bound, {rebuilt.norm}",
     )
 
 
-def _describe_parameter_mismatch(evidence: RecordedRun, rebuilt: RebuiltContracts) -> str | None:
+def _describe_parameter_mismatch(run: RecordedRun, rebuilt: RebuiltContracts) -> str | None:
     """Describe the first reported parameter that differs from its recomputed value, or return None."""
     expected = {
         "parameters": rebuilt.parameters,
@@ -97,10 +97,10 @@ def _describe_parameter_mismatch(evidence: RecordedRun, rebuilt: RebuiltContract
         "norm": rebuilt.norm,
         "guaranteed": rebuilt.guaranteed,
     }
-    for agent, result in evidence.results.items():
-        for key, wanted in expected.items():
-            if result.get(key) != wanted:
-                return f"agent {agent} reports {key} = {result.get(key)!r}; the scenario gives {wanted!r}"
+    for agent, result in run.results.items():
+        for key, value in expected.items():
+            if result.get(key) != value:
+                return f"agent {agent} reports {key} = {result.get(key)!r}; the scenario gives {value!r}"
     return None
 
 
@@ -133,14 +133,14 @@ def _slowest_contraction(
     if constant == 1.0:
         s, t = np.arange(rounds.size - 1), np.arange(1, rounds.size)
     else:
-        some = np.unique(
+        sampled = np.unique(
             np.linspace(0, rounds.size - 1, min(rounds.size, MAX_COMPARED_ROUNDS)).astype(np.int64)
         )
-        s, t = (some[k] for k in np.triu_indices(some.size, 1))
+        s, t = (sampled[k] for k in np.triu_indices(sampled.size, 1))
     # Subtract the rounding error, which the contraction does not reduce.
     later = residuals[t] - noise
-    telling = (residuals[s] > noise) & (later > 0.0)
-    s, t, later = s[telling], t[telling], later[telling]
+    informative = (residuals[s] > noise) & (later > 0.0)
+    s, t, later = s[informative], t[informative], later[informative]
     if not s.size:
         return 0.0, None
     rates = (later / (constant * residuals[s])) ** (1.0 / (rounds[t] - rounds[s]))

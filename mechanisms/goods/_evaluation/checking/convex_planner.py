@@ -97,9 +97,9 @@ def solve_public_good(utilities: Mapping[str, Mapping[str, Any]], features: int)
     agents = sorted(utilities)
     unit, scaled = _rescale_problem({"features": features}, [utilities[i] for i in agents])
     x = cp.Variable((1, features))
-    everybody = np.ones((len(agents), 1)) @ x
+    allocations = np.ones((len(agents), 1)) @ x
     solve_with_clarabel(
-        cp.Problem(cp.Maximize(_welfare_expression(cp, scaled, everybody))),
+        cp.Problem(cp.Maximize(_welfare_expression(cp, scaled, allocations))),
         max_step_fraction=_MAX_STEP_FRACTION,
     )
     return dict.fromkeys(agents, unit * np.asarray(x.value)[0])
@@ -149,10 +149,10 @@ def _welfare_expression(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> 
     terms = []
     for family in sorted(families):
         rows = [k for k, utility in enumerate(utilities) if utility["family"] == family]
-        own = [utilities[k] for k in rows]
+        members = [utilities[k] for k in rows]
 
-        def column(key: str, own: list[Mapping[str, Any]] = own) -> Vector:
-            return np.array([utility[key] for utility in own], dtype=np.float64)
+        def column(key: str, members: list[Mapping[str, Any]] = members) -> Vector:
+            return np.array([utility[key] for utility in members], dtype=np.float64)
 
         z = x[rows]
         match family:
@@ -174,11 +174,11 @@ def _welfare_expression(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> 
                 # Express log cosh in functions that cvxpy has, using log cosh u = log(1 + exp 2u) - u - log
                 # 2.
                 u = _by(cp, 1.0 / width, z - column("centre"))
-                bent = cp.logistic(2.0 * u) - u - np.log(2.0)
+                log_cosh = cp.logistic(2.0 * u) - u - np.log(2.0)
                 terms += [
                     _linear(cp, column("sigma"), z),
                     -0.5 * cp.sum_squares(_by(cp, np.sqrt(low), z)),
-                    -cp.sum(_by(cp, (high - low) * width**2, bent)),
+                    -cp.sum(_by(cp, (high - low) * width**2, log_cosh)),
                 ]
             case _:
                 raise UtilityNotExpressible(

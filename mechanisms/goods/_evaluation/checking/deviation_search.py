@@ -100,15 +100,15 @@ class DeviationSearch:
         for factor in (-1.0, 0.0, 0.5, 0.9, 0.99, 1.01, 1.1, 2.0):
             yield f"the message times {factor:g}", factor * message
             for row in range(len(message) if sizes is STEP_SIZES else 1):
-                only = message.copy()
-                only[row] *= factor
-                yield f"row {row} times {factor:g}", only
+                scaled = message.copy()
+                scaled[row] *= factor
+                yield f"row {row} times {factor:g}", scaled
         for cell in self._entries_to_vary(message):
-            for part in sizes if cell[0] else STEP_SIZES:
-                for by in (part * size, -part * size):
+            for fraction in sizes if cell[0] else STEP_SIZES:
+                for change in (fraction * size, -fraction * size):
                     moved = message.copy()
-                    moved[cell] += by
-                    yield f"number {cell} moved by {by:.3g}", moved
+                    moved[cell] += change
+                    yield f"number {cell} moved by {change:.3g}", moved
         for k in range(60):
             step = self.rng.normal(size=message.shape) * size * STEP_SIZES[k % len(STEP_SIZES)]
             if k % 3 == 0:  # In every third trial, change only a random subset of the message's rows.
@@ -122,35 +122,35 @@ class DeviationSearch:
         Return the best payoff and its message. Each line search fits a parabola through three points. That is
         exact if the payoff is quadratic in the message, as for most mechanisms with quadratic utilities.
         """
-        best, at = self.payoff(message), message
+        best, current = self.payoff(message), message
         for _ in range(sweeps):
             before, slope = best, np.zeros(message.shape)
             for cell in self._entries_to_vary(message):
                 direction = np.zeros(message.shape)
                 direction[cell] = 1.0
-                best, at, slope[cell] = self._line_search(direction, best, at)
+                best, current, slope[cell] = self._line_search(direction, best, current)
             for direction in (slope, *self.rng.normal(size=(4, *message.shape))):
                 if (length := float(np.linalg.norm(direction))) > 0.0 and math.isfinite(length):
-                    best, at, _ = self._line_search(direction / length, best, at)
+                    best, current, _ = self._line_search(direction / length, best, current)
             if not best > before:
                 break
-        return best, at
+        return best, current
 
-    def _line_search(self, direction: Matrix, best: float, at: Matrix) -> tuple[float, Matrix, float]:
+    def _line_search(self, direction: Matrix, best: float, current: Matrix) -> tuple[float, Matrix, float]:
         """Search along ``direction`` by fitting a parabola to the payoff. Return the best payoff found,
-        the message that achieves it, and the payoff's slope at the starting message ``at``.
+        the message that achieves it, and the payoff's slope at the starting message ``current``.
         """
-        step = 1e-2 * self.deviation_scale(at)
-        up, down = self.payoff(at + step * direction), self.payoff(at - step * direction)
-        slope, bend = (up - down) / (2.0 * step), (up - 2.0 * best + down) / step**2
-        tried = [(up, at + step * direction), (down, at - step * direction)]
-        if math.isfinite(bend) and bend < 0.0:
-            top = at - slope / bend * direction
-            tried.append((self.payoff(top), top))
-        for payoff, message in tried:
+        step = 1e-2 * self.deviation_scale(current)
+        up, down = self.payoff(current + step * direction), self.payoff(current - step * direction)
+        slope, curvature = (up - down) / (2.0 * step), (up - 2.0 * best + down) / step**2
+        trials = [(up, current + step * direction), (down, current - step * direction)]
+        if math.isfinite(curvature) and curvature < 0.0:
+            top = current - slope / curvature * direction
+            trials.append((self.payoff(top), top))
+        for payoff, message in trials:
             if payoff > best:
-                best, at = payoff, message
-        return best, at, slope if math.isfinite(slope) else 0.0
+                best, current = payoff, message
+        return best, current, slope if math.isfinite(slope) else 0.0
 
     def _entries_to_vary(self, message: Matrix) -> list[tuple[int, int]]:
         """Return the indices of the message entries to vary: the demand for every good, and at most
@@ -158,13 +158,13 @@ class DeviationSearch:
         """
         goods = message.shape[1]
         cells = [(row, good) for row in range(len(message)) for good in range(goods)]
-        more = cells[goods:]
-        if len(more) > MAX_VARIED_ENTRIES:
-            more = [
-                more[k]
-                for k in sorted(self.rng.choice(len(more), MAX_VARIED_ENTRIES, replace=False).tolist())
+        other_cells = cells[goods:]
+        if len(other_cells) > MAX_VARIED_ENTRIES:
+            other_cells = [
+                other_cells[k]
+                for k in sorted(self.rng.choice(len(other_cells), MAX_VARIED_ENTRIES, replace=False).tolist())
             ]
-        return cells[:goods] + more
+        return cells[:goods] + other_cells
 
     def find_highest_payoff(
         self, start: Matrix, how: str, tried: Iterable[tuple[str, Matrix]]
@@ -172,18 +172,18 @@ class DeviationSearch:
         """Evaluate all candidate messages and refine the best one by hill climbing. Return the highest payoff
         and a description of the message that achieves it.
         """
-        best, at = self.payoff(start), start
-        for words, candidate in tried:
+        best, current = self.payoff(start), start
+        for candidate_description, candidate in tried:
             payoff = self.payoff(candidate)
             if not payoff <= best:
-                best, how, at = payoff, words, candidate
-        climbed, top = self.improve_by_line_searches(at)
+                best, how, current = payoff, candidate_description, candidate
+        climbed, top = self.improve_by_line_searches(current)
         if climbed <= best:
             return best, how
-        off = np.abs(top - start)
-        cell = tuple(int(k) for k in np.unravel_index(int(off.argmax()), off.shape))
-        by = float(top[cell] - start[cell])
-        return climbed, f"moving mostly number {cell}, by {by:.3g} (found by climbing)"
+        changes = np.abs(top - start)
+        cell = tuple(int(k) for k in np.unravel_index(int(changes.argmax()), changes.shape))
+        change = float(top[cell] - start[cell])
+        return climbed, f"moving mostly number {cell}, by {change:.3g} (found by climbing)"
 
 
 def find_best_deviation(
@@ -208,15 +208,17 @@ def find_best_deviation(
         search: whether to search numerically in addition to the closed-form best response.
         amount, money: a typical share and payment of the problem.
     """
-    looking, reply = DeviationSearch(contract, view, seed, amount), contract.best_response(view)
-    how = "its best response"
+    searcher, reply = DeviationSearch(contract, view, seed, amount), contract.best_response(view)
+    description = "its best response"
     if search:
-        same = [other for other in others if other.shape == message.shape]
-        payoff, how = looking.find_highest_payoff(reply, how, looking.candidate_messages(message, same))
+        same_shape = [other for other in others if other.shape == message.shape]
+        payoff, description = searcher.find_highest_payoff(
+            reply, description, searcher.candidate_messages(message, same_shape)
+        )
     else:
-        payoff = looking.payoff(reply)
+        payoff = searcher.payoff(reply)
     return BestDeviation(
-        payoff, payoff_scale(contract, contract.outcome(reply, view), money), how, looking.tried
+        payoff, payoff_scale(contract, contract.outcome(reply, view), money), description, searcher.tried
     )
 
 
@@ -235,7 +237,7 @@ def final_messages(results: Mapping[str, Mapping[str, object]]) -> dict[str, Mat
     Raises:
         ValueError: if a message is missing or malformed. The error names the agent.
     """
-    found = {}
+    messages = {}
     for agent, result in results.items():
         try:
             message = np.array(result["message"], dtype=np.float64)
@@ -245,5 +247,5 @@ def final_messages(results: Mapping[str, Mapping[str, object]]) -> dict[str, Mat
             raise ValueError(
                 f"agent {agent}: the last message is missing or is not a matrix of finite numbers"
             )
-        found[agent] = message
-    return found
+        messages[agent] = message
+    return messages

@@ -40,10 +40,10 @@ def private_goods_error_bound(
     slopes = np.array([utilities[i].gradient(np.asarray(allocation[i])) for i in agents])
     low, high = _curvature_bounds(utilities, agents)
     price = (slopes / low[:, None]).sum(axis=0) / (1.0 / low).sum()
-    off = np.linalg.norm(slopes - price, axis=1) / low
+    demand_errors = np.linalg.norm(slopes - price, axis=1) / low
     total = np.array([math.fsum(column) for column in zip(*(allocation[i] for i in agents), strict=True)])
-    missed = float(np.linalg.norm(total - capacities)) + math.fsum(off.tolist())
-    return float((off + missed / (1.0 / high).sum() / low).max())
+    excess = float(np.linalg.norm(total - capacities)) + math.fsum(demand_errors.tolist())
+    return float((demand_errors + excess / (1.0 / high).sum() / low).max())
 
 
 def _bounded_shares_error_bound(
@@ -63,12 +63,12 @@ def _bounded_shares_error_bound(
     free = np.ones(slopes.shape, dtype=bool)
     for k, (i, x) in enumerate(zip(agents, shares, strict=True)):
         if isinstance(utility := utilities[i], BoundedUtility):
-            near = AT_BOUND_TOLERANCE * (typical + np.abs(x))
-            free[k] = ~(utility.bound(x - near) | utility.bound(x + near))
+            margin = AT_BOUND_TOLERANCE * (typical + np.abs(x))
+            free[k] = ~(utility.bound(x - margin) | utility.bound(x + margin))
     price = np.where(free, slopes, 0.0).sum(axis=0) / np.maximum(1, free.sum(axis=0))
     demands = np.array([utilities[i].demand(price) for i in agents])
-    missed = np.array([math.fsum(column) for column in demands.T.tolist()]) - capacities
-    return float(np.linalg.norm(np.abs(np.array(shares) - demands) + np.abs(missed), axis=1).max())
+    excess = np.array([math.fsum(column) for column in demands.T.tolist()]) - capacities
+    return float(np.linalg.norm(np.abs(np.array(shares) - demands) + np.abs(excess), axis=1).max())
 
 
 def public_good_error_bound(x: Vector, utilities: Mapping[str, Utility]) -> float:

@@ -48,60 +48,62 @@ _MAX_SEARCHED_AGENTS = 200
 
 def rebuild_search_participants(game: Game) -> dict[str, SearchParticipant]:
     """Rebuild each agent's data for the price search by simulating the run's set-up phase."""
-    parts = game.parts("check")
+    configs = game.parts("check")
     prepare = rebuildable_mechanism(game)._prepare
-    utilities = {i: tables.utility_of(part) for i, part in parts.items()}
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    prepared = lockstep.run({i: prepare(parts[i], utilities[i]) for i in parts}, hears).results
-    return {i: prepared[i].search_participant(parts[i], utilities[i]) for i in parts}
+    utilities = {i: tables.utility_of(config) for i, config in configs.items()}
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    prepared = lockstep.run({i: prepare(configs[i], utilities[i]) for i in configs}, in_neighbours).results
+    return {i: prepared[i].search_participant(configs[i], utilities[i]) for i in configs}
 
 
 def contracts_with_finite_responses(
-    seats: Mapping[str, SearchParticipant], results: Mapping[str, StoredAllocationResult]
+    participants: Mapping[str, SearchParticipant], results: Mapping[str, StoredAllocationResult]
 ) -> Mapping[str, Contract[Any]]:
     """Return copies of the agents' contracts in which every best response is finite. An agent with a linear
     utility gets an artificial floor and ceiling, far from the share that it received.
     """
-    contracts = {i: copy.copy(seat.contract) for i, seat in seats.items()}
+    contracts = {i: copy.copy(participant.contract) for i, participant in participants.items()}
     for i, contract in contracts.items():
         utility = contract.utility
-        if not seats[i].public and not utility.curvature[0].all():
-            reach = _MAX_DEMAND_RATIO * np.maximum(np.abs(results[i]["allocation"]), seats[i].scales.amount)
+        if not participants[i].public and not utility.curvature[0].all():
+            reach = _MAX_DEMAND_RATIO * np.maximum(
+                np.abs(results[i]["allocation"]), participants[i].scales.amount
+            )
             low, high = share_bounds(utility)
             contract.utility = BoundedUtility(utility, np.maximum(low, -reach), np.minimum(high, reach))
     return contracts
 
 
-def check_price_search_run(evidence: RecordedRun) -> Iterator[Check]:
+def check_price_search_run(run: RecordedRun) -> Iterator[Check]:
     """Yield the result of each check of a run that used the price search, the fastest check first."""
-    run = _MaskedSearchChecks(evidence) if MASKED_SUMS in evidence.rules else _PriceSearchChecks(evidence)
-    yield from run.check_outcomes(evidence)
+    run_checks = _MaskedSearchChecks(run) if MASKED_SUMS in run.rules else _PriceSearchChecks(run)
+    yield from run_checks.check_outcomes(run)
     for check in (
-        run.check_equilibrium,
-        run.check_feasibility,
-        run.check_budget_balance,
-        run.check_individual_rationality,
-        run.check_efficiency,
-        run.check_deviations,
+        run_checks.check_equilibrium,
+        run_checks.check_feasibility,
+        run_checks.check_budget_balance,
+        run_checks.check_individual_rationality,
+        run_checks.check_efficiency,
+        run_checks.check_deviations,
     ):
         yield check()
-    yield no_contraction_check(str(run.scales.search))
+    yield no_contraction_check(str(run_checks.scales.search))
 
 
 class _OutcomeChecks:
     """The checks that need only the reported allocations, prices and taxes."""
 
-    def __init__(self, evidence: RecordedRun) -> None:
-        self.rules = goods_rules(evidence.rules)
-        self.results = goods_results(evidence.results)
-        self.game = evidence.loaded.game()
-        self.public, self.share = "features" in self.rules, equal_share(self.rules, len(evidence.agents))
+    def __init__(self, run: RecordedRun) -> None:
+        self.rules = goods_rules(run.rules)
+        self.results = goods_results(run.results)
+        self.game = run.loaded.game()
+        self.public, self.share = "features" in self.rules, equal_share(self.rules, len(run.agents))
         self.scales = compute_scales_centrally(self.rules, self.game.private.values())
         self.limit = self.rules["stopping"]["tolerance"]
-        self.utilities = {i: build(self.game.private[i]) for i in evidence.agents}
-        self.allocation, self.taxes = reported_outcomes.read_allocations_and_taxes(evidence, len(self.share))
-        self.environment = PriceSearchProblem(self.rules, self.utilities, self.scales)
-        self.optimum = optimum = self.environment.optimum()
+        self.utilities = {i: build(self.game.private[i]) for i in run.agents}
+        self.allocation, self.taxes = reported_outcomes.read_allocations_and_taxes(run, len(self.share))
+        self.problem = PriceSearchProblem(self.rules, self.utilities, self.scales)
+        self.optimum = optimum = self.problem.optimum()
         self.amount = np.abs([self.scales.amount, *optimum.allocation.values()]).max(axis=0)
         price = np.abs([self.scales.price_error_floor, *optimum.prices.values()]).max(axis=0)
         self.money = float((price * self.amount).sum())
@@ -158,10 +160,10 @@ class _OutcomeChecks:
                     self.game.private, capacities, at_most="at_most" in self.rules
                 )
         except (convex_planner.UtilityNotExpressible, convex_planner.OptimumNotFound) as error:
-            worst = max(worst, self.environment.optimality_violation(self.results))
+            worst = max(worst, self.problem.optimality_violation(self.results))
             reason += f", or error in the optimality conditions; no convex program: {error}"
         else:
-            shortfall = self.environment.welfare(best) - self.environment.welfare(self.allocation)
+            shortfall = self.problem.welfare(best) - self.problem.welfare(self.allocation)
             worst = max(worst, shortfall / self.money)
             reason += f", or relative shortfall of welfare against cvxpy and Clarabel ({shortfall:.1e})"
         return measured(checks.EFFICIENCY, worst, self.limit, reason)
@@ -172,7 +174,7 @@ def compare_masked_results(results: Results, share: Vector, money: float) -> Che
     masked sums there are no final messages, and so no penalties.
     """
     agreed = {"parameters": {}, "bound": 1.0, "norm": NO_NORM_LABEL, "guaranteed": True, "message": ()}
-    fields = [ExpectedField(i, key, due) for i in results for key, due in agreed.items()]
+    fields = [ExpectedField(i, key, expected) for i in results for key, expected in agreed.items()]
     for i, result in results.items():
         tax = float(np.dot(result["price"], np.subtract(result["allocation"], share)))
         fields.append(ExpectedField(i, "tax", tax, money, "allocation and price"))
@@ -182,10 +184,10 @@ def compare_masked_results(results: Results, share: Vector, money: float) -> Che
 class _MaskedSearchChecks(_OutcomeChecks):
     """The checks of a run with masked sums, in which agents send no final message."""
 
-    def check_outcomes(self, evidence: RecordedRun) -> Iterator[Check]:
-        yield compare_masked_results(evidence.results, self.share, self.money)
+    def check_outcomes(self, run: RecordedRun) -> Iterator[Check]:
+        yield compare_masked_results(run.results, self.share, self.money)
         reason = "largest relative error in marginal values, prices and totals"
-        yield measured("optimality", self.environment.optimality_violation(self.results), self.limit, reason)
+        yield measured("optimality", self.problem.optimality_violation(self.results), self.limit, reason)
 
     def check_equilibrium(self) -> Check:
         return inapplicable(checks.NASH, "with masked sums, agents send no final message")
@@ -197,47 +199,53 @@ class _MaskedSearchChecks(_OutcomeChecks):
 class _PriceSearchChecks(_OutcomeChecks):
     """The checks of a run that ends with the equilibrium messages."""
 
-    def __init__(self, evidence: RecordedRun) -> None:
-        super().__init__(evidence)
-        self.seats = rebuild_search_participants(self.game)
-        self.contracts: dict[str, Contract[Any]] = {i: seat.contract for i, seat in self.seats.items()}
-        self.messages, _, _ = reported_outcomes.read_reported_outcomes(evidence, self.contracts)
+    def __init__(self, run: RecordedRun) -> None:
+        super().__init__(run)
+        self.participants = rebuild_search_participants(self.game)
+        self.contracts: dict[str, Contract[Any]] = {
+            i: participant.contract for i, participant in self.participants.items()
+        }
+        self.messages, _, _ = reported_outcomes.read_reported_outcomes(run, self.contracts)
         self.views = {
             i: contract.view({j: self.messages[j] for j in self.game.graph.successors(i)})
             for i, contract in self.contracts.items()
         }
 
-    def check_outcomes(self, evidence: RecordedRun) -> Iterator[Check]:
+    def check_outcomes(self, run: RecordedRun) -> Iterator[Check]:
         yield reported_outcomes.check_recomputed_outcomes(
-            evidence.results, self.game.graph, self.contracts, self.scales
+            run.results, self.game.graph, self.contracts, self.scales
         )
 
     def check_equilibrium(self) -> Check:
-        worst, flaw = self.environment.optimality_violation(self.results), None
-        for i, seat in self.seats.items():
+        worst, flaw = self.problem.optimality_violation(self.results), None
+        for i, participant in self.participants.items():
             message = self.messages[i]
-            error = float(np.abs((message - seat.message(message[0], self.views[i])) / self.amount).max())
+            error = float(
+                np.abs((message - participant.message(message[0], self.views[i])) / self.amount).max()
+            )
             worst = max(worst, error)
             if error > self.limit:
                 flaw = flaw or f"the message of agent {i} does not relay its neighbours' messages"
             agreed = {
-                "parameters": seat.parameters,
-                "diameter": seat.diameter,
+                "parameters": participant.parameters,
+                "diameter": participant.diameter,
                 "bound": 1.0,
                 "norm": NO_NORM_LABEL,
                 "guaranteed": True,
             }
-            for key, due in agreed.items():
-                if (got := self.results[i].get(key)) != due:
-                    flaw = flaw or f"agent {i} reports {key} = {got!r}; the scenario gives {due!r}"
+            for key, expected in agreed.items():
+                if (reported := self.results[i].get(key)) != expected:
+                    flaw = flaw or f"agent {i} reports {key} = {reported!r}; the scenario gives {expected!r}"
         reason = "largest relative error in relayed demands, marginal values, prices and totals"
         return measured(checks.NASH, worst, self.limit, reason, flaw)
 
     def check_deviations(self) -> Check:
         gains = []
         tried = 0
-        stride = math.ceil(len(self.seats) / _MAX_SEARCHED_AGENTS)
-        for k, (i, contract) in enumerate(contracts_with_finite_responses(self.seats, self.results).items()):
+        stride = math.ceil(len(self.participants) / _MAX_SEARCHED_AGENTS)
+        for k, (i, contract) in enumerate(
+            contracts_with_finite_responses(self.participants, self.results).items()
+        ):
             best = find_best_deviation(
                 contract,
                 self.views[i],
@@ -250,8 +258,10 @@ class _PriceSearchChecks(_OutcomeChecks):
             )
             gains.append(((best.payoff - self.payoff(i)) / best.scale, i, best.how))
             tried += best.tried
-        worst, agent, how = max(gains)
-        reason = f"largest relative gain from another final message ({agent}, by {how}); {tried:,} tried"
+        worst, agent, description = max(gains)
+        reason = (
+            f"largest relative gain from another final message ({agent}, by {description}); {tried:,} tried"
+        )
         if stride > 1:
             reason += (
                 f"; searched for {len(gains[::stride])} of {len(gains):,} agents, the closed form for all"

@@ -82,10 +82,10 @@ class _RebuildableMechanism(Interface):
     contracts.
     """
 
-    def _prepare(self, part: AgentConfig, utility: Utility) -> Protocol: ...
+    def _prepare(self, config: AgentConfig, utility: Utility) -> Protocol: ...
 
     def _rebuild(
-        self, parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]
+        self, configs: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]
     ) -> RebuiltContracts: ...
 
 
@@ -106,33 +106,35 @@ def rebuild_contracts(game: Game, run: str = "check") -> RebuiltContracts:
     Raises:
         ValueError: if the agents would refuse to play.
     """
-    parts = game.parts(run)
-    utilities = {i: protocol.utility_of(part) for i, part in parts.items()}
+    configs = game.parts(run)
+    utilities = {i: protocol.utility_of(config) for i, config in configs.items()}
     try:
-        return rebuildable_mechanism(game)._rebuild(parts, utilities)
+        return rebuildable_mechanism(game)._rebuild(configs, utilities)
     except NoConvergenceGuarantee as error:
         raise ValueError(str(error)) from error
 
 
 def rebuild_full_table_contracts(
-    parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]
+    configs: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]
 ) -> RebuiltContracts:
     """Rebuild the agents' contracts for the goods mechanisms whose messages relay every agent's demand."""
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    found = lockstep.run({i: protocol.prepare(parts[i], utilities[i]) for i in parts}, hears).results
-    games = {i: protocol.game_of(parts[i], utilities[i], found[i]) for i in parts}
-    first = next(iter(parts))
-    rules = parts[first].contract
-    certificate = found[first].certificate
-    rest = games[first].rest
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    setups = lockstep.run(
+        {i: protocol.prepare(configs[i], utilities[i]) for i in configs}, in_neighbours
+    ).results
+    games = {i: protocol.game_of(configs[i], utilities[i], setups[i]) for i in configs}
+    first = next(iter(configs))
+    rules = configs[first].contract
+    certificate = setups[first].certificate
+    convergence_test = games[first].rest
     goods = utilities[first].goods
     block = certificate.norm == BLOCK_NORM
     # Agents limit the error of each good separately, but the contraction bound may use the Euclidean norm
     # over all goods. This factor converts their limit to that norm.
-    lengths = math.sqrt(goods) if block else 1.0
+    norm_factor = math.sqrt(goods) if block else 1.0
 
     def equilibrium_messages(optimum: Optimum) -> MessageProfile:
-        agents = sorted(parts)
+        agents = sorted(configs)
         if "capacities" in rules:
             allocation = np.array([optimum.allocation[i] for i in agents])
             demands = private_goods.equilibrium_demands(
@@ -141,7 +143,7 @@ def rebuild_full_table_contracts(
         else:
             prices = np.array([optimum.prices[i] for i in agents])
             demands = public_goods.equilibrium_demands(optimum.allocation[first], prices, certificate.delta)
-        return {i: equilibrium_message(found[i].routes, demands, certificate.xi) for i in agents}
+        return {i: equilibrium_message(setups[i].routes, demands, certificate.xi) for i in agents}
 
     def size(profile: MessageProfile) -> float:
         if block:
@@ -150,20 +152,20 @@ def rebuild_full_table_contracts(
 
     return RebuiltContracts(
         contracts={i: game.contract for i, game in games.items()},
-        hears=hears,
+        hears=in_neighbours,
         parameters={"xi": certificate.xi, "delta": certificate.delta},
         bound=certificate.bound,
         norm=certificate.norm,
         guaranteed=certificate.guaranteed,
-        threshold=rest.threshold,
-        reach=rest.reach * lengths,
+        threshold=convergence_test.threshold,
+        reach=convergence_test.reach * norm_factor,
         # If shares have floors or ceilings, the proof that residuals do not grow uses a rescaled norm. Each
         # hop damps a relayed demand by the factor xi, and that norm undoes the damping. Recorded residuals
         # are not rescaled, so allow them to grow by a factor of xi^-diameter.
-        constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
+        constant=certificate.xi ** -setups[first].routes.diameter if rules.get("bounded") else norm_factor,
         factor=certificate.bound,
         settled=None,
-        diameter=found[first].routes.diameter,
+        diameter=setups[first].routes.diameter,
         nash=equilibrium_messages,
         size=size,
     )

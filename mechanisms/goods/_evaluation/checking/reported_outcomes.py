@@ -42,7 +42,7 @@ def is_within_bounds(utility: Utility, share: Vector) -> bool:
 
 
 def read_reported_outcomes(
-    evidence: RecordedRun, contracts: Mapping[str, Contract[View]]
+    run: RecordedRun, contracts: Mapping[str, Contract[View]]
 ) -> tuple[MessageProfile, dict[str, Vector], dict[str, float]]:
     """Return the final message, allocation and tax that each agent reported in a recorded run.
 
@@ -50,21 +50,21 @@ def read_reported_outcomes(
         UserError: if a field is missing or has the wrong shape.
     """
     goods = next(iter(contracts.values())).opening().shape[1]
-    allocation, taxes = read_allocations_and_taxes(evidence, goods)
-    with _as_user_error(evidence):
-        messages = final_messages(goods_results(evidence.results))
+    allocation, taxes = read_allocations_and_taxes(run, goods)
+    with _as_user_error(run):
+        messages = final_messages(goods_results(run.results))
         for i, message in messages.items():
-            if message.shape != (due := contracts[i].opening().shape):
-                raise ValueError(f"agent {i}: its last message has shape {message.shape}; expected {due}")
+            if message.shape != (expected := contracts[i].opening().shape):
+                raise ValueError(
+                    f"agent {i}: its last message has shape {message.shape}; expected {expected}"
+                )
     return messages, allocation, taxes
 
 
-def read_allocations_and_taxes(
-    evidence: RecordedRun, goods: int
-) -> tuple[dict[str, Vector], dict[str, float]]:
+def read_allocations_and_taxes(run: RecordedRun, goods: int) -> tuple[dict[str, Vector], dict[str, float]]:
     """Return the allocation and tax that each agent reported. Raises as ``read_reported_outcomes``."""
-    results = evidence.results
-    with _as_user_error(evidence):
+    results = run.results
+    with _as_user_error(run):
         for i, result in results.items():
             for key in ("allocation", "price"):
                 numbers = np.array(result[key], dtype=np.float64)
@@ -75,12 +75,12 @@ def read_allocations_and_taxes(
 
 
 @contextmanager
-def _as_user_error(evidence: RecordedRun) -> Iterator[None]:
+def _as_user_error(run: RecordedRun) -> Iterator[None]:
     try:
         yield
     except (KeyError, TypeError, ValueError) as error:
         raise UserError(
-            f"{evidence.directory}: the final reports do not describe an allocation: {error}"
+            f"{run.directory}: the final reports do not describe an allocation: {error}"
         ) from None
 
 
@@ -108,11 +108,11 @@ def check_recomputed_outcomes(
     limit = _RECOMPUTATION_TOLERANCE + len(contracts) * drift / float(scales.amount.min())
     for i, contract in contracts.items():
         view = contract.view({j: messages[j] for j in graph.successors(i)})
-        due = contract.outcome(messages[i], view)
-        amount = np.maximum(np.abs(due.allocation), scales.amount)
-        price = np.maximum(np.abs(due.price), scales.price)
+        outcome = contract.outcome(messages[i], view)
+        amount = np.maximum(np.abs(outcome.allocation), scales.amount)
+        price = np.maximum(np.abs(outcome.price), scales.price)
         for key, scale in (("allocation", amount), ("price", price), ("tax", (amount * price).sum())):
-            expected = np.asarray(getattr(due, key))
+            expected = np.asarray(getattr(outcome, key))
             error = float(np.max(np.abs(np.asarray(results[i][key], float) - expected) / scale))
             worst = max(worst, error)
             if flaw is None and not error <= limit:

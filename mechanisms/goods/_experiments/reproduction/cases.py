@@ -107,18 +107,18 @@ def figure_cases(seeds: Iterable[int], *, quick: bool = False) -> list[GoodsCase
         seeds: the seeds of the instances.
         quick: leave out the longest, k = 10 for private goods on the tree.
     """
-    found = []
+    cases = []
     for seed in seeds:
-        found += [
+        cases += [
             GoodsCase(mechanism, graph, dynamics, seed)
             for mechanism in MECHANISMS
             for graph in GRAPHS
             for dynamics in DYNAMICS
         ]
-        found.append(GoodsCase("private-goods", "tree", "cournot", seed, "tuned"))
+        cases.append(GoodsCase("private-goods", "tree", "cournot", seed, "tuned"))
     if quick:
-        found = [case for case in found if not is_slowest_case(case)]
-    return sorted(found, key=_estimate_running_time, reverse=True)
+        cases = [case for case in cases if not is_slowest_case(case)]
+    return sorted(cases, key=_estimate_running_time, reverse=True)
 
 
 def is_slowest_case(case: GoodsCase) -> bool:

@@ -46,12 +46,12 @@ class Chapter4:
         """Run all cases. Save their convergence curves and the parameters that the agents agreed on."""
         from rich.console import Console
 
-        errors = Console(stderr=True, emoji=False)
+        console = Console(stderr=True, emoji=False)
         seeds = parse_seed_range(wish.seeds or "0")
-        only = [over_broker.BROKER_CASE] if wish.over else figure_cases(seeds, quick=wish.quick)
+        cases = [over_broker.BROKER_CASE] if wish.over else figure_cases(seeds, quick=wish.quick)
         save_agreed_parameters(wish.out, [] if wish.over else table_1_cases({*SEEDS, *seeds}))
-        with CaseProgressDisplay(errors, only, quiet=wish.quiet) as display:
-            run_and_save_cases(only, wish.out, min(wish.jobs, len(only)), MAX_ROUNDS, display.update)
+        with CaseProgressDisplay(console, cases, quiet=wish.quiet) as display:
+            run_and_save_cases(cases, wish.out, min(wish.jobs, len(cases)), MAX_ROUNDS, display.update)
         if wish.over:
             _run_broker_case(wish.out, wish.told)
 
@@ -84,7 +84,7 @@ def compare_and_plot(where: Path, warn: Callable[[str], None]) -> tuple[list[Cla
     pair = next(
         ((c, in_lockstep[c.case]) for c in curves if c.over == "broker" and c.case in in_lockstep), None
     )
-    lines = (
+    claims = (
         check_thesis_claims(in_lockstep.values(), agreed)
         if pair is None
         else [check_broker_matches_lockstep(*pair)]
@@ -92,12 +92,12 @@ def compare_and_plot(where: Path, warn: Callable[[str], None]) -> tuple[list[Cla
     try:
         if pair is None:
             first = min((case.seed for case in in_lockstep), default=0)
-            return lines, figures.plot_all_figures(in_lockstep, first, where)
+            return claims, figures.plot_all_figures(in_lockstep, first, where)
         figures.plot_broker_comparison(*pair, where / "figure-15-over-broker.png")
-        return lines, [where / "figure-15-over-broker.png"]
+        return claims, [where / "figure-15-over-broker.png"]
     except PlotUnavailable as error:
         warn(str(error))
-        return lines, []
+        return claims, []
 
 
 def save_agreed_parameters(out: Path, graphs: list[GoodsCase]) -> None:
@@ -109,13 +109,13 @@ def save_agreed_parameters(out: Path, graphs: list[GoodsCase]) -> None:
     directory.write_json(out / AGREED_PARAMETERS_FILE, rows)
 
 
-def _run_broker_case(out: Path, told: Callable[[str], None]) -> ConvergenceCurve:
+def _run_broker_case(out: Path, notify: Callable[[str], None]) -> ConvergenceCurve:
     (path,) = out.glob(f"{over_broker.BROKER_CASE.name}-lockstep.parquet")
     (out / BROKER_DIRECTORY).mkdir(mode=0o700)
     curve = over_broker.repeat_over_broker(
         load_curve(path),
         out / BROKER_DIRECTORY,
-        warn=lambda text: told(f"warning: {text}"),
+        warn=lambda text: notify(f"warning: {text}"),
     )
     curve.save(out)
     return curve

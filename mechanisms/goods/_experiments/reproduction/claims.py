@@ -64,18 +64,18 @@ def check_thesis_claims(curves: Iterable[ConvergenceCurve], agreed: Sequence[Agr
         curves: the curves of lockstep runs.
         agreed: the parameters for the tree and all random graphs.
     """
-    known = {curve.case: curve for curve in curves}
+    by_case = {curve.case: curve for curve in curves}
     lines = compare_table_1(agreed)
     for mechanism in MECHANISMS:
         lines += [
-            *check_straight_tails(known, mechanism),
-            *check_speed_ordering(known, mechanism),
-            check_relative_distance(known, mechanism),
+            *check_straight_tails(by_case, mechanism),
+            *check_speed_ordering(by_case, mechanism),
+            check_relative_distance(by_case, mechanism),
         ]
     for mechanism in MECHANISMS:
         for graph in GRAPHS:
-            lines += [compare_median_rounds(known, mechanism, graph, dynamics) for dynamics in DYNAMICS]
-    return [*lines, check_tuning_speedup(known)]
+            lines += [compare_median_rounds(by_case, mechanism, graph, dynamics) for dynamics in DYNAMICS]
+    return [*lines, check_tuning_speedup(by_case)]
 
 
 # Table 1 -------------------------------------------------------------------------------------------------
@@ -88,11 +88,11 @@ def compare_table_1(agreed: Sequence[AgreedParameters]) -> list[Line]:
     lines = []
     for graph in GRAPHS:
         for mechanism in MECHANISMS:
-            ours = [one for one in agreed if (one.mechanism, one.graph) == (mechanism, graph)]
+            ours = [entry for entry in agreed if (entry.mechanism, entry.graph) == (mechanism, graph)]
             for name, printed, values in zip(
                 ("1 - xi", "delta"),
                 published.TABLE_ONE[mechanism, graph],
-                ({one.seed: 1.0 - one.xi for one in ours}, {one.seed: one.delta for one in ours}),
+                ({entry.seed: 1.0 - entry.xi for entry in ours}, {entry.seed: entry.delta for entry in ours}),
                 strict=True,
             ):
                 lines.append(_compare_table_cell(mechanism, graph, name, printed, values))
@@ -106,15 +106,15 @@ def _compare_table_cell(
     printed: PublishedNumber,
     values: Mapping[int, float],
 ) -> Line:
-    what = f"{GOODS_LABELS[mechanism]}, {GRAPH_LABELS[graph]}: {name}"
+    claim = f"{GOODS_LABELS[mechanism]}, {GRAPH_LABELS[graph]}: {name}"
     if not values:
-        return Line("Table 1", what, printed.text, "-", "open", "not recorded")
+        return Line("Table 1", claim, printed.text, "-", "open", "not recorded")
     texts = {seed: format(value, printed.format) for seed, value in values.items()}
     if all(printed.matches_when_rounded(value) for value in values.values()):
         note = f"all {len(values)} random graphs; the thesis' graph is unknown" if graph == "er" else ""
-        return Line("Table 1", what, printed.text, printed.text, "same", note)
+        return Line("Table 1", claim, printed.text, printed.text, "same", note)
     if graph == "tree":
-        return Line("Table 1", what, printed.text, ", ".join(sorted(set(texts.values()))), "differs")
+        return Line("Table 1", claim, printed.text, ", ".join(sorted(set(texts.values()))), "differs")
     drawn = [value for seed, value in values.items() if seed != TABLE_1_SEED]
     ours = f"{format(min(drawn), printed.format)} to {format(max(drawn), printed.format)}" if drawn else "-"
     if TABLE_1_SEED in values:
@@ -122,8 +122,8 @@ def _compare_table_cell(
         if printed.matches_when_rounded(values[TABLE_1_SEED]):
             note = f"{len(drawn)} sampled graphs; seed {TABLE_1_SEED} gives the printed number; "
             note += "the thesis' graph is unknown"
-            return Line("Table 1", what, printed.text, ours, "same", note)
-    return Line("Table 1", what, printed.text, ours, "differs", "the thesis' graph is unknown")
+            return Line("Table 1", claim, printed.text, ours, "same", note)
+    return Line("Table 1", claim, printed.text, ours, "differs", "the thesis' graph is unknown")
 
 
 # Figures 12 and 15: shape ---------------------------------------------------------------------------------
@@ -156,10 +156,10 @@ def check_straight_tails(curves: Curves, mechanism: MechanismName) -> list[Line]
             for case, curve in curves.items()
             if (case.mechanism, case.graph, case.parameters) == (mechanism, graph, "proof")
         ]
-        what = f"{GRAPH_LABELS[graph]}: straight in semi-log"
+        claim = f"{GRAPH_LABELS[graph]}: straight in semi-log"
         expected = f"R² ≥ {published.MIN_STRAIGHT_R_SQUARED}"
         if not fits:
-            lines.append(Line(FIGURE_LABELS[mechanism], what, expected, "-", "open", "not run"))
+            lines.append(Line(FIGURE_LABELS[mechanism], claim, expected, "-", "open", "not run"))
             continue
         (worst, _), case = min(fits, key=lambda fit: fit[0][0])
         falls = all(factor < 1 for (_, factor), _ in fits)
@@ -167,7 +167,12 @@ def check_straight_tails(curves: Curves, mechanism: MechanismName) -> list[Line]
         verdict: Verdict = "same" if worst >= published.MIN_STRAIGHT_R_SQUARED and falls else "differs"
         lines.append(
             Line(
-                FIGURE_LABELS[mechanism], what, expected, f"R² ≥ {_format_rounded_down(worst)}", verdict, note
+                FIGURE_LABELS[mechanism],
+                claim,
+                expected,
+                f"R² ≥ {_format_rounded_down(worst)}",
+                verdict,
+                note,
             )
         )
     return lines
@@ -183,7 +188,7 @@ def _format_rounded_down(value: float) -> str:
 
 def check_speed_ordering(curves: Curves, mechanism: MechanismName) -> list[Line]:
     """Check the claims about which graphs and dynamics converge faster."""
-    where = FIGURE_LABELS[mechanism]
+    figure = FIGURE_LABELS[mechanism]
 
     def line(
         claim: str,
@@ -191,7 +196,7 @@ def check_speed_ordering(curves: Curves, mechanism: MechanismName) -> list[Line]
         *,
         known: str = "",
     ) -> Line:
-        return _check_ordering_claim(curves, mechanism, where, claim, pairs, known)
+        return _check_ordering_claim(curves, mechanism, figure, claim, pairs, known)
 
     return [
         line("ER before tree, each dynamic", [("er", d, "tree", d) for d in THESIS_DYNAMICS]),
@@ -207,13 +212,13 @@ def check_speed_ordering(curves: Curves, mechanism: MechanismName) -> list[Line]
 def _check_ordering_claim(
     curves: Curves,
     mechanism: MechanismName,
-    where: str,
+    figure: str,
     claim: str,
     pairs: Sequence[tuple[GraphName, DynamicsName, GraphName, DynamicsName]],
     known: str,
 ) -> Line:
     shown = []
-    told = set()
+    listed = set()
     broken = []
     undecided = 0
     for seed in sorted({case.seed for case in curves}):
@@ -226,18 +231,18 @@ def _check_ordering_claim(
             text = f"{_until(fast)} < {_until(slow)}"
             if not _converges_sooner(fast, slow):
                 broken.append(f"{_until(fast)} > {_until(slow)}")
-            elif (graph, dynamics, other_graph, other) not in told:
-                told.add((graph, dynamics, other_graph, other))
+            elif (graph, dynamics, other_graph, other) not in listed:
+                listed.add((graph, dynamics, other_graph, other))
                 shown.append(text)
     seeds = len({case.seed for case in curves})
     if broken:
-        return Line(where, claim, "sooner", "; ".join(broken[:2]), "differs", known, known=bool(known))
+        return Line(figure, claim, "sooner", "; ".join(broken[:2]), "differs", known, known=bool(known))
     if undecided or not shown:
         return Line(
-            where, claim, "sooner", "; ".join(shown) or "-", "open", "some runs are missing or were cut off"
+            figure, claim, "sooner", "; ".join(shown) or "-", "open", "some runs are missing or were cut off"
         )
     note = f"rounds; holds for all {seeds} seeds" if seeds > 1 else "rounds"
-    return Line(where, claim, "sooner", "; ".join(shown), "same", note)
+    return Line(figure, claim, "sooner", "; ".join(shown), "same", note)
 
 
 def _agents(curves: Curves) -> int:
@@ -296,14 +301,20 @@ def compare_median_rounds(
     expected = published.MEDIAN_ROUNDS[mechanism, graph, dynamics]
     claim = f"{GOODS_LABELS[mechanism]}, {GRAPH_LABELS[graph]}, {DYNAMICS_LABELS[dynamics]}"
     played = {seed: curves.get(GoodsCase(mechanism, graph, dynamics, seed)) for seed in SEEDS}
-    there = {seed: curve for seed, curve in played.items() if curve is not None}
-    texts = ", ".join(f"{_until(curve)}" for curve in there.values())
-    if len(there) < len(SEEDS):
-        what = f"seed {', '.join(map(str, there))}: {texts}" if there else "-"
+    present = {seed: curve for seed, curve in played.items() if curve is not None}
+    texts = ", ".join(f"{_until(curve)}" for curve in present.values())
+    if len(present) < len(SEEDS):
+        partial_text = f"seed {', '.join(map(str, present))}: {texts}" if present else "-"
         return Line(
-            "rounds", claim, f"{expected:,}", what, "open", "a median needs --seeds 0-4", own_reference=True
+            "rounds",
+            claim,
+            f"{expected:,}",
+            partial_text,
+            "open",
+            "a median needs --seeds 0-4",
+            own_reference=True,
         )
-    ours = median(math.inf if curve.reached is None else curve.reached for curve in there.values())
+    ours = median(math.inf if curve.reached is None else curve.reached for curve in present.values())
     text = f"{ours:,.0f}" if math.isfinite(ours) else "none"
     verdict: Verdict = "same" if ours == expected else "differs"
     return Line("rounds", claim, f"{expected:,}", text, verdict, f"seeds 0-4: {texts}", own_reference=True)
@@ -317,21 +328,21 @@ def check_tuning_speedup(curves: Curves) -> Line:
     """
     claim = "private, tree: tuned / proof"
     expected = "at most 1/7"
-    shares, texts = [], []
+    comparisons, texts = [], []
     for case, fast in curves.items():
         if case.parameters == "tuned":
             slow = curves.get(
                 GoodsCase(case.mechanism, case.graph, case.dynamics, case.seed, agents=case.agents)
             )
             if slow is not None and slow.reached is not None and fast.reached is not None:
-                shares.append((slow.reached / fast.reached, fast.reached, slow.reached))
+                comparisons.append((slow.reached / fast.reached, fast.reached, slow.reached))
                 texts.append(f"{fast.reached:,}/{slow.reached:,}")
-    if not shares:
+    if not comparisons:
         return Line("rounds", claim, expected, "-", "open", "not run", own_reference=True)
-    middle = median(slow for _, _, slow in shares) / median(fast for _, fast, _ in shares)
-    verdict: Verdict = "same" if 1.0 / middle <= published.MAX_TUNED_ROUND_RATIO else "differs"
+    speedup = median(slow for _, _, slow in comparisons) / median(fast for _, fast, _ in comparisons)
+    verdict: Verdict = "same" if 1.0 / speedup <= published.MAX_TUNED_ROUND_RATIO else "differs"
     note = f"rounds {', '.join(texts)}" + ("; of the medians" if len(texts) > 1 else "")
-    return Line("rounds", claim, expected, f"1/{middle:.1f}", verdict, note, own_reference=True)
+    return Line("rounds", claim, expected, f"1/{speedup:.1f}", verdict, note, own_reference=True)
 
 
 # Over a broker --------------------------------------------------------------------------------------------
@@ -341,19 +352,25 @@ def check_broker_matches_lockstep(broker: ConvergenceCurve, lockstep: Convergenc
     """Check that a case gives bit-identical distances over a broker and in lockstep."""
     case = broker.case
     claim = f"{GOODS_LABELS[case.mechanism]}, {GRAPH_LABELS[case.graph]}, {DYNAMICS_LABELS[case.dynamics]}"
-    both, at, there = np.intersect1d(broker.rounds, lockstep.rounds, return_indices=True)
-    off = max(
-        float(np.abs(getattr(broker, name)[at] - getattr(lockstep, name)[there]).max(initial=0.0))
+    common_rounds, broker_indices, lockstep_indices = np.intersect1d(
+        broker.rounds, lockstep.rounds, return_indices=True
+    )
+    difference = max(
+        float(
+            np.abs(getattr(broker, name)[broker_indices] - getattr(lockstep, name)[lockstep_indices]).max(
+                initial=0.0
+            )
+        )
         for name in ("message", "allocation", "price")
     )
-    whole = both.size > 0 and (broker.reached, broker.xi, broker.delta) == (
+    same_run = common_rounds.size > 0 and (broker.reached, broker.xi, broker.delta) == (
         lockstep.reached,
         lockstep.xi,
         lockstep.delta,
     )
-    ours = f"{_until(broker)} rounds, largest difference {off:g}"
-    verdict: Verdict = "same" if whole and off == 0.0 else "differs"
-    note = f"distances of {both.size} rounds, computed from the record"
+    ours = f"{_until(broker)} rounds, largest difference {difference:g}"
+    verdict: Verdict = "same" if same_run and difference == 0.0 else "differs"
+    note = f"distances of {common_rounds.size} rounds, computed from the record"
     return Line(
         "broker", claim, f"{_until(lockstep)} rounds, the same bits", ours, verdict, note, own_reference=True
     )

@@ -67,7 +67,7 @@ class ConvergenceCurve:
         """
         import pyarrow as pa
 
-        about = {
+        metadata = {
             "format": FORMAT,
             "case": asdict(self.case),
             "xi": self.xi,
@@ -78,7 +78,7 @@ class ConvergenceCurve:
             "over": self.over,
         }
         table = pa.table({"round": self.rounds, **{name: getattr(self, name) for name in _SERIES}})
-        table = table.replace_schema_metadata({_METADATA_KEY: json.dumps(about, allow_nan=False).encode()})
+        table = table.replace_schema_metadata({_METADATA_KEY: json.dumps(metadata, allow_nan=False).encode()})
         path = directory / f"{self.case.name}-{self.over}.parquet"
         write_table(table, path)
         return path
@@ -95,12 +95,12 @@ def load_curve(path: Path) -> ConvergenceCurve:
 
     try:
         table = pq.ParquetFile(path.absolute()).read()
-        about: dict[str, Any] = json.loads((table.schema.metadata or {})[_METADATA_KEY])
-        if about.pop("format") != FORMAT:
+        metadata: dict[str, Any] = json.loads((table.schema.metadata or {})[_METADATA_KEY])
+        if metadata.pop("format") != FORMAT:
             raise ValueError(f"expected format {FORMAT}")
-        case = GoodsCase(**about.pop("case"))
+        case = GoodsCase(**metadata.pop("case"))
         rounds = table.column("round").to_numpy().astype(np.int64)
         series = {name: table.column(name).to_numpy().astype(np.float64) for name in _SERIES}
-        return ConvergenceCurve(case=case, rounds=rounds, **about, **series)
+        return ConvergenceCurve(case=case, rounds=rounds, **metadata, **series)
     except (OSError, KeyError, TypeError, ValueError, pa.ArrowException) as error:
         raise RecordError(f"{path}: not a curve file written by vicinal reproduce: {error}") from error

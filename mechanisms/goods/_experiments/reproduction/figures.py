@@ -111,7 +111,7 @@ def plot_all_figures(curves: Mapping[GoodsCase, ConvergenceCurve], seed: int, di
     """
     drawn = []
     for figure in FIGURES:
-        own = [
+        figure_curves = [
             curve
             for graph in GRAPHS
             for dynamics in DYNAMICS
@@ -119,8 +119,8 @@ def plot_all_figures(curves: Mapping[GoodsCase, ConvergenceCurve], seed: int, di
             if (case.mechanism, case.graph, case.dynamics, case.seed, case.parameters)
             == (figure.mechanism, graph, dynamics, seed, "proof")
         ]
-        if own:
-            plot_figure(figure, own, directory / figure.file)
+        if figure_curves:
+            plot_figure(figure, figure_curves, directory / figure.file)
             drawn.append(directory / figure.file)
     return drawn
 
@@ -132,8 +132,8 @@ def plot_figure(figure: ThesisFigure, curves: Sequence[ConvergenceCurve], path: 
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
-    with figure_saved_on_exit(path, _INCHES, _STYLE, _DPI) as sheet:
-        axes = sheet.subplots()
+    with figure_saved_on_exit(path, _INCHES, _STYLE, _DPI) as plot:
+        axes = plot.subplots()
         end = max(curve.played for curve in curves)
         for curve in curves:
             x, y = _positive_points(curve, figure.series)
@@ -141,7 +141,7 @@ def plot_figure(figure: ThesisFigure, curves: Sequence[ConvergenceCurve], path: 
                       linewidth=_WIDTH[curve.case.graph], solid_capstyle="round")  # fmt: skip
         tolerance = curves[0].case.tolerance if figure.series == "message" else None
         _format_axes(axes, figure, curves, end, tolerance)
-        sheet.canvas.draw()  # compute the final layout, because the labels' positions depend on it
+        plot.canvas.draw()  # compute the final layout, because the labels' positions depend on it
         fastest = min(curves, key=lambda curve: curve.played)
         for curve in curves:
             # Label the fastest curve on its left, where there is more room.
@@ -155,27 +155,27 @@ def plot_broker_comparison(broker: ConvergenceCurve, lockstep: ConvergenceCurve,
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
-    with figure_saved_on_exit(path, _INCHES, _STYLE, _DPI) as sheet:
-        axes = sheet.subplots()
+    with figure_saved_on_exit(path, _INCHES, _STYLE, _DPI) as plot:
+        axes = plot.subplots()
         colour = _COLOUR[lockstep.case.dynamics]
         x, y = _positive_points(lockstep, "message")
         axes.plot(x, y, color=_GREY, linewidth=1.2)
         x, y = _positive_points(broker, "message")
-        every = max(1, x.size // 60)
-        axes.plot(x[::every], y[::every], "o", color=colour, markersize=3.6, markerfacecolor="white")
+        stride = max(1, x.size // 60)
+        axes.plot(x[::stride], y[::stride], "o", color=colour, markersize=3.6, markerfacecolor="white")
         end = max(broker.played, lockstep.played)
         _format_axes(axes, FIGURES[3], [broker], end, broker.case.tolerance, numbers=False)
         middle = x.size // 2
-        for text, xy, shift, ink in (
+        for text, xy, shift, text_colour in (
             (
-                f"○ {broker.case.agents} processes over an MQTT broker,\n    every {_ordinal(every)} round",
+                f"○ {broker.case.agents} processes over an MQTT broker,\n    every {_ordinal(stride)} round",
                 (x[middle], y[middle]),
                 (26, 18),
                 colour,
             ),
             ("— the same agents in lockstep", (x[middle], y[middle]), (26, -4), _GREY),
         ):
-            axes.annotate(text, xy, xytext=shift, textcoords="offset points", color=ink, va="center")
+            axes.annotate(text, xy, xytext=shift, textcoords="offset points", color=text_colour, va="center")
 
 
 def _ordinal(count: int) -> str:
@@ -204,11 +204,11 @@ def _format_axes(
     axes.set_ylim(low / 2.5, high * 2.5)
     case = curves[0].case
     axes.set_title(figure.title, pad=17)
-    about = (
+    subtitle = (
         f"{case.agents} agents, quadratic utilities, $\\eta = 25$, parameters of the proof; seed {case.seed}."
     )
     axes.annotate(
-        about
+        subtitle
         + (
             f" Numbers: rounds until messages are within {_format_power_of_ten(case.tolerance)}."
             if numbers
@@ -268,13 +268,14 @@ def _label_curve(axes: Axes, curve: ConvergenceCurve, series: str, *, below: boo
     )
 
 
-def _label_offset(angle: float, back: float, off: float) -> tuple[float, float]:
+def _label_offset(angle: float, back: float, sideways: float) -> tuple[float, float]:
     """Return the (x, y) offset that places a label beside a sloping line.
 
-    The label moves ``back`` points backwards along the line and ``off`` points perpendicular to it, upwards.
+    The label moves ``back`` points backwards along the line and ``sideways`` points perpendicular to it,
+    upwards.
     """
     along = np.radians(angle)
     return (
-        float(-back * np.cos(along) - off * np.sin(along)),
-        float(-back * np.sin(along) + off * np.cos(along)),
+        float(-back * np.cos(along) - sideways * np.sin(along)),
+        float(-back * np.sin(along) + sideways * np.cos(along)),
     )

@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 
 # The number of rounds between two calls of the progress callback ``watch``.
 PROGRESS_INTERVAL_ROUNDS = 64
-# Convergence curves are thinned to limit their size. Every round below 2^THIN is stored. From there on, the
-# spacing of stored rounds doubles at each power of two.
+# Convergence curves are thinned to limit their size. Every round below 2^STORED_ROUND_BITS is stored. From
+# there on, the spacing of stored rounds doubles at each power of two.
 STORED_ROUND_BITS = 9
 
 
@@ -60,12 +60,12 @@ def run_case(
         RunFailed: if the agents stop before reaching the tolerance.
     """
     loaded = case.scenario()
-    parts = loaded.parts(f"reproduce-{case.name}")
+    configs = loaded.parts(f"reproduce-{case.name}")
     observer = DistanceObserver(case, loaded, watch, limit)
     try:
         lockstep.run(
-            {name: protocol_of(part) for name, part in parts.items()},
-            {name: part.in_neighbours for name, part in parts.items()},
+            {name: protocol_of(config) for name, config in configs.items()},
+            {name: config.in_neighbours for name, config in configs.items()},
             observer,
         )
     except CurveComplete:
@@ -97,9 +97,9 @@ class DistanceObserver:
         self._watch = watch
         self._limit = limit
         self._agents = loaded.agents
-        self._yardstick: ReferenceEquilibrium | None = None
-        self._off = np.inf  # distance of the latest messages from the equilibrium
-        self._first = 0.0
+        self._reference: ReferenceEquilibrium | None = None
+        self._distance = np.inf  # distance of the latest messages from the equilibrium
+        self._initial_distance = 0.0
         self._reached: int | None = None
         self._rows: list[tuple[int, float, float, float]] = []
         self.xi = self.delta = np.nan
@@ -108,28 +108,28 @@ class DistanceObserver:
         """Process all agents' messages of one round."""
         if not says[self._agents[0]].kind.startswith("play"):
             return
-        if self._yardstick is None:
+        if self._reference is None:
             self._compute_reference_equilibrium(says[self._agents[0]])
         else:
             self._complete(says)
-        assert self._yardstick is not None
+        assert self._reference is not None
         messages = np.array([says[i].body[0] for i in self._agents])
-        self._off = self._yardstick.message_distance(messages)
-        self._first = max(self._first, self._off)
+        self._distance = self._reference.message_distance(messages)
+        self._initial_distance = max(self._initial_distance, self._distance)
 
     def _compute_reference_equilibrium(self, say: Say) -> None:
         """Compute the equilibrium against which the run is measured. The equilibrium depends on the
         damping factor and the price scale. Both are read from the measurements that an agent records in
         the first round of the game.
         """
-        facts = say.record or {}
-        self.xi, self.delta = facts["xi"], facts["delta"]
-        self._yardstick = ReferenceEquilibrium.from_scenario(self._loaded, self.xi, self.delta)
+        measurements = say.record or {}
+        self.xi, self.delta = measurements["xi"], measurements["delta"]
+        self._reference = ReferenceEquilibrium.from_scenario(self._loaded, self.xi, self.delta)
 
     def _complete(self, says: Mapping[str, Say]) -> None:
-        assert self._yardstick is not None
+        assert self._reference is not None
         self.round += 1
-        done = self._off <= self._case.tolerance
+        done = self._distance <= self._case.tolerance
         last = done or self.round >= self._limit
         if last or is_round_stored(self.round):
             records = [says[i].record or {} for i in self._agents]
@@ -138,26 +138,26 @@ class DistanceObserver:
             self._rows.append(
                 (
                     self.round,
-                    self._off,
-                    self._yardstick.allocation_distance(allocation),
-                    self._yardstick.price_distance(price),
+                    self._distance,
+                    self._reference.allocation_distance(allocation),
+                    self._reference.price_distance(price),
                 )
             )
         if self._watch is not None and self.round % PROGRESS_INTERVAL_ROUNDS == 0:
-            self._watch(self.round, self._first, self._off)
+            self._watch(self.round, self._initial_distance, self._distance)
         if last:
             self._reached = self.round if done else None
             raise CurveComplete
 
     def curve(self) -> ConvergenceCurve:
         """Return the recorded curve."""
-        assert self._yardstick is not None
+        assert self._reference is not None
         rounds, message, allocation, price = zip(*self._rows, strict=True)
         return ConvergenceCurve(
             case=self._case,
             xi=self.xi,
             delta=self.delta,
-            nash_norm1=float(np.abs(self._yardstick.message).sum()),
+            nash_norm1=float(np.abs(self._reference.message).sum()),
             reached=self._reached,
             played=self.round,
             over="lockstep",
@@ -205,8 +205,8 @@ class ReferenceEquilibrium:
             )
         else:
             demands = public_goods.equilibrium_demands(allocation[0], price, delta)
-        hears = {i: tuple(sorted(loaded.graph.successors(i))) for i in loaded.agents}
-        routes = lockstep.run({i: survey(i) for i in loaded.agents}, hears).results
+        in_neighbours = {i: tuple(sorted(loaded.graph.successors(i))) for i in loaded.agents}
+        routes = lockstep.run({i: survey(i) for i in loaded.agents}, in_neighbours).results
         message = np.array([equilibrium_message(routes[i], demands, xi) for i in loaded.agents])
         return cls(message, allocation, price)
 

@@ -42,14 +42,14 @@ def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Alloc
     """
     protocol = protocol_of(part, resume)
     say: Say = next(protocol)
-    before: Say | None = None
+    previous: Say | None = None
     while True:
         # Record the previous message, not the current one. The measurements sent with a message describe the
         # round before it.
-        if say.record is not None and before is not None and before.kind.startswith("play"):
-            said = before.body[0][:, 0].tolist()
-            say.record = {**say.record, **{f"{_SAID}.{k}": value for k, value in enumerate(said)}}
-        before = say
+        if say.record is not None and previous is not None and previous.kind.startswith("play"):
+            rows = previous.body[0][:, 0].tolist()
+            say.record = {**say.record, **{f"{_SAID}.{k}": value for k, value in enumerate(rows)}}
+        previous = say
         heard = yield say
         try:
             say = protocol.send(heard)
@@ -102,24 +102,24 @@ def curve_from_recorded_messages(
     if any(len(values) != 1 for values in agreed.values()):
         raise RunFailed(f"{case.name}: expected one xi and one delta at all agents, got {agreed}")
     (xi,), (delta,) = agreed["xi"], agreed["delta"]
-    yardstick = ReferenceEquilibrium.from_scenario(loaded, xi, delta)
+    reference = ReferenceEquilibrium.from_scenario(loaded, xi, delta)
     rounds, messages, _ = recorded.goods(_SAID)
     _, allocation, _ = recorded.goods("allocation")
     _, price, _ = recorded.goods("price")
-    if not rounds.size or any(np.isnan(part).any() for part in (messages, allocation, price)):
+    if not rounds.size or any(np.isnan(series).any() for series in (messages, allocation, price)):
         raise RunFailed(f"{case.name}: the record is incomplete: {rounds.size} rounds, some with gaps")
-    off = np.array([yardstick.message_distance(message[:, :, None]) for message in messages])
-    close = np.flatnonzero(off <= case.tolerance)
+    distances = np.array([reference.message_distance(message[:, :, None]) for message in messages])
+    close = np.flatnonzero(distances <= case.tolerance)
     return ConvergenceCurve(
         case=case,
         xi=xi,
         delta=delta,
-        nash_norm1=float(np.abs(yardstick.message).sum()),
+        nash_norm1=float(np.abs(reference.message).sum()),
         reached=int(close[0]) if close.size else None,
         played=rounds.size - 1,
         over="broker",
         rounds=rounds - rounds[0],
-        message=off,
-        allocation=np.array([yardstick.allocation_distance(x) for x in allocation]),
-        price=np.array([yardstick.price_distance(p) for p in price]),
+        message=distances,
+        allocation=np.array([reference.allocation_distance(x) for x in allocation]),
+        price=np.array([reference.price_distance(p) for p in price]),
     )

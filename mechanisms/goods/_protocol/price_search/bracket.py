@@ -35,11 +35,11 @@ _MIN_ROOT_RATIO, _MAX_ROOT_RATIO = 2.0**-70, 2.0**60
 
 class _EvaluatedCandidate(NamedTuple):
     position: float
-    # The sum of all agents' replies at this point, with shape (ROWS,).
+    # The sum of all agents' replies at this point, with shape (REPLY_ROWS,).
     total: Vector
     # This agent's demand or marginal value at this point, encoded as ``REPLY_ROWS`` numbers. When the search
     # runs centrally, the array has one column per agent.
-    own: Matrix
+    reply: Matrix
 
 
 class _PriceBracket:
@@ -111,16 +111,16 @@ class _PriceBracket:
         assert self.near is not None
         near, far = self.near, self.far or self.near
         fraction = self._fraction(near, far)
-        own = near.own[0] + fraction * (far.own[0] - near.own[0])
+        reply = near.reply[0] + fraction * (far.reply[0] - near.reply[0])
         missing = self.target - (near.total[0] + fraction * (far.total[0] - near.total[0]))
         for end in (near, far):
             # Agents with unlimited demand share the unallocated capacity equally.
             if end.total[1] * missing > 0.0:
-                own = own + missing * end.own[1] / end.total[1]
+                reply = reply + missing * end.reply[1] / end.total[1]
                 break
         if self.done and near.position == 0.0:
-            return 0.0, own
-        return near.position + fraction * (far.position - near.position), own
+            return 0.0, reply
+        return near.position + fraction * (far.position - near.position), reply
 
     def _excess_demand_sign(self, point: _EvaluatedCandidate) -> float:
         """Return the sign of the excess demand at a candidate price: 1, -1, or 0 if it is within rounding
@@ -175,15 +175,17 @@ class RootSearch:
         """
         return np.column_stack([bracket.candidates() for bracket in self._brackets])
 
-    def narrow(self, candidates: Matrix, total: Matrix, own: Matrix) -> None:
+    def narrow(self, candidates: Matrix, total: Matrix, replies: Matrix) -> None:
         """Shrink each good's search interval, given the agents' replies to the candidate prices.
 
         For a public good, the candidates are levels of the good. ``total`` is the sum of all replies and
-        ``own`` is this agent's. Both have the shape that ``evaluate_candidates`` returns.
+        ``replies`` is this agent's. Both have the shape that ``evaluate_candidates`` returns.
         """
         for k, bracket in enumerate(self._brackets):
             if not bracket.done:
-                bracket.narrow(list(map(_EvaluatedCandidate, candidates[:, k].tolist(), total[k], own[k])))
+                bracket.narrow(
+                    list(map(_EvaluatedCandidate, candidates[:, k].tolist(), total[k], replies[k]))
+                )
 
     def estimate(self) -> tuple[Vector, Matrix]:
         """Return each good's estimated price and this agent's demand at that price. For a public good, return
@@ -203,15 +205,15 @@ class RootSearch:
         interval.
         """
         ends = [(b.near, b.far) for b in self._brackets if b.near and b.far]
-        gaps = (a.position - b.position if self._public else a.own[0] - b.own[0] for a, b in ends)
+        gaps = (a.position - b.position if self._public else a.reply[0] - b.reply[0] for a, b in ends)
         return max((abs(float(gap)) for gap in gaps), default=0.0)
 
 
 def evaluate_candidates(utility: Utility, respond: Callable[[Vector], Vector], candidates: Matrix) -> Matrix:
     """Evaluate an agent's demand or marginal value (``respond``) at all candidate prices or levels.
 
-    The result has shape (goods, CANDIDATES, ROWS). Its last axis encodes each answer, which may be infinite,
-    as finite numbers.
+    The result has shape (goods, candidates, REPLY_ROWS). Its last axis encodes each reply, which may be
+    infinite, as finite numbers.
     """
     values = np.array([respond(candidate) for candidate in candidates])
     low, high = share_bounds(utility)

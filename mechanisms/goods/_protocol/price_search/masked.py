@@ -46,10 +46,10 @@ def _typical_root(rules: GoodsRules, utility: Utility, share: Vector) -> Vector:
     """Return this agent's guess at the size of each price, or of each level of a public good. The mean of
     the guesses sets the first candidates.
     """
-    wanted = np.abs(utility.demand(np.zeros(utility.goods)))
+    satiation = np.abs(utility.demand(np.zeros(utility.goods)))
     if "features" in rules:
-        return np.where(np.isfinite(wanted), wanted, 0.0)
+        return np.where(np.isfinite(satiation), satiation, 0.0)
     if rules.get("at_most"):  # an upper limit may be far above any demand
-        share = np.minimum(share, wanted)
+        share = np.minimum(share, satiation)
     slopes = [utility.gradient(np.clip(amount, *share_bounds(utility))) for amount in (share, 0.0 * share)]
     return np.asarray(np.abs(slopes).max(axis=0))

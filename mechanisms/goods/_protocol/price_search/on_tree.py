@@ -47,9 +47,9 @@ def search_price_on_tree(
     search, rounds = RootSearch(rules, ProblemScales(unit, unit, unit, "the agents have a tree")), 0
     while not search.done and rounds + sum_rounds <= max_rounds:
         candidates = search.candidates() if rounds or first_candidates is None else first_candidates
-        own = evaluate_candidates(utility, utility.gradient if public else utility.demand, candidates)
-        (total,), _ = yield from aggregate_over_tree(tree, TreeAggregation([own]))
-        search.narrow(candidates, total, own)
+        replies = evaluate_candidates(utility, utility.gradient if public else utility.demand, candidates)
+        (total,), _ = yield from aggregate_over_tree(tree, TreeAggregation([replies]))
+        search.narrow(candidates, total, replies)
         rounds += sum_rounds
     amount, price = share, np.zeros_like(share)
     if rounds:

@@ -83,10 +83,10 @@ class SearchParticipant:
         """
         n = self.agents
         delta = self.contract.delta
-        tables = isinstance(self.contract, Proxies)
+        is_full_table = isinstance(self.contract, Proxies)
         if self.public:
-            return amount + price / (delta * n) if tables else amount / n + price / delta
-        return ((n - 1) / n if tables else 1.0) * (amount - used / n) + delta * price / n
+            return amount + price / (delta * n) if is_full_table else amount / n + price / delta
+        return ((n - 1) / n if is_full_table else 1.0) * (amount - used / n) + delta * price / n
 
     def message(self, demand: Vector, view: Any) -> Matrix:
         """Build a message from this agent's ``demand`` and accurate copies of the other agents' demands."""
@@ -116,20 +116,20 @@ class _CappedSearchContract(FreeDisposalMixin, _PrivateSearchContract):
 
 
 def build_full_table_participant(
-    part: AgentConfig, utility: Utility, routes: Routes, scales: ProblemScales
+    config: AgentConfig, utility: Utility, routes: Routes, scales: ProblemScales
 ) -> SearchParticipant:
     """Prepare one agent for the price search in a mechanism whose messages relay every agent's demand."""
-    rules, n = goods_rules(part.rules), len(routes.agents)
+    rules, n = goods_rules(config.rules), len(routes.agents)
     xi = 1.0 - 0.5 / n
     # The price scale delta holds one value per good here. The contracts declare it as a float, but an array
     # works too because of NumPy broadcasting.
     delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
     contract: Proxies
     if "features" in rules:
-        contract = _PublicSearchContract(routes, part.in_neighbours, utility, rules["features"], xi, delta)
+        contract = _PublicSearchContract(routes, config.in_neighbours, utility, rules["features"], xi, delta)
     else:
-        kind = _CappedSearchContract if rules.get("at_most") else _PrivateSearchContract
-        contract = kind(routes, part.in_neighbours, utility, rules["capacities"], xi, delta)
+        contract_class = _CappedSearchContract if rules.get("at_most") else _PrivateSearchContract
+        contract = contract_class(routes, config.in_neighbours, utility, rules["capacities"], xi, delta)
     contract.penalty = scales.penalty
     return SearchParticipant(rules, scales, contract, n, routes.diameter, partial(sum_by_routes, routes))
 

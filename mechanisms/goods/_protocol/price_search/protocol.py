@@ -33,12 +33,14 @@ if TYPE_CHECKING:
 class HonestSearchBehaviour:
     """The behaviour of an honest agent in the price search. Strategies override these methods."""
 
-    def respond(self, seat: SearchParticipant, round_: int, candidate: Vector) -> Vector:
+    def respond(self, participant: SearchParticipant, round_: int, candidate: Vector) -> Vector:
         """Return the demand at a price, or the marginal value at a level of the public good."""
-        utility = seat.contract.utility
-        return utility.gradient(candidate) if seat.public else utility.demand(candidate)
+        utility = participant.contract.utility
+        return utility.gradient(candidate) if participant.public else utility.demand(candidate)
 
-    def announce(self, seat: SearchParticipant, round_: int, found: Outcome, message: Matrix) -> Matrix:
+    def announce(
+        self, participant: SearchParticipant, round_: int, outcome: Outcome, message: Matrix
+    ) -> Matrix:
         """Return the final message to send. An honest agent sends the equilibrium message unchanged."""
         return message
 
@@ -48,77 +50,83 @@ class _AgentPriceSearch:
     returned in any round.
     """
 
-    def __init__(self, seat: SearchParticipant, conduct: HonestSearchBehaviour) -> None:
-        self.seat, self.conduct = seat, conduct
-        self.outcome = Outcome(seat.share, np.zeros_like(seat.share), 0.0)
-        self.message = seat.contract.opening()
-        self.residual = float(seat.scales.amount.max())
+    def __init__(self, participant: SearchParticipant, behaviour: HonestSearchBehaviour) -> None:
+        self.participant, self.behaviour = participant, behaviour
+        self.outcome = Outcome(participant.share, np.zeros_like(participant.share), 0.0)
+        self.message = participant.contract.opening()
+        self.residual = float(participant.scales.amount.max())
         self.rounds = 0
 
     def run(self) -> Generator[Say, Heard, str | None]:
         """Search for the equilibrium price, then exchange the equilibrium messages with the neighbours.
         Return None on success, or the reason if the search finds no solution.
         """
-        seat, contract = self.seat, self.seat.contract
-        search = RootSearch(seat.rules, seat.scales)
+        participant, contract = self.participant, self.participant.contract
+        search = RootSearch(participant.rules, participant.scales)
         while not search.done:
             candidates = search.candidates()
-            own = evaluate_candidates(
-                contract.utility, partial(self.conduct.respond, seat, self.rounds + 1), candidates
+            replies = evaluate_candidates(
+                contract.utility, partial(self.behaviour.respond, participant, self.rounds + 1), candidates
             )
-            search.narrow(candidates, (yield from seat.total(own)), own)
+            search.narrow(candidates, (yield from participant.total(replies)), replies)
             root, response = search.estimate()
-            amount, price = (root, response) if seat.public else (response, root)
-            self.outcome = Outcome(amount, price, float((price * (amount - seat.share)).sum()))
+            amount, price = (root, response) if participant.public else (response, root)
+            self.outcome = Outcome(amount, price, float((price * (amount - participant.share)).sum()))
             self.residual = search.allocation_uncertainty()
         if search.stalled:
             return search.stalled
-        found = self.outcome
-        demand = seat.equilibrium_demand(found.allocation, found.price, search.used_capacities())
-        following = contract.opening()
-        following[0] = demand
+        outcome = self.outcome
+        demand = participant.equilibrium_demand(outcome.allocation, outcome.price, search.used_capacities())
+        next_message = contract.opening()
+        next_message[0] = demand
         # Every demand reaches every agent within `diameter` rounds. One more round delivers the final
         # messages to the neighbours.
-        for _ in range(seat.diameter + 1):
-            self.message = following
+        for _ in range(participant.diameter + 1):
+            self.message = next_message
             heard = yield Say(self.message, kind="play", accepts=contract.accepts)
             view: Any = contract.view(heard.messages)
-            following = self.conduct.announce(seat, self.rounds, found, seat.message(demand, view))
-        self.outcome = _snap_to_bounds(seat, contract.outcome(self.message, view))
-        self.residual = contract.residual(following, self.message, view)
+            next_message = self.behaviour.announce(
+                participant, self.rounds, outcome, participant.message(demand, view)
+            )
+        self.outcome = _snap_to_bounds(participant, contract.outcome(self.message, view))
+        self.residual = contract.residual(next_message, self.message, view)
         return None
 
 
-def _snap_to_bounds(seat: SearchParticipant, outcome: Outcome) -> Outcome:
+def _snap_to_bounds(participant: SearchParticipant, outcome: Outcome) -> Outcome:
     """Return the outcome with any share that is within rounding error of its floor or ceiling set to that
     bound. For example, -2e-14 becomes 0.
     """
     share = outcome.allocation
-    for bound in share_bounds(seat.contract.utility):
-        share = np.where(np.abs(share - bound) <= 1e-13 * seat.scales.amount, bound, share)
+    for bound in share_bounds(participant.contract.utility):
+        share = np.where(np.abs(share - bound) <= 1e-13 * participant.scales.amount, bound, share)
     return Outcome(share, outcome.price, outcome.tax)
 
 
 def search_price(
-    seat: SearchParticipant, answering: Answering | None = None
+    participant: SearchParticipant, answering: Answering | None = None
 ) -> Generator[Say, Heard, AllocationResult]:
     """Find this agent's allocation, price and tax. All agents return in the same round.
 
-    The number of rounds is bounded, so the search takes no snapshots: like the survey, it is replayed after
+    The number of rounds is bounded, so the search takes no snapshots: like discovery, it is replayed after
     a restart.
 
     Raises:
         ValueError: if ``answering`` only defines replies for best-response play.
     """
-    conduct = answering or HonestSearchBehaviour()
-    if not isinstance(conduct, HonestSearchBehaviour):
+    behaviour = answering or HonestSearchBehaviour()
+    if not isinstance(behaviour, HonestSearchBehaviour):
         raise ValueError('custom answers need mechanism.solver = "best-response"')
-    searcher = _AgentPriceSearch(seat, conduct)
+    searcher = _AgentPriceSearch(participant, behaviour)
     steps = searcher.run()
     say = next(steps)
-    say.record = {"N": float(seat.agents), "diameter": float(seat.diameter), **seat.parameters}
+    say.record = {
+        "N": float(participant.agents),
+        "diameter": float(participant.diameter),
+        **participant.parameters,
+    }
     satisfied, stalled = False, None
-    while searcher.rounds != seat.rules["stopping"].get("max_rounds"):
+    while searcher.rounds != participant.rules["stopping"].get("max_rounds"):
         heard = yield say
         searcher.rounds += 1
         try:
@@ -131,9 +139,9 @@ def search_price(
         allocation=tuple(searcher.outcome.allocation.tolist()),
         price=tuple(searcher.outcome.price.tolist()),
         tax=searcher.outcome.tax,
-        agents=seat.agents,
-        diameter=seat.diameter,
-        parameters=seat.parameters,
+        agents=participant.agents,
+        diameter=participant.diameter,
+        parameters=participant.parameters,
         bound=1.0,
         norm=NO_NORM_LABEL,
         guaranteed=True,
@@ -145,9 +153,9 @@ def search_price(
     )
 
 
-def reply_bytes(part: AgentConfig) -> int:
+def reply_bytes(config: AgentConfig) -> int:
     """Return the size in bytes of one agent's reply to a batch of candidate prices, or 0 if the rules exclude
     the price search.
     """
-    rules = goods_rules(part.rules)
+    rules = goods_rules(config.rules)
     return 8 * CANDIDATES_PER_BATCH * REPLY_ROWS * count_goods(rules) if allows_price_search(rules) else 0

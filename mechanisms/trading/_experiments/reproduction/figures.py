@@ -25,23 +25,23 @@ def plot_misreport_gains(pairs: Sequence[MisreportRunPair], path: Path) -> Path:
 
     The plot shows that agent's bandwidth with and without the misreport, against the welfare exponent rho.
     """
-    played = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
-    rhos = [pair.rho for pair in played]
+    finite_pairs = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
+    rhos = [pair.rho for pair in finite_pairs]
     # Position each rho on the x axis according to the elasticity 1 / (1 - rho). The plotted bandwidths then
     # change evenly along the axis.
-    at = [_axis_position(rho) for rho in rhos]
-    truth, lie = np.array([pair.misreporter_bandwidths() for pair in played]).T
+    positions = [_axis_position(rho) for rho in rhos]
+    truthful, misreported = np.array([pair.misreporter_bandwidths() for pair in finite_pairs]).T
     with figure_saved_on_exit(path, (6.4, 3.6)) as figure:
         axes = figure.subplots()
-        axes.fill_between(at, truth, lie, color=ORANGE, alpha=0.15, linewidth=0)
-        axes.plot(at, lie, "s--", color=ORANGE, label="also claims the common link")
-        axes.plot(at, truth, "o-", color=BLUE, label="truthful")
+        axes.fill_between(positions, truthful, misreported, color=ORANGE, alpha=0.15, linewidth=0)
+        axes.plot(positions, misreported, "s--", color=ORANGE, label="also claims the common link")
+        axes.plot(positions, truthful, "o-", color=BLUE, label="truthful")
         for pair in pairs:
             if pair.rho == -math.inf:
                 axes.plot(
                     [0.0], [pair.misreporter_bandwidths()[0]], "D", color=GREEN, label="maxmin, either way"
                 )
-        named = {x: f"{rho:g}" for x, rho in zip(at, rhos, strict=True) if rho not in _UNLABELLED_RHOS}
+        named = {x: f"{rho:g}" for x, rho in zip(positions, rhos, strict=True) if rho not in _UNLABELLED_RHOS}
         axes.set_xticks([0.0, *named], ["−∞", *named.values()])
         axes.set_xlabel("ρ, the exponent of the welfare that is maximised")
         axes.set_ylabel("amount of agent 4")
@@ -61,18 +61,18 @@ def plot_price_curves(pairs: Sequence[MisreportRunPair], path: Path) -> Path:
     ]
     x = np.linspace(0.0, 0.8, 200)
     with figure_saved_on_exit(path, (2.9 * len(shown) + 0.6, 3.2)) as figure:
-        every = figure.subplots(1, len(shown), squeeze=False, sharey=True)[0]
-        for axes, pair in zip(every, shown, strict=True):
+        panels = figure.subplots(1, len(shown), squeeze=False, sharey=True)[0]
+        for axes, pair in zip(panels, shown, strict=True):
             prices, power = pair.truth["prices"], 1.0 - pair.rho
             for link, colour, name in (("l1", BLUE, "links 1 to 6"), ("core", ORANGE, "the common link")):
                 axes.plot(x, prices[link] * x**power, color=colour, label=name)
-                users = [i for i, own in pair.truth["bids"].items() if link in own]
+                users = [i for i, bids in pair.truth["bids"].items() if link in bids]
                 bought = np.array([pair.truth["allocation"][i][0] for i in users])
                 axes.plot(bought, prices[link] * bought**power, "o", color=colour, markersize=4)
             axes.axhline(1.0, color=GREY, linewidth=0.7, linestyle=":")
             axes.set_title(f"ρ = {pair.rho:g}")
             axes.set_xlabel("amount of the link")
             axes.set_ylim(-0.03, 1.1)
-        every[0].set_ylabel("fraction of a budget")
-        every[0].legend(frameon=False, loc="upper left", bbox_to_anchor=(0.0, 0.88))
+        panels[0].set_ylabel("fraction of a budget")
+        panels[0].legend(frameon=False, loc="upper left", bbox_to_anchor=(0.0, 0.88))
     return path

@@ -61,10 +61,10 @@ class PlautReproduction:
         from vicinal.runner.api import run
 
         rhos = (0.0,) if wish.over else QUICK_RHOS if wish.quick else RHOS
-        carried = {"hosts": 2} if wish.over else {"lockstep": True}
+        mode_options = {"hosts": 2} if wish.over else {"lockstep": True}
         for rho in (-math.inf, *rhos):
-            for what, needs in (("truth", []), ("lie", ['environment.needs.a4=["core","l1","l3","l5"]'])):
-                found = run(
+            for variant, needs in (("truth", []), ("lie", ['environment.needs.a4=["core","l1","l3","l5"]'])):
+                result = run(
                     MISREPORT_SCENARIO,
                     overrides=[
                         *_mechanism_overrides(rho),
@@ -72,11 +72,13 @@ class PlautReproduction:
                         f"stopping.tolerance={STOPPING_TOLERANCE}",
                         'topology.links="hub"',
                     ],
-                    out=wish.out / f"{run_directory_prefix(rho)}-{what}",
+                    out=wish.out / f"{run_directory_prefix(rho)}-{variant}",
                     plot=False,
-                    **carried,
+                    **mode_options,
                 )
-                wish.told(f"rho = {rho:g}, {what}: {found.play_rounds} rounds") if not wish.quiet else None
+                wish.told(
+                    f"rho = {rho:g}, {variant}: {result.play_rounds} rounds"
+                ) if not wish.quiet else None
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
         """Evaluate the claims and plot the figures from the runs in a directory.
@@ -116,9 +118,12 @@ def _mechanism_overrides(rho: float) -> list[str]:
     return [f"mechanism.rho={rho}"]
 
 
-def _load_run_pairs(where: Path) -> Iterator[MisreportRunPair]:
+def _load_run_pairs(directory: Path) -> Iterator[MisreportRunPair]:
     for rho in (-math.inf, *RHOS):
-        paths = [where / f"{run_directory_prefix(rho)}-{what}" / "result.json" for what in ("truth", "lie")]
+        paths = [
+            directory / f"{run_directory_prefix(rho)}-{variant}" / "result.json"
+            for variant in ("truth", "lie")
+        ]
         if all(path.is_file() for path in paths):
             yield MisreportRunPair(rho, *(read_json_object(path) for path in paths))
 
@@ -138,23 +143,23 @@ def _misreport_claims(pairs: list[MisreportRunPair]) -> Iterator[Claim]:
     that they need.
     """
     for pair in pairs:
-        rho, (truth, lie) = pair.rho, pair.misreporter_bandwidths()
-        where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
+        rho, (truthful, misreported) = pair.rho, pair.misreporter_bandwidths()
+        section = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
         expected = published_truthful_bandwidth(rho)
-        same = abs(truth - expected) <= PUBLISHED_TOLERANCE
+        same = abs(truthful - expected) <= PUBLISHED_TOLERANCE
         yield Claim(
-            where,
+            section,
             "amount of agent 4, all truthful",
             f"{expected:.4f}",
-            f"{truth:.4f}",
+            f"{truthful:.4f}",
             "same" if same else "differs",
         )
-        gains = lie > truth + COMPARISON_TOLERANCE
+        gains = misreported > truthful + COMPARISON_TOLERANCE
         yield Claim(
-            where,
+            section,
             "agent 4 gains by claiming the common link",
             "no" if rho == -math.inf else "yes",
-            f"{'yes' if gains else 'no'}: {lie:.4f}",
+            f"{'yes' if gains else 'no'}: {misreported:.4f}",
             "same" if gains == (rho > -math.inf) else "differs",
         )
 
@@ -167,18 +172,18 @@ def _equilibrium_claims(pairs: list[MisreportRunPair]) -> Iterator[Claim]:
         return
     missing, regret = max(run["missing"] for run in runs), max(run["regret"] for run in runs)
     spent = max(
-        abs(math.fsum(run["prices"][j] for j in own) * run["allocation"][i][0] ** power - 1.0)
+        abs(math.fsum(run["prices"][j] for j in bids) * run["allocation"][i][0] ** power - 1.0)
         for run, power in zip(runs, powers, strict=True)
-        for i, own in run["bids"].items()
+        for i, bids in run["bids"].items()
     )
-    where = "ATP(rho)"
-    for claim, number, most in (
+    section = "ATP(rho)"
+    for claim, number, tolerance in (
         ("agents end in an equilibrium: gain by other bids", regret, STOPPING_TOLERANCE),
         ("it maximises welfare: relative shortfall", missing, STOPPING_TOLERANCE),
         ("it has price curves q x^(1-rho): budget error", spent, COMPARISON_TOLERANCE),
     ):
-        verdict: Verdict = "same" if number <= most else "differs"
-        yield Claim(where, claim, "0", f"{max(number, 0.0):.1e}", verdict)
+        verdict: Verdict = "same" if number <= tolerance else "differs"
+        yield Claim(section, claim, "0", f"{max(number, 0.0):.1e}", verdict)
 
 
 def _wasteful_equilibrium_claim() -> Claim:

@@ -57,10 +57,10 @@ class BidderArrays:
         The columns are the bid's cost, the amount that the bidder can afford, the bid's weight in the price
         update, and the bidder's amount in the previous round.
         """
-        own = self._agents.owner
-        weight = 0.5 * (np.minimum(np.nan_to_num(self._costs), 1.0) + 1.0 / self._agents.sizes[own])
-        claim = self._last.claim[own] if self._last is not None else np.zeros(len(own))
-        return np.column_stack([self._costs, self._amount[own], weight, claim])
+        owner = self._agents.owner
+        weight = 0.5 * (np.minimum(np.nan_to_num(self._costs), 1.0) + 1.0 / self._agents.sizes[owner])
+        claim = self._last.claim[owner] if self._last is not None else np.zeros(len(owner))
+        return np.column_stack([self._costs, self._amount[owner], weight, claim])
 
     def process_replies(self, grants: Matrix) -> None:
         """Process the links' replies: evaluate the previous round and choose new bids. ``grants`` has one row
@@ -79,10 +79,10 @@ class BidderArrays:
     def _summarise_round(self, paid: Vector, rest: Vector, supply: Vector) -> _BatchRound:
         agents, costs = self._agents, self._costs
         bought = np.where((costs > 0.0) & (paid != 0.0), costs / paid, 0.0)
-        mine = np.minimum(saturating_power(bought, 1.0 / self._power), supply)
-        others = np.where(2.0 * mine > supply, rest, paid * saturating_power(supply - mine, self._power))
+        amount = np.minimum(saturating_power(bought, 1.0 / self._power), supply)
+        others = np.where(2.0 * amount > supply, rest, paid * saturating_power(supply - amount, self._power))
         free = np.isnan(costs) & (paid == 0.0)
-        claim = np.where(agents.any(~free), agents.min(np.where(free, supply, mine)), 0.0)
+        claim = np.where(agents.any(~free), agents.min(np.where(free, supply, amount)), 0.0)
         return _BatchRound(costs, supply, others, claim, agents.sum(paid))
 
     def _evaluate_round(self, last: _BatchRound, fits: Vector) -> None:
@@ -93,5 +93,5 @@ class BidderArrays:
             idle, 0.0, max_attainable_bandwidth(agents, last.supply, last.others, self._power)
         )
         self.regret = np.where(idle, 0.0, np.where(amount != 0.0, self.could / amount - 1.0, np.nan))
-        dear = saturating_power(amount, -self._power) <= (1.0 + 0.5 * self._tolerance) * last.price
-        self.satisfied = idle | ((self.regret <= self._tolerance) & dear)
+        is_priced_fully = saturating_power(amount, -self._power) <= (1.0 + 0.5 * self._tolerance) * last.price
+        self.satisfied = idle | ((self.regret <= self._tolerance) & is_priced_fully)

@@ -25,7 +25,7 @@ def saturating_power(base: Vector, exponent: float) -> Vector:
             positive, np.fromiter(powers, np.float64, len(base)), bids.saturating_power(0.0, exponent)
         )
     except OverflowError:
-        return apply_elementwise(lambda one: bids.saturating_power(one, exponent), base)
+        return apply_elementwise(lambda value: bids.saturating_power(value, exponent), base)
 
 
 def pooled_bid_cost(links: Segments, costs: Vector, power: float) -> Vector:
@@ -33,8 +33,8 @@ def pooled_bid_cost(links: Segments, costs: Vector, power: float) -> Vector:
     simply add up, because a bid b costs b^power.
     """
     top = links.max(costs, 0.0)
-    parts = saturating_power(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
-    return top * saturating_power(links.sum(parts), power)
+    relative_bids = saturating_power(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
+    return top * saturating_power(links.sum(relative_bids), power)
 
 
 def max_attainable_bandwidth(agents: Segments, supply: Vector, others: Vector, power: float) -> Vector:
@@ -58,32 +58,34 @@ def _bandwidth_for_whole_budget(offers: Segments, supply: Vector, others: Vector
     dropped from the arrays once its value has converged.
     """
     smallest = least = offers.min(supply)
-    logs, more = apply_elementwise(math.log, others), supply - least[offers.owner]
-    found, searching = np.zeros(offers.count), np.arange(offers.count)
+    logs, extra = apply_elementwise(math.log, others), supply - least[offers.owner]
+    logits, searching = np.zeros(offers.count), np.arange(offers.count)
     low, high = np.full(offers.count, -bids.MAX_LOGIT), np.full(offers.count, bids.MAX_LOGIT)
     for _ in range(100):
         if not offers.count:
             break
-        z, own = found[searching], offers.owner
+        z, owner = logits[searching], offers.owner
         left = least / (1.0 + apply_elementwise(math.exp, z))
         amount = least / (1.0 + apply_elementwise(math.exp, -z))
-        room = more + left[own]
-        terms = logs + power * (apply_elementwise(math.log, amount)[own] - apply_elementwise(math.log, room))
+        room = extra + left[owner]
+        terms = logs + power * (
+            apply_elementwise(math.log, amount)[owner] - apply_elementwise(math.log, room)
+        )
         top = offers.max(terms)
-        weights = apply_elementwise(math.exp, terms - top[own])
+        weights = apply_elementwise(math.exp, terms - top[owner])
         total = offers.sum(weights)
-        off = top + apply_elementwise(math.log, total)
-        low, high = np.where(off < 0.0, z, low), np.where(off < 0.0, high, z)
-        slope = power * offers.sum(weights * (left / least)[own] * (least[own] + more) / room)
-        new = z - np.where(slope != 0.0, off * total / slope, np.inf)
+        error = top + apply_elementwise(math.log, total)
+        low, high = np.where(error < 0.0, z, low), np.where(error < 0.0, high, z)
+        slope = power * offers.sum(weights * (left / least)[owner] * (least[owner] + extra) / room)
+        new = z - np.where(slope != 0.0, error * total / slope, np.inf)
         new = np.where((low < new) & (new < high), new, 0.5 * (low + high))
-        on = np.abs(new - z) > 1e-15 * np.maximum(1.0, np.abs(z))
-        found[searching[on]] = new[on]
-        if not on.all():
-            offers, items = offers.select_lists(on)
-            searching = searching[on]
-            least = least[on]
-            low = low[on]
-            high = high[on]
-            logs, more = logs[items], more[items]
-    return smallest / (1.0 + apply_elementwise(math.exp, -found))
+        active = np.abs(new - z) > 1e-15 * np.maximum(1.0, np.abs(z))
+        logits[searching[active]] = new[active]
+        if not active.all():
+            offers, items = offers.select_lists(active)
+            searching = searching[active]
+            least = least[active]
+            low = low[active]
+            high = high[active]
+            logs, extra = logs[items], extra[items]
+    return smallest / (1.0 + apply_elementwise(math.exp, -logits))

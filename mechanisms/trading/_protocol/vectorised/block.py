@@ -54,17 +54,17 @@ def longest(part: AgentConfig, agents: int) -> int:
         70 + len(f"{link}{holder}{part.agent}".encode())
         for link, holder in trading_input(part)["needs"].items()
     )
-    grants = sum(50 + len(link.encode()) for link in trading_input(part)["holds"])
-    return 70 + len(part.agent) + max(agents // 8, bids, grants)
+    replies = sum(50 + len(link.encode()) for link in trading_input(part)["holds"])
+    return 70 + len(part.agent) + max(agents // 8, bids, replies)
 
 
-def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
+def longest_shared(configs: Mapping[AgentId, AgentConfig]) -> int:
     """Return the bytes per round that a process needs to list its agents while they are counted."""
-    return sum(len(i) + 2 for i in parts)
+    return sum(len(i) + 2 for i in configs)
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents in one generator, with the same results as the per-agent ``trading`` protocol.
+    """Run a group of agents in one generator, with the same results as ``run_trading_agent`` for each.
 
     Small groups, best-response dynamics and needs with per-link coefficients run one agent at a time.
 
@@ -72,56 +72,75 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         ProtocolMisaligned: if members stop in different rounds.
     """
     parts = dict(sorted(parts.items()))
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    edges = IncomingEdges(hears)
+    in_neighbours = {i: config.in_neighbours for i, config in parts.items()}
+    edges = IncomingEdges(in_neighbours)
     agents, diameter = yield from discover_size_and_diameter(edges)
     rules = trading_rules(next(iter(parts.values())))
     if len(parts) >= MIN_VECTORISED_AGENTS and rules["response"] != "best" and "coefficients" not in rules:
         return (yield from _alternate_bids_and_prices(list(parts.values()), edges, agents, diameter))
     return (
         yield from step_protocols_in_turn(
-            {i: run_bidding_until_stopped(part, agents, diameter) for i, part in parts.items()}, hears
+            {i: run_bidding_until_stopped(config, agents, diameter) for i, config in parts.items()},
+            in_neighbours,
         )
     )
 
 
 def _alternate_bids_and_prices(
-    parts: list[AgentConfig], edges: IncomingEdges, agents: int, diameter: int
+    configs: list[AgentConfig], edges: IncomingEdges, agents: int, diameter: int
 ) -> Block:
     """Alternate rounds of bids and of prices for a group of agents, and return their results. The same
     messages carry the counters by which agents decide when to stop.
     """
-    market, counters = MarketBatch(parts), VectorisedCounters(edges, diameter)
+    market, counters = MarketBatch(configs), VectorisedCounters(edges, diameter)
     progress, monitored = (
         StallDetectorState(diameter, proved=False),
-        "detect_stall" in trading_rules(parts[0]),
+        "detect_stall" in trading_rules(configs[0]),
     )
-    side = StallMonitoredRule(
+    stopping_rule = StallMonitoredRule(
         edges, counters, is_counter_message, progress, market.current_spending, enabled=monitored
     )
     profiles: deque[ClosedRound] = deque(maxlen=diameter + 3)
-    facts = {"N": float(agents), "diameter": float(diameter)}
-    quiet, limit = np.zeros(len(parts), dtype=bool), trading_rules(parts[0])["stopping"].get("max_rounds")
-    round_ = closed = 0
-    silent, untold = (
-        pair_validator(lambda body, src: body is None, side.accepts),
-        pair_validator(lambda told, src: told is None, None),
+    constants = {"N": float(agents), "diameter": float(diameter)}
+    converged, limit = (
+        np.zeros(len(configs), dtype=bool),
+        trading_rules(configs[0])["stopping"].get("max_rounds"),
     )
-    sound_bids = [pair_validator(also_accept_none(HostedLinks(part).accepts), None) for part in parts]
-    sound_prices = [pair_validator(LinkBidder(part).accepts, side.accepts) for part in parts]
+    round_ = closed = 0
+    accepts_empty, accepts_no_direct = (
+        pair_validator(lambda body, src: body is None, stopping_rule.accepts),
+        pair_validator(lambda body, src: body is None, None),
+    )
+    accepts_bids = [pair_validator(also_accept_none(HostedLinks(config).accepts), None) for config in configs]
+    accepts_prices = [pair_validator(LinkBidder(config).accepts, stopping_rule.accepts) for config in configs]
 
     def record(k: int) -> dict[str, float]:
-        return round_measurements(*market.agent_measurements(profiles[-1], k)) if profiles else facts
+        return round_measurements(*market.agent_measurements(profiles[-1], k)) if profiles else constants
 
     def bid_message(k: int) -> Say:
         to = {holder: (bids, None) for holder, bids in sorted(market.bids(k).items())}
-        return Say((None, side.message_of(k)), to, BIDS_KIND, silent, sound_bids[k], record=record(k))
+        return Say(
+            (None, stopping_rule.message_of(k)),
+            to,
+            BIDS_KIND,
+            accepts_empty,
+            accepts_bids[k],
+            record=record(k),
+        )
 
     def price_message(k: int) -> Say:
-        return Say((market.price_replies(k), side.message_of(k)), {}, PRICES_KIND, sound_prices[k], untold)
+        return Say(
+            (market.price_replies(k), stopping_rule.message_of(k)),
+            {},
+            PRICES_KIND,
+            accepts_prices[k],
+            accepts_no_direct,
+        )
 
     def should_stop(outside: ExternalMessages, messages: int) -> bool:
-        return side.process_round(quiet, {j: say.body[1] for j, say in outside.items()}, messages)
+        return stopping_rule.process_round(
+            converged, {j: say.body[1] for j, say in outside.items()}, messages
+        )
 
     def results_of_round(index: int, satisfied: list[bool]) -> dict[AgentId, object]:
         last = profiles[index - closed]
@@ -150,12 +169,14 @@ def _alternate_bids_and_prices(
             break
         market.process_replies({j: say.body[0] for j, say in outside.items()})
         if round_:
-            profile, quiet = market.latest_complete_round()
+            profile, converged = market.latest_complete_round()
             profiles.append(profile)
             closed += 1
         if limit is not None and round_ >= max(limit, 1):
-            return results_of_round(round_ - 1, quiet.tolist())
+            return results_of_round(round_ - 1, converged.tolist())
         round_ += 1
     if progress.stalled:
-        return results_of_round(closed - 1, [False] * len(parts))
-    return results_of_round(converged_bidding_round(counters.message_of(0)[1], diameter), [True] * len(parts))
+        return results_of_round(closed - 1, [False] * len(configs))
+    return results_of_round(
+        converged_bidding_round(counters.message_of(0)[1], diameter), [True] * len(configs)
+    )

@@ -74,16 +74,16 @@ class LinkArrays:
         if self._price is None:
             self._price = self._paid.copy()
             return
-        wanted = links.sizes > 0
-        links, price = links.select_lists(wanted)[0], self._price[wanted]
+        has_bids = links.sizes > 0
+        links, price = links.select_lists(has_bids)[0], self._price[has_bids]
         if self._response == "price":
-            new = self._multiplicative_prices(wanted, price, links.sum(amount), links.max(costs))
+            new = self._multiplicative_prices(has_bids, price, links.sum(amount), links.max(costs))
         else:
             new = _predicted_clearing_prices(
-                links, price, self._supply[wanted], (costs, amount, weight), self._power
+                links, price, self._supply[has_bids], (costs, amount, weight), self._power
             )
         pushed = self._response in ("auto", "momentum")
-        self._price[wanted] = self._add_momentum(wanted, price, new) if pushed else new
+        self._price[has_bids] = self._add_momentum(has_bids, price, new) if pushed else new
 
     def disable_momentum(self) -> None:
         """Switch to the safer price update without momentum. This applies only if the scenario leaves the
@@ -95,42 +95,49 @@ class LinkArrays:
     def _test_convergence(self, links: Segments, claims: Vector, before: Matrix) -> None:
         supply, tolerance = self._supply, self._tolerance
         stayed = ~np.isnan(before[:, 1])
-        there = links.filter_items(stayed)
-        got = claims[stayed]
+        remaining = links.filter_items(stayed)
+        amounts = claims[stayed]
         last = before[stayed]
-        free = there.sum(np.where(np.isnan(last[:, 0]), got, 0.0))
+        free = remaining.sum(np.where(np.isnan(last[:, 0]), amounts, 0.0))
         self.was, self._fits = (
             self._paid,
             (self._paid != 0.0) | (free <= supply * (1.0 + FREE_CAPACITY_MARGIN)),
         )
-        costs, worth = np.nan_to_num(last[:, 0]), saturating_power(got, self._rho)
+        costs, values = np.nan_to_num(last[:, 0]), saturating_power(amounts, self._rho)
         used = links.sum(claims) >= supply * (1.0 - tolerance)
-        worthy = self._paid * supply <= there.sum(costs * worth) + tolerance * there.sum(last[:, 2] * worth)
-        self.settled = ~there.any(got <= 0.0) & self._fits & (used | ~there.any(costs > tolerance)) & worthy
+        is_price_justified = self._paid * supply <= remaining.sum(costs * values) + tolerance * remaining.sum(
+            last[:, 2] * values
+        )
+        self.settled = (
+            ~remaining.any(amounts <= 0.0)
+            & self._fits
+            & (used | ~remaining.any(costs > tolerance))
+            & is_price_justified
+        )
 
-    def _multiplicative_prices(self, wanted: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
+    def _multiplicative_prices(self, has_bids: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
         """Return the next price of each link that has bidders. This is ``MultiplicativePriceRule.next_price``
         on arrays.
         """
-        supply = self._supply[wanted]
-        paid = self._paid[wanted]
-        last = self._dormant[wanted]
+        supply = self._supply[has_bids]
+        paid = self._paid[has_bids]
+        last = self._dormant[has_bids]
         priced = price != 0.0
         new = price * saturating_power(np.where(priced, paid / price, 0.0), self._relaxation)
         freed = priced & (demand < supply * (1.0 - FREE_LINK_SLACK)) & (top < NEGLIGIBLE_SPENDING)
-        self._dormant[wanted] = np.where(freed, new, last)
+        self._dormant[has_bids] = np.where(freed, new, last)
         return np.select(
             [freed, priced, last == 0.0, demand > supply * (1.0 + FREE_CAPACITY_MARGIN)],
             [0.0, new, paid, last],
         )
 
-    def _add_momentum(self, wanted: Flags, price: Vector, new: Vector) -> Vector:
+    def _add_momentum(self, has_bids: Flags, price: Vector, new: Vector) -> Vector:
         """Extrapolate the new prices with momentum, as ``PredictedDemandPriceRule.next_price`` does."""
-        last, moved = self._theta[wanted], new - self._before[wanted]
+        last, moved = self._theta[has_bids], new - self._before[has_bids]
         theta = 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * saturating_power(last, 2.0)))
-        anew = np.isnan(moved) | ((price - new) * moved > 0.0)
-        self._before[wanted], self._theta[wanted] = new, np.where(anew, 1.0, theta)
-        return np.maximum(new + np.where(anew, 0.0, (last - 1.0) / theta * moved), 0.25 * new)
+        restart = np.isnan(moved) | ((price - new) * moved > 0.0)
+        self._before[has_bids], self._theta[has_bids] = new, np.where(restart, 1.0, theta)
+        return np.maximum(new + np.where(restart, 0.0, (last - 1.0) / theta * moved), 0.25 * new)
 
 
 def _predicted_clearing_prices(
@@ -145,30 +152,30 @@ def _predicted_clearing_prices(
     budgets, slopes = saturating_power(amount, -power), 1.0 / weight
     rests = budgets * (1.0 - costs * slopes)
     rests = np.where(np.abs(rests) > PRICE_ROUNDING * budgets, rests, 0.0)
-    start, goal = links.max(budgets * costs, price), saturating_power(supply, -power)
+    start, target = links.max(budgets * costs, price), saturating_power(supply, -power)
     lowest = links.max(-rests / slopes)
-    found, searching = start.copy(), np.arange(links.count)
+    prices, searching = start.copy(), np.arange(links.count)
     for _ in range(100):
         if not links.count:
             break
-        x, own = found[searching], links.owner
-        terms = rests + x[own] * slopes
+        x, owner = prices[searching], links.owner
+        terms = rests + x[owner] * slopes
         least = links.min(terms)
-        sound = least > 0.0
-        terms, least = np.where(sound[own], terms, 1.0), np.where(sound, least, 1.0)
-        ratios = saturating_power(terms / least[own], -1.0 / power)
+        valid = least > 0.0
+        terms, least = np.where(valid[owner], terms, 1.0), np.where(valid, least, 1.0)
+        ratios = saturating_power(terms / least[owner], -1.0 / power)
         count = links.sum(ratios)
-        slope = saturating_power(count, -power - 1.0) * links.sum(ratios * (least[own] / terms * slopes))
-        new = x + (goal - least * saturating_power(count, -power)) / slope
+        slope = saturating_power(count, -power - 1.0) * links.sum(ratios * (least[owner] / terms * slopes))
+        new = x + (target - least * saturating_power(count, -power)) / slope
         below = new <= np.maximum(0.0, lowest)
         new = np.where(below, np.where((lowest < 0.0) | (x == 0.0), 0.0, 0.5 * (lowest + x)), new)
-        found[searching] = np.where(sound, new, 0.5 * (x + start))
-        on = ~(sound & (np.abs(new - x) <= 4e-16 * x))
-        if not on.all():
-            links, items = links.select_lists(on)
-            searching = searching[on]
-            start = start[on]
-            goal = goal[on]
-            lowest = lowest[on]
+        prices[searching] = np.where(valid, new, 0.5 * (x + start))
+        active = ~(valid & (np.abs(new - x) <= 4e-16 * x))
+        if not active.all():
+            links, items = links.select_lists(active)
+            searching = searching[active]
+            start = start[active]
+            target = target[active]
+            lowest = lowest[active]
             rests, slopes = rests[items], slopes[items]
-    return found
+    return prices

@@ -54,37 +54,39 @@ class MarketBatch:
     """
 
     def __init__(self, parts: Sequence[AgentConfig]) -> None:
-        self._parts = parts
+        self._configs = parts
         opening = sorted(
             (k, link, holder, cost)
-            for k, part in enumerate(parts)
-            for holder, bids in LinkBidder(part).bids_by_recipient().items()
+            for k, config in enumerate(parts)
+            for holder, bids in LinkBidder(config).bids_by_recipient().items()
             for link, cost, *_ in bids
         )
         self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
-        self._wanted = [(link, holder) for _, link, holder, _ in opening]
+        self._bid_links = [(link, holder) for _, link, holder, _ in opening]
         self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(parts))
         self._bidders = BidderArrays(
             trading_rules(parts[0]), self._by_bidder, np.array([bid[3] for bid in opening])
         )
 
-        held = [(k, *link) for k, part in enumerate(parts) for link in trading_input(part)["holds"].items()]
-        self._names = [name for _, name, _ in held]
-        self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
+        hosted = [
+            (k, *link) for k, config in enumerate(parts) for link in trading_input(config)["holds"].items()
+        ]
+        self._names = [name for _, name, _ in hosted]
+        self._by_holder = Segments(np.array([k for k, _, _ in hosted], dtype=np.intp), len(parts))
         self._links = LinkArrays(
-            trading_rules(parts[0]), np.array([supply for _, _, supply in held], dtype=np.float64)
+            trading_rules(parts[0]), np.array([supply for _, _, supply in hosted], dtype=np.float64)
         )
 
         # Links managed by agents outside this vectorised group are numbered after the group's own links.
-        self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(held)}
-        rows = [self._number.setdefault(link, len(self._number)) for link in self._wanted]
+        self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(hosted)}
+        rows = [self._number.setdefault(link, len(self._number)) for link in self._bid_links]
         self._link_of = np.array(rows, dtype=np.intp)
-        self._abroad, self._here = list(self._number)[len(held) :], self._link_of < len(held)
+        self._outside_links, self._is_local = list(self._number)[len(hosted) :], self._link_of < len(hosted)
 
         self._bids = self._bidders.bids()
         self._before = np.full_like(self._bids, np.nan)
         self._foreign: dict[tuple[int, AgentId], BidTerms] = {}
-        self._grants = np.zeros((0, 5))
+        self._replies = np.zeros((0, 5))
 
     def bids(self, k: int) -> dict[AgentId, tuple[LinkBid, ...]]:
         """Return the bids that the group's k-th agent sends, keyed by recipient.
@@ -92,12 +94,14 @@ class MarketBatch:
         Each bid goes to the agent that manages its link. Unlike ``LinkBidder.bids_by_recipient``, this omits
         bids that the agent would send to itself.
         """
-        said: dict[AgentId, tuple[LinkBid, ...]] = {}
-        own = self._by_bidder.slices[k]
-        for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
-            if holder != self._parts[k].agent:
-                said[holder] = (*said.get(holder, ()), (link, _nan_to_free_request(cost), *rest))
-        return said
+        by_holder: dict[AgentId, tuple[LinkBid, ...]] = {}
+        span = self._by_bidder.slices[k]
+        for (link, holder), (cost, *rest) in zip(
+            self._bid_links[span], self._bids[span].tolist(), strict=True
+        ):
+            if holder != self._configs[k].agent:
+                by_holder[holder] = (*by_holder.get(holder, ()), (link, _nan_to_free_request(cost), *rest))
+        return by_holder
 
     def current_spending(self, k: int) -> tuple[float, ...]:
         """Return what the group's k-th agent currently spends on each link, for stall detection."""
@@ -116,11 +120,11 @@ class MarketBatch:
         the validated bids from outside the group, as (sender, recipient, bids).
         """
         foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
-        rows = np.append(self._link_of[self._here], np.array([row for row, _ in foreign], dtype=np.intp))
+        rows = np.append(self._link_of[self._is_local], np.array([row for row, _ in foreign], dtype=np.intp))
         order, none = np.argsort(rows, kind="stable"), (None,) * 4
         bids, before = (
-            np.vstack([own[self._here], np.array(theirs, dtype=np.float64).reshape(-1, 4)])[order]
-            for own, theirs in (
+            np.vstack([local[self._is_local], np.array(outside, dtype=np.float64).reshape(-1, 4)])[order]
+            for local, outside in (
                 (self._bids, list(foreign.values())),
                 (self._before, [self._foreign.get(key, none) for key in foreign]),
             )
@@ -129,29 +133,29 @@ class MarketBatch:
             self._links.process_bids(Segments(rows[order], len(self._names)), bids, before)
         self._before = self._bids
         self._foreign = foreign
-        self._grants = self._links.price_replies
-        if not (finite := np.isfinite(self._grants).all(axis=1)).all():
+        self._replies = self._links.price_replies
+        if not (finite := np.isfinite(self._replies).all(axis=1)).all():
             raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
 
     def price_replies(self, k: int) -> tuple[NamedPriceReply, ...]:
         """Return the price replies that the group's k-th agent broadcasts for the links that it manages. The
         format is that of ``HostedLinks.price_replies``.
         """
-        own = self._by_holder.slices[k]
-        grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
+        span = self._by_holder.slices[k]
+        holder_replies = zip(self._names[span], self._replies[span].tolist(), strict=True)
         return tuple(
             (name, price, paid, rest, supply, bool(fits))
-            for name, (price, paid, rest, supply, fits) in grants
+            for name, (price, paid, rest, supply, fits) in holder_replies
         )
 
     def process_replies(self, said: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
         """Pass the links' price replies to the group's bidders, which then choose new bids. ``said`` holds
         the validated replies from agents outside the group.
         """
-        foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
-        theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
+        foreign = {(reply[0], j): reply[1:] for j, holder_replies in said.items() for reply in holder_replies}
+        outside = np.array([foreign[link] for link in self._outside_links], dtype=np.float64).reshape(-1, 5)
         with np.errstate(all="ignore"):
-            self._bidders.process_replies(np.vstack([self._grants, theirs])[self._link_of])
+            self._bidders.process_replies(np.vstack([self._replies, outside])[self._link_of])
         self._bids = self._bidders.bids()
 
     def latest_complete_round(self) -> tuple[ClosedRound, Flags]:
@@ -162,13 +166,13 @@ class MarketBatch:
         """
         bidders, links = self._bidders, self._links
         columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret
-        quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
-        return ClosedRound(*(column.tolist() for column in columns)), quiet
+        converged = bidders.satisfied & ~self._by_holder.any(~links.settled)
+        return ClosedRound(*(column.tolist() for column in columns)), converged
 
     def agent_outcome(self, closed: ClosedRound, k: int) -> BiddingRoundOutcome:
         """Extract the k-th agent's outcome from ``closed``, the group's outcome of one bidding round."""
-        own = self._by_bidder.slices[k]
-        bids = zip(self._wanted[own], closed.costs[own], strict=True)
+        span = self._by_bidder.slices[k]
+        bids = zip(self._bid_links[span], closed.costs[span], strict=True)
         costs = {link: _nan_to_free_request(cost) for (link, _), cost in bids}
         prices, allocation, _ = self.agent_measurements(closed, k)
         return BiddingRoundOutcome(allocation, costs, prices, closed.could[k])
@@ -179,11 +183,11 @@ class MarketBatch:
         """Extract the k-th agent's link prices, allocation and regret from ``closed``, the whole group's
         outcome of one bidding round.
         """
-        held, regret = self._by_holder.slices[k], closed.regret[k]
-        own = trading_input(self._parts[k])
+        hosted, regret = self._by_holder.slices[k], closed.regret[k]
+        private_input = trading_input(self._configs[k])
         return (
-            dict(zip(self._names[held], closed.prices[held], strict=True)),
-            (closed.allocation[k],) if own["needs"] or "idle" in own else (),
+            dict(zip(self._names[hosted], closed.prices[hosted], strict=True)),
+            (closed.allocation[k],) if private_input["needs"] or "idle" in private_input else (),
             None if math.isnan(regret) else regret,
         )
 
