@@ -48,8 +48,10 @@ if TYPE_CHECKING:
     ]  # all preferences, their hash, and any alarm
 
 # Agents adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
-# value divided by (1 + t/HALF)^POWER.
-STEP_DECAY_ROUNDS, STEP_DECAY_POWER = 30.0, 0.7
+# value divided by (1 + t / STEP_DECAY_ROUNDS)^STEP_DECAY_POWER.
+STEP_DECAY_ROUNDS = 30.0
+# The exponent of that decay.
+STEP_DECAY_POWER = 0.7
 # The maximum number of prices that an agent stores to bound its gain from deviating. If a run has more, the
 # agent stores the prices of a sample of the rounds.
 MAX_STORED_PRICES = 2_000_000

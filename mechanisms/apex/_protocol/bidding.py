@@ -13,10 +13,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 MIN_BID = 1e-3
-# The length of the warm-up: PATIENT rounds, but at most the fraction 1/ONE_IN of the run. During the warm-up,
-# an agent waits to learn each round's charge before it bids again. Later rounds may overlap, because bids are
-# then about right and older charges suffice.
-WARM_UP_ROUNDS, WARM_UP_DIVISOR = 20, 50
+# The length of the warm-up, during which an agent waits to learn each round's charge before it bids again.
+# Later rounds may overlap, because bids are then about right and older charges suffice.
+WARM_UP_ROUNDS = 20
+# The warm-up takes at most the run's number of rounds divided by this number.
+WARM_UP_DIVISOR = 50
 
 
 @dataclass(frozen=True, slots=True)

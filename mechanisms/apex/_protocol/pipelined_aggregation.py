@@ -28,13 +28,15 @@ if TYPE_CHECKING:
 SNAPSHOT_INTERVAL = 64
 
 # An alarm reports that two agents disagree about a sum of bids. It is a tuple (round, kind, first agent,
-# second agent). If there are several alarms, the one that sorts first is kept. The kinds are:
-# ALARM_FALSE: the first agent sent the second a sum that differs from the sender's own copy.
-# ALARM_ALTERED: the first agent forwarded a sum other than the one that the second claims to have sent. One
-# of the two altered the sum.
-# ALARM_APART: the two agents are neighbours and hold different sums.
+# second agent). If there are several alarms, the one that sorts first is kept. The kinds follow.
 Alarm = tuple[int, int, str, str]
-ALARM_FALSE, ALARM_ALTERED, ALARM_APART = 0, 1, 2
+# The first agent sent the second a sum that differs from the sender's own copy.
+ALARM_FALSE = 0
+# The first agent forwarded a sum other than the one that the second claims to have sent. One of the two
+# altered the sum.
+ALARM_ALTERED = 1
+# The two agents are neighbours and hold different sums.
+ALARM_APART = 2
 # A partial or total sum. It holds integers, or other values that hash identically on every machine.
 Aggregate = tuple[Any, ...]
 AggregationSnapshot = tuple[int, tuple[Any, ...], tuple[Any, ...], Alarm | None]

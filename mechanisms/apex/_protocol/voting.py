@@ -49,11 +49,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
 
 # Voters adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
-# value divided by (1 + t/HALF)^POWER.
-STEP_DECAY_ROUNDS, STEP_DECAY_POWER = 50.0, 0.5
-# By default, a vote with at most WAITING voters runs one bidding round at a time. A larger vote overlaps LAG
-# rounds to hide latency, because its spanning tree is deeper and each hop is slower.
-MAX_VOTERS_WITHOUT_LAG, DEFAULT_LAG = 100, 20
+# value divided by (1 + t / STEP_DECAY_ROUNDS)^STEP_DECAY_POWER.
+STEP_DECAY_ROUNDS = 50.0
+# The exponent of that decay.
+STEP_DECAY_POWER = 0.5
+# By default, a vote with at most this many voters runs one bidding round at a time.
+MAX_VOTERS_WITHOUT_LAG = 100
+# A larger vote overlaps this many rounds to hide latency, because its spanning tree is deeper and each hop is
+# slower.
+DEFAULT_LAG = 20
 
 
 def derive_voting_parameters(

@@ -20,9 +20,11 @@ from vicinal.mechanisms.trading._protocol.bids import saturating_power
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# A link's price is set to 0 if two conditions hold: the unused fraction of its capacity exceeds SLACK, and
-# every bidder spends less than WORTHLESS on it.
-FREE_LINK_SLACK, NEGLIGIBLE_SPENDING = 1e-6, 1e-9
+# A link's price is set to 0 if the unused fraction of its capacity exceeds this value, and every bidder's
+# spending on it is negligible.
+FREE_LINK_SLACK = 1e-6
+# Spending on a link is negligible below this fraction of a bidder's budget.
+NEGLIGIBLE_SPENDING = 1e-9
 # Demand for a zero-price link may exceed its capacity by this fraction. Without this margin, rounding could
 # make an exactly full link refuse its users.
 FREE_CAPACITY_MARGIN = 1e-9

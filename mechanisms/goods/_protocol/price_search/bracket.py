@@ -29,8 +29,10 @@ CANDIDATES_PER_BATCH = 25
 # otherwise. The third is the absolute value of the first.
 REPLY_ROWS = 3
 _RESOLUTION = 16 * sys.float_info.epsilon
-# The search considers roots whose magnitude lies between these multiples of the typical price or amount.
-_MIN_ROOT_RATIO, _MAX_ROOT_RATIO = 2.0**-70, 2.0**60
+# The smallest magnitude of a root that the search considers, as a multiple of the typical price or amount.
+_MIN_ROOT_RATIO = 2.0**-70
+# The largest such magnitude.
+_MAX_ROOT_RATIO = 2.0**60
 
 
 class _EvaluatedCandidate(NamedTuple):
