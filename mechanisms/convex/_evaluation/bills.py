@@ -106,18 +106,18 @@ def label_periods(game: Game) -> list[str]:
     return [f"{time:%m-%d %H:%M}" if long else f"{time:%H:%M}" for time in times]
 
 
-def name_devices(private: ClearingInput) -> dict[str, str]:
+def name_devices(private_input: ClearingInput) -> dict[str, str]:
     """Return name -> kind for an agent's devices, in order. The names are ``vehicle``, ``vehicle-2``, ..."""
-    kinds = [device["device"] for device in list_devices(private["device"])]
+    kinds = [device["device"] for device in list_devices(private_input["device"])]
     return {
         f"{kind}-{kinds[:k].count(kind) + 1}" if kind in kinds[:k] else kind: kind
         for k, kind in enumerate(kinds)
     }
 
 
-def _find_missing_energy(private: ClearingInput, result: ClearingResultData) -> float:
+def _find_missing_energy(private_input: ClearingInput, result: ClearingResultData) -> float:
     """Return the energy that an agent's vehicles asked for and do not get after rounding."""
-    needs = [device["energy"] for device in list_devices(private["device"]) if "min_power" in device]
+    needs = [device["energy"] for device in list_devices(private_input["device"]) if "min_power" in device]
     pairs = zip(needs, result.get("energies", ()), strict=False)
     return math.fsum(
         need - received
@@ -126,15 +126,18 @@ def _find_missing_energy(private: ClearingInput, result: ClearingResultData) -> 
     )
 
 
-def _tabulate_devices(agent: str, private: ClearingInput, z: Array) -> Iterator[tuple[str, Array]]:
+def _tabulate_devices(agent: str, private_input: ClearingInput, z: Array) -> Iterator[tuple[str, Array]]:
     """Yield the columns of an agent's devices: their uses in a household, and each period's final state."""
-    household, batteries = private["device"]["device"] == "household", iter(locate_batteries(private))
-    programs = split_variables(private, z)
-    for (name, kind), (program, variables) in zip(name_devices(private).items(), programs, strict=True):
+    household, batteries = (
+        private_input["device"]["device"] == "household",
+        iter(locate_batteries(private_input)),
+    )
+    programs = split_variables(private_input, z)
+    for (name, kind), (program, variables) in zip(name_devices(private_input).items(), programs, strict=True):
         label = f"{agent}.{name}" if household else agent
         if household:
             yield f"use.{label}", program.use(variables)
         if kind == "battery":
             yield f"stored.{label}", next(batteries).stored_energy(z)
         elif kind == "heat-pump":
-            yield f"temperature.{label}", variables[private["periods"] :]
+            yield f"temperature.{label}", variables[private_input["periods"] :]

@@ -21,14 +21,14 @@ _FIRST_QUADRATIC = 0.1
 _MAX_SINGLE_PERIODS = 8
 
 
-def vary_device(private: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
+def vary_device(private_input: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
     """Yield the entries that differ from a device's, or a household's, in one number, unless the owner could
     never use the resulting schedule. A vehicle also tries the keys that its entry leaves at their defaults.
     """
     in_household = isinstance(entry, list) and len(entry) > 1
     devices = entry if isinstance(entry, list) else [entry]
     for k, device in enumerate(devices):
-        for new in _vary_one_device(private, device, factor):
+        for new in _vary_one_device(private_input, device, factor):
             if _is_worth_a_run(device, new, in_household=in_household):
                 yield [*devices[:k], new, *devices[k + 1 :]] if isinstance(entry, list) else new
 
@@ -51,31 +51,31 @@ def _is_worth_a_run(true_device: Any, reported_device: Any, *, in_household: boo
     )
 
 
-def _vary_one_device(private: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
+def _vary_one_device(private_input: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
     if entry["device"] == "vehicle":
         if (
             not entry.get("quadratic")
             and entry["power"]
-            and (tariff := float(np.abs(private["tariff"]).max()))
+            and (tariff := float(np.abs(private_input["tariff"]).max()))
         ):
             yield entry | {"quadratic": (factor - 1) * _FIRST_QUADRATIC * tariff / entry["power"]}
         if "arrive" not in entry:
             yield entry | {"arrive": round(factor)}
         if "depart" not in entry:
-            yield entry | {"depart": private["periods"] - round(factor)}
+            yield entry | {"depart": private_input["periods"] - round(factor)}
     yield from vary_numbers(entry, factor, ("arrive", "depart"))
 
 
-def value_of_vehicle_allowance(private: ClearingInput, allowance: Sequence[float]) -> float:
+def value_of_vehicle_allowance(private_input: ClearingInput, allowance: Sequence[float]) -> float:
     """Return minus the least cost at which a vehicle is charged if it may draw at most ``allowance`` in each
     period, or minus infinity if that is not enough.
     """
-    vehicle: Any = private["device"]
-    periods, hours = np.arange(private["periods"]), private["hours"]
+    vehicle: Any = private_input["device"]
+    periods, hours = np.arange(private_input["periods"]), private_input["hours"]
     parked = (periods >= vehicle.get("arrive", 0)) & (periods < vehicle.get("depart", len(periods)))
     max_use, tariff = (
         np.clip(allowance, 0, vehicle["power"]) * parked,
-        broadcast_to_vector(private["tariff"], len(periods)),
+        broadcast_to_vector(private_input["tariff"], len(periods)),
     )
     need, quadratic = (
         vehicle["energy"] / (vehicle.get("efficiency", 1.0) * hours),

@@ -146,7 +146,7 @@ class _AdmmState:
 
     def __init__(self, task: PriceSearchTask, scales: CommonScales, squares: Array, mean_use: float) -> None:
         self.task = task
-        self.units = scales
+        self.scales = scales
         self.squares = squares
         self.weights = task.coefficients[:, None]
         self.member = self.weights != 0
@@ -161,7 +161,7 @@ class _AdmmState:
     def _set_penalty(self, penalty: float) -> None:
         program, self.penalty = self.task.program, penalty
         square = program.P + penalty * self.member.sum() * program.U.T @ program.U
-        self.minimise = prepare_quadratic_solver(program, square / self.units.money)
+        self.minimise = prepare_quadratic_solver(program, square / self.scales.money)
         # Anderson acceleration extrapolates from these past iterations. Each entry holds three things from
         # one iteration: the new ``self.state``, the residual and the new ``self.total``.
         self.history: list[Array] = []
@@ -184,7 +184,7 @@ class _AdmmState:
         weights = self.weights
         dual = self._scaled_price()
         pull = (self.member * program.u - self.state + 2 * weights * dual).sum(0)
-        minimum = self.minimise((program.q + self.penalty * pull @ program.U) / self.units.money)
+        minimum = self.minimise((program.q + self.penalty * pull @ program.U) / self.scales.money)
         use, price = program.use(minimum.z), self.penalty * dual
         residual = self.member * use - self.state + weights * dual
         self.history = [
@@ -216,16 +216,16 @@ class _AdmmState:
             threshold=self.task.tolerance,
         )
         self.residual_norm, self.use_norm, turnover, used = totals.tolist()
-        turnover, used = max(turnover, self.units.least_turnover), max(used, self.units.resolution)
+        turnover, used = max(turnover, self.scales.least_turnover), max(used, self.scales.resolution)
         return PriceSearchState(
             minimum.z,
             price,
             load,
-            self.units.size,
+            self.scales.size,
             steps=step,
             turnover=turnover,
             used=used,
-            least_turnover=self.units.least_turnover,
+            least_turnover=self.scales.least_turnover,
         )
 
     def advance(self, step: int, load: Array) -> None:

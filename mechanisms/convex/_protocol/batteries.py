@@ -84,17 +84,17 @@ def is_lossy_battery(device: DeviceData) -> bool:
     return device["device"] == "battery" and device.get("efficiency", 1.0) < 1.0
 
 
-def locate_batteries(private: ClearingInput) -> list[Battery]:
+def locate_batteries(private_input: ClearingInput) -> list[Battery]:
     """Return the batteries among an agent's devices."""
-    devices = list_devices(private["device"])
+    devices = list_devices(private_input["device"])
     if all(device["device"] != "battery" for device in devices):
         return []
-    offsets = np.cumsum([0, *(len(program.q) for program in build_part_programs(private))]).tolist()
+    offsets = np.cumsum([0, *(len(program.q) for program in build_part_programs(private_input))]).tolist()
     return [
         Battery(
             offset,
-            private["periods"],
-            private["hours"],
+            private_input["periods"],
+            private_input["hours"],
             device["capacity"],
             largest_entry(np.array(device["power"])),
             device["start"],

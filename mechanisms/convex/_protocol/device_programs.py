@@ -26,54 +26,56 @@ def list_devices(device: DeviceData) -> list[DeviceData]:
     return device.get("devices", [device])
 
 
-def build_part_programs(private: ClearingInput) -> list[ConvexProgram]:
+def build_part_programs(private_input: ClearingInput) -> list[ConvexProgram]:
     """Build the program of each of an agent's devices, without the tariff."""
     return [
         DEVICE_BUILDERS[device["device"]](
-            private["periods"], private["hours"], **{key: x for key, x in device.items() if key != "device"}
+            private_input["periods"],
+            private_input["hours"],
+            **{key: x for key, x in device.items() if key != "device"},
         )
-        for device in list_devices(private["device"])
+        for device in list_devices(private_input["device"])
     ]
 
 
-def split_variables(private: ClearingInput, z: Array) -> list[tuple[ConvexProgram, Array]]:
+def split_variables(private_input: ClearingInput, z: Array) -> list[tuple[ConvexProgram, Array]]:
     """Return the program of each of an agent's devices, with its part of the agent's variables ``z``."""
-    programs = build_part_programs(private)
+    programs = build_part_programs(private_input)
     return list(zip(programs, np.split(z, np.cumsum([len(program.q) for program in programs])), strict=False))
 
 
-def split_use(private: ClearingInput, z: Array) -> list[Array]:
+def split_use(private_input: ClearingInput, z: Array) -> list[Array]:
     """Return the use of each of an agent's devices."""
-    return [program.use(variables) for program, variables in split_variables(private, z)]
+    return [program.use(variables) for program, variables in split_variables(private_input, z)]
 
 
-def compute_export_premium(private: ClearingInput, use: Array) -> float:
+def compute_export_premium(private_input: ClearingInput, use: Array) -> float:
     """Return what an agent earns beyond its program's cost, which counts energy sold at no more than the
     tariff in order to stay convex.
     """
-    premium = np.subtract(private.get("export_price", private["tariff"]), private["tariff"])
-    return private["hours"] * float((premium.clip(0) * (-use).clip(0)).sum())
+    premium = np.subtract(private_input.get("export_price", private_input["tariff"]), private_input["tariff"])
+    return private_input["hours"] * float((premium.clip(0) * (-use).clip(0)).sum())
 
 
-def build_device_program(private: ClearingInput) -> ConvexProgram:
+def build_device_program(private_input: ClearingInput) -> ConvexProgram:
     """Build the convex program for all devices in an agent's private input. Its cost includes the tariff.
 
     The variables are those of each device in turn, followed by the power sold if that has its own price.
     """
-    periods = private["periods"]
-    hours = private["hours"]
-    programs = build_part_programs(private)
+    periods = private_input["periods"]
+    hours = private_input["hours"]
+    programs = build_part_programs(private_input)
     program = _join_programs(programs) if programs[1:] else programs[0]
-    tariff = hours * broadcast_to_vector(private["tariff"], periods)
+    tariff = hours * broadcast_to_vector(private_input["tariff"], periods)
     program = replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
-    if "export_price" not in private:
+    if "export_price" not in private_input:
         return program
     supplying = [
         device_program.U.any(1)
-        for device_program, device in zip(programs, list_devices(private["device"]), strict=True)
+        for device_program, device in zip(programs, list_devices(private_input["device"]), strict=True)
         if device["device"] not in ("vehicle", "heat-pump")
     ]
-    spread = tariff - hours * broadcast_to_vector(private["export_price"], periods)
+    spread = tariff - hours * broadcast_to_vector(private_input["export_price"], periods)
     return _charge_for_exports(program, spread * np.any([program.u < 0, *supplying], axis=0))
 
 

@@ -116,24 +116,26 @@ class _Vehicle:
             self.granted[min(running[running != t], key=self.granted.__getitem__)] = 0.0
 
 
-def measure_power_gap(private: ClearingInput, z: Array) -> float:
+def measure_power_gap(private_input: ClearingInput, z: Array) -> float:
     """Return how far an agent's vehicles charge between 0 and their minimum power, relative to it."""
     return largest_entry(
         *(
             np.minimum(use, device["min_power"] - use) / device["min_power"]
-            for device, use in zip(list_devices(private["device"]), split_use(private, z), strict=True)
+            for device, use in zip(
+                list_devices(private_input["device"]), split_use(private_input, z), strict=True
+            )
             if "min_power" in device
         )
     )
 
 
 def fix_charging_periods(
-    private: ClearingInput, energies: Sequence[float], running: Sequence[Sequence[bool]]
+    private_input: ClearingInput, energies: Sequence[float], running: Sequence[Sequence[bool]]
 ) -> ClearingInput:
     """Return an input in which each vehicle with a minimum power needs its entry of ``energies``, and charges
     in the periods that ``running`` marks. Without ``running``, it may charge at any power in its whole stay.
     """
-    devices = [device.copy() for device in list_devices(private["device"])]
+    devices = [device.copy() for device in list_devices(private_input["device"])]
     vehicles = [device for device in devices if "min_power" in device]
     for k, (device, energy) in enumerate(zip(vehicles, energies, strict=True)):
         device["energy"] = energy
@@ -143,7 +145,7 @@ def fix_charging_periods(
                 (on * device["min_power"]).tolist(),
                 (on * device["power"]).tolist(),
             )
-    return {**private, "device": {"device": "household", "devices": devices}}
+    return {**private_input, "device": {"device": "household", "devices": devices}}
 
 
 def round_vehicle_schedules(
@@ -192,23 +194,25 @@ def lift_charging_periods(task: PriceSearchTask, rounded: PriceSearchState) -> P
     )
 
 
-def _constrain(task: PriceSearchTask, private: ClearingInput) -> PriceSearchTask:
+def _constrain(task: PriceSearchTask, private_input: ClearingInput) -> PriceSearchTask:
     """Return the task with the constraints of another input. A strategy may have changed its costs."""
-    new = build_device_program(private)
+    new = build_device_program(private_input)
     return replace(task, program=replace(task.program, A=new.A, b=new.b, G=new.G, h=new.h))
 
 
 def _grant_periods(
-    task: PriceSearchTask, private: ClearingInput, relaxed: PriceSearchState, borrowing: bool
+    task: PriceSearchTask, private_input: ClearingInput, relaxed: PriceSearchState, borrowing: bool
 ) -> Generator[TreeAggregation, AggregationReply, list[_Vehicle]]:
     """Divide the room that other devices leave below the upper bounds, beginning with the cheapest period.
 
     If ``borrowing``, vehicles that still lack energy in the end also get the room of flexible devices.
     """
     limits = task.limits
-    periods = private["periods"]
-    hours = private["hours"]
-    device_uses = list(zip(list_devices(private["device"]), split_use(private, relaxed.z), strict=True))
+    periods = private_input["periods"]
+    hours = private_input["hours"]
+    device_uses = list(
+        zip(list_devices(private_input["device"]), split_use(private_input, relaxed.z), strict=True)
+    )
     vehicles = [_Vehicle(device, use, hours) for device, use in device_uses if "min_power" in device]
     step = 10.0 ** (np.floor(np.log10(relaxed.size)) - _DIGITS)
     weights = task.coefficients.clip(0) * np.isfinite(limits.upper[:, 0]) / step[:, 0]
@@ -224,7 +228,7 @@ def _grant_periods(
     borrowed = np.round((yield from sum_over_members(np.outer(weights, flexible))))
     # The price of an upper bound is a rent, which says nothing about the cost of using the period.
     price = limits.clip_prices(relaxed.price)
-    cost = hours * broadcast_to_vector(private["tariff"], periods)
+    cost = hours * broadcast_to_vector(private_input["tariff"], periods)
     cost += np.where(limits.lower == limits.upper, price, price.clip(None, 0)).sum(0)
     priced = np.abs(price[weights > 0]).sum(0) > _NEGLIGIBLE * largest_entry(np.abs(cost))
     order = np.argsort(cost, kind="stable")

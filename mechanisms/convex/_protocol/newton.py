@@ -54,10 +54,10 @@ def run_interior_point(task: PriceSearchTask) -> Generator[TreeAggregation | Pri
     # SciPy brings its own BLAS. Load it before the first aggregation, so that its threads are limited before
     # its first use.
     factorise = load_sparse_solver(task.program)
-    units, (overlap, count) = yield from agree_on_scales(
+    scales, (overlap, count) = yield from agree_on_scales(
         task, np.outer(member, member), np.array([float(len(task.program.h))])
     )
-    method = _InteriorPoint(task, units, overlap, count[0], factorise)
+    method = _InteriorPoint(task, scales, overlap, count[0], factorise)
     for step in range(_MAX_STEPS + 1):
         yield (yield from method.run_predictor(step))
         if step == _MAX_STEPS or method.multiplier_magnitude > (
@@ -80,36 +80,36 @@ class _InteriorPoint:
     def __init__(
         self,
         task: PriceSearchTask,
-        units: CommonScales,
+        scales: CommonScales,
         overlap: Array,
         inequalities: float,
         factorise: Callable[[Any], Any] | None,
     ) -> None:
-        self.task, self.units = task, units
+        self.task, self.scales = task, scales
         program, limits = task.program, task.limits
         periods, members = len(program.u), np.maximum(overlap.diagonal(), 1)
         # Scale each shared limit by the average load magnitude of the agents that are subject to it.
-        self.unit = units.size / members[:, None]
+        self.unit = scales.size / members[:, None]
         self.row_size = np.repeat(members, periods)
-        self.money = float(self.unit.min()) if task.soft else units.money
+        self.money = float(self.unit.min()) if task.soft else scales.money
         self.tolerance = _FINE_GAP if task.soft else task.tolerance
         self.weights = task.coefficients / self.unit[:, 0]
-        self.own = PrivateVariables(program.scale_cost(1 / self.money), factorise)
+        self.private = PrivateVariables(program.scale_cost(1 / self.money), factorise)
         penalty = np.repeat(self.unit / self.money, periods) if task.soft else None
-        self.rows = SharedVariables(
+        self.shared = SharedVariables(
             (limits.lower / self.unit).ravel(),
             (limits.upper / self.unit).ravel(),
             penalty,
             np.maximum(1.0, _MEMBER_WEIGHT * self.row_size),
         )
-        self.inequalities = max(inequalities + float(self.rows.weight.sum()), 1)
+        self.inequalities = max(inequalities + float(self.shared.weight.sum()), 1)
         self.pairs = np.nonzero(np.triu(overlap))
         # Find the periods in which the agent's resource use depends on its decision variables.
         self.active = np.flatnonzero(program.U.any(1))
         self.active_use = program.U[self.active]
         # The right-hand sides of the agent's Newton system, one per column. Column 0 holds the residuals.
         # Each further column belongs to one period in ``self.active``.
-        self.sides = np.zeros((self.own.matrix.shape[0], 1 + len(self.active)))
+        self.sides = np.zeros((self.private.matrix.shape[0], 1 + len(self.active)))
         self.sides[: len(program.q), 1:] = self.active_use.T
         self.pair_factors = (self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2)[:, None]
         # The agent sends the slopes of its demand curve as the upper triangle of a (periods, periods) matrix.
@@ -121,7 +121,7 @@ class _InteriorPoint:
     @property
     def multiplier_magnitude(self) -> float:
         """The size of the multipliers, which grows without bound if the problem is infeasible."""
-        return largest_entry(np.abs(self.rows.free), self.products / self.inequalities)
+        return largest_entry(np.abs(self.shared.free), self.products / self.inequalities)
 
     def _own_price(self, price: Array) -> Array:
         return np.asarray(self.weights @ price.reshape(len(self.weights), -1))
@@ -143,48 +143,49 @@ class _InteriorPoint:
 
         The agent bids a linear demand curve, and receives the price change that clears all bids.
         """
-        own = self.own
-        rows = self.rows
+        private = self.private
+        shared = self.shared
         task = self.task
-        price, use = self._own_price(rows.free), own.program.use(own.z)
-        own.linearise(price)
-        self.sides[:, 0] = own.right_side(-own.s * own.m, residuals=True)
-        solved = own.solve(self.sides)
+        price, use = self._own_price(shared.free), private.program.use(private.z)
+        private.linearise(price)
+        self.sides[:, 0] = private.right_side(-private.s * private.m, residuals=True)
+        solved = private.solve(self.sides)
         self.prediction, self.response = solved[:, 0], solved[:, 1:]
-        slopes, entries = self.active_use @ self.response[: len(own.z)], np.zeros(len(self.bid_entries))
+        slopes, entries = self.active_use @ self.response[: len(private.z)], np.zeros(len(self.bid_entries))
         entries[self.bid_entries] = (slopes + slopes.T)[self.triangle]
-        spent = abs(own.program.cost(own.z)) + np.abs(price) @ np.abs(use)
+        spent = abs(private.program.cost(private.z)) + np.abs(price) @ np.abs(use)
         peak = self.largest_coefficient * largest_entry(np.abs(use))
         bid = [
             np.outer(self.weights, use).ravel(),
-            np.array([own.s @ own.m, own.residual_gap, spent, peak]),
+            np.array([private.s @ private.m, private.residual_gap, spent, peak]),
             self._load_change(self.prediction),
             self.pair_factors * entries,
         ]
         (load, totals, self.move), (violation,) = yield TreeAggregation(
-            bid, [own.violation], self._solve_price_changes, [term.shape for term in bid[:3]]
+            bid, [private.violation], self._solve_price_changes, [term.shape for term in bid[:3]]
         )
-        rows.linearise(load)
+        shared.linearise(load)
         products, residual_gap, turnover, used = totals.tolist()
-        self.products: float = products + float((rows.s * rows.m).sum())
-        self.turnover = max(turnover, 1.0 if task.soft else self.units.least_turnover / self.money)
-        violation = max(violation, rows.max_relative_violation(self.row_size))
+        self.products: float = products + float((shared.s * shared.m).sum())
+        self.turnover = max(turnover, 1.0 if task.soft else self.scales.least_turnover / self.money)
+        violation = max(violation, shared.max_relative_violation(self.row_size))
         self.feasible = violation <= FEASIBILITY_TOLERANCE
-        gap, allowed = self.products + residual_gap + rows.residual_gap, self.tolerance * self.turnover
+        gap, allowed = self.products + residual_gap + shared.residual_gap, self.tolerance * self.turnover
         task.observe(use, max(gap / self.turnover, violation))
         return PriceSearchState(
-            z=own.z,
-            price=rows.free.reshape(-1, len(use)) * self.money / self.unit,
+            z=private.z,
+            price=shared.free.reshape(-1, len(use)) * self.money / self.unit,
             load=load.reshape(-1, len(use)) * self.unit,
-            size=self.units.size,
+            size=self.scales.size,
             status="optimal" if self.feasible and gap <= allowed else "stalled",
             steps=step,
             gap=gap * self.money,
             turnover=self.turnover * self.money,
-            least_turnover=self.units.least_turnover,
-            used=max(used, self.units.resolution),
+            least_turnover=self.scales.least_turnover,
+            used=max(used, self.scales.resolution),
             verified=bool(
-                own.violation <= FEASIBILITY_TOLERANCE and own.s @ own.m + own.residual_gap <= allowed
+                private.violation <= FEASIBILITY_TOLERANCE
+                and private.s @ private.m + private.residual_gap <= allowed
             ),
         )
 
@@ -193,41 +194,54 @@ class _InteriorPoint:
         solve it. Only the root of the spanning tree calls this.
         """
         load, totals, change, slopes = sums
-        rows, (limits, periods) = self.rows, self.task.limits.lower.shape
-        rows.linearise(load)
+        shared, (limits, periods) = self.shared, self.task.limits.lower.shape
+        shared.linearise(load)
         blocks, block = np.zeros((limits, periods, limits, periods)), np.zeros((periods, periods))
         triangle = _upper_triangle(periods)
         for first, second, values in zip(*self.pairs, slopes, strict=True):
             block[triangle] = block.T[triangle] = values
             blocks[first, :, second] = blocks[second, :, first] = block
         matrix = blocks.reshape(len(load), len(load))
-        self.system = matrix + np.diag(rows.slope + RIDGE + 1e-15 * matrix.diagonal())
+        self.system = matrix + np.diag(shared.slope + RIDGE + 1e-15 * matrix.diagonal())
         return [
             load,
             totals,
-            solve_linear_or_nan(self.system, change + rows.right_side(-rows.s * rows.m, residuals=True)),
+            solve_linear_or_nan(
+                self.system, change + shared.right_side(-shared.s * shared.m, residuals=True)
+            ),
         ]
 
     def run_corrector(self) -> Generator[TreeAggregation, AggregationReply, None]:
         """Run Mehrotra's corrector: add second-order and centring terms to the predicted direction, and move
         along the result.
         """
-        own, rows = self.own, self.rows
-        private = own.direction(self.prediction + self._response_to_price_change(self.move), -own.s * own.m)
-        shared = rows.direction(self.move, -rows.s * rows.m)
-        right = np.array([own.right_side(-private.s * private.m), own.right_side(1.0)]).T
-        corrections = own.solve(right)
+        private, shared = self.private, self.shared
+        private_prediction = private.direction(
+            self.prediction + self._response_to_price_change(self.move), -private.s * private.m
+        )
+        shared_prediction = shared.direction(self.move, -shared.s * shared.m)
+        right = np.array(
+            [private.right_side(-private_prediction.s * private_prediction.m), private.right_side(1.0)]
+        ).T
+        corrections = private.solve(right)
 
         def clear_corrections(sums: list[Array]) -> list[Array]:
-            sides = np.column_stack([rows.right_side(-shared.s * shared.m), rows.right_side(rows.weight)])
+            sides = np.column_stack(
+                [
+                    shared.right_side(-shared_prediction.s * shared_prediction.m),
+                    shared.right_side(shared.weight),
+                ]
+            )
             return [sums[0], solve_linear_or_nan(self.system, sums[1] + sides)]
 
         changes = self._load_change(corrections)
         (terms, moves), (inverse,) = yield TreeAggregation(
-            [own.gap_coefficients(private), changes], [own.inverse_max_step(private)], clear_corrections
+            [private.gap_coefficients(private_prediction), changes],
+            [private.inverse_max_step(private_prediction)],
+            clear_corrections,
         )
-        length = 1 / max(1.0, inverse, rows.inverse_max_step(shared))
-        linear, square = terms + rows.gap_coefficients(shared)
+        length = 1 / max(1.0, inverse, shared.inverse_max_step(shared_prediction))
+        linear, square = terms + shared.gap_coefficients(shared_prediction)
         ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
         # Once the iterate is feasible, put a lower bound on the target for the complementarity gap. Applying
         # that bound earlier would stall the method on problems whose feasible set has no interior.
@@ -235,19 +249,26 @@ class _InteriorPoint:
         centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
 
         candidates = []
-        own_target, shared_target = centre - own.s * own.m, centre * rows.weight - rows.s * rows.m
+        private_target, shared_target = (
+            centre - private.s * private.m,
+            centre * shared.weight - shared.s * shared.m,
+        )
         # Compute two candidate directions. One applies the full second-order correction, and the other scales
         # that correction by the predictor's step length.
         for weight in (1.0, length):
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
             solution = self.prediction + corrections @ [weight, centre] + self._response_to_price_change(move)
-            private_direction = own.direction(solution, own_target - weight * private.s * private.m)
-            shared_direction = rows.direction(move, shared_target - weight * shared.s * shared.m)
+            private_direction = private.direction(
+                solution, private_target - weight * private_prediction.s * private_prediction.m
+            )
+            shared_direction = shared.direction(
+                move, shared_target - weight * shared_prediction.s * shared_prediction.m
+            )
             candidates.append((private_direction, shared_direction))
         _, inverses = yield TreeAggregation(
-            maxima=[max(own.inverse_max_step(a), rows.inverse_max_step(b)) for a, b in candidates]
+            maxima=[max(private.inverse_max_step(a), shared.inverse_max_step(b)) for a, b in candidates]
         )
         lengths = [0.99 / max(0.99, inverse) for inverse in inverses]
         best = int(lengths[1] > lengths[0])
-        own.advance(candidates[best][0], lengths[best])
-        rows.advance(candidates[best][1], lengths[best])
+        private.advance(candidates[best][0], lengths[best])
+        shared.advance(candidates[best][1], lengths[best])

@@ -112,17 +112,17 @@ class PriceSearchTask:
     agent: str = ""
 
     @classmethod
-    def from_input(cls, rules: ClearingRules, private: ClearingInput) -> PriceSearchTask:
+    def from_input(cls, rules: ClearingRules, private_input: ClearingInput) -> PriceSearchTask:
         """Build the task from the public rules and an agent's private input."""
         limits, stopping = SharedLimits.from_rules(rules), rules["stopping"]
-        coefficients = np.array([private["coefficients"].get(name, 0.0) for name in limits.names])
+        coefficients = np.array([private_input["coefficients"].get(name, 0.0) for name in limits.names])
         return cls(
-            build_device_program(private),
+            build_device_program(private_input),
             coefficients,
             limits,
             stopping["tolerance"],
             stopping.get("max_rounds"),
-            private=None if private.get("search_only") else private,
+            private=None if private_input.get("search_only") else private_input,
             masked=MASKED_SUMS in rules,
         )
 

@@ -58,9 +58,9 @@ def clear_with_vcg(config: AgentConfig, resume: None = None) -> Protocol:
     return replace_tax(market, (yield from settle_taxes(tree, config.agent, tax, config.rules["payments"])))
 
 
-def list_endowment_weights(task: PriceSearchTask, private: ClearingInput) -> Array:
+def list_endowment_weights(task: PriceSearchTask, private_input: ClearingInput) -> Array:
     """Return an agent's weight in each limit. Its endowment is that weight's fraction of all weights."""
-    fractions = private.get("endowments", {})
+    fractions = private_input.get("endowments", {})
     members = zip(task.limits.names, task.coefficients != 0, strict=True)
     return np.array([fractions.get(name, float(member)) for name, member in members])
 
@@ -89,9 +89,11 @@ def _trade_without_each(
     config: AgentConfig, task: PriceSearchTask
 ) -> Generator[Say, Heard, tuple[ConvergecastResult, dict[AgentId, float | None]]]:
     """Return the tree, and this agent's payoff from trading at the prices without each agent."""
-    me, private = config.agent, typed_input(config.private)
+    me, private_input = config.agent, typed_input(config.private)
     agents, tree = yield from discover_agents_and_tree(me)
-    weights_and_membership = np.concatenate([list_endowment_weights(task, private), task.coefficients != 0])
+    weights_and_membership = np.concatenate(
+        [list_endowment_weights(task, private_input), task.coefficients != 0]
+    )
     rows = {
         i: row.reshape(2, -1)
         for i, row in (yield from share_with_all(tree, agents, me, weights_and_membership)).items()
@@ -99,18 +101,18 @@ def _trade_without_each(
     endowments = compute_endowments({i: row[0] for i, row in rows.items()})
     members = sum(row[1] for row in rows.values())
     tolerance = task.tolerance
-    if private["rule"] == "newton":
+    if private_input["rule"] == "newton":
         tolerance = min(tolerance, max(_NEWTON_TOLERANCE_FACTOR * tolerance, _FINEST_TOLERANCE))
     with single_threaded_blas():
-        idle = build_device_program({**private, "device": {"device": "load", "power": 0.0}})
+        idle = build_device_program({**private_input, "device": {"device": "load", "power": 0.0}})
         program, _ = task.program.normalise()
 
     def trade_without(absent: AgentId) -> Generator[Say, Heard, float | None]:
         limits = shrink_limits(task.limits, endowments[absent], members - rows[absent][1])
         reduced = replace(task, program=idle if absent == me else task.program, limits=limits)
-        cap = config.rules["price_cap"] * private["hours"]
+        cap = config.rules["price_cap"] * private_input["hours"]
         price = yield from _find_capped_prices(
-            tree, replace(reduced, tolerance=tolerance), private["rule"], cap
+            tree, replace(reduced, tolerance=tolerance), private_input["rule"], cap
         )
         if price is None or absent == me:
             return None if price is None else 0.0

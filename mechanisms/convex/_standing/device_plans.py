@@ -118,7 +118,7 @@ class DevicePlan:
 
 
 def plan_device(
-    private: Mapping[str, Any],
+    private_input: Mapping[str, Any],
     horizon: Horizon,
     grants: GrantedLimits | None,
     memory: Mapping[str, Any] | None,
@@ -127,27 +127,27 @@ def plan_device(
     power limits (``grants``). If ``grants`` is None, the state that the owner reported is used.
 
     Args:
-        private: the checked input, with the keys ``device`` and ``times``.
+        private_input: the checked input, with the keys ``device`` and ``times``.
     """
-    kind = private["device"]["device"]
+    kind = private_input["device"]["device"]
     if kind == "vehicle":
-        return _plan_vehicle(private, horizon, grants, memory)
+        return _plan_vehicle(private_input, horizon, grants, memory)
     if kind == "heat-pump" and grants is not None:
-        return _plan_heat_pump(private, horizon, grants, memory)
+        return _plan_heat_pump(private_input, horizon, grants, memory)
     if kind == "load" and grants is not None:
         # A higher limit takes effect only after a delay (the guard time). A fixed load cannot wait, so it
         # requests each increase one period early. Shares are granted in multiples of a rounding unit, so each
         # request is rounded up to such a multiple.
         longer = replace(horizon, periods=horizon.periods + 1)
-        power = broadcast_to_vector(longer.sample_profile(private["device"]["power"]), longer.periods)
+        power = broadcast_to_vector(longer.sample_profile(private_input["device"]["power"]), longer.periods)
         power = np.maximum(power[:-1], power[1:])
         power = np.max([np.ceil(np.round(power / step, 6)) * step for step in grants.steps], axis=0)
         return DevicePlan({"device": "load", "power": power.tolist()}, float(power[0]))
-    return DevicePlan({key: horizon.sample_profile(value) for key, value in private["device"].items()})
+    return DevicePlan({key: horizon.sample_profile(value) for key, value in private_input["device"].items()})
 
 
 def _latest_known_state(
-    private: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
+    private_input: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
 ) -> tuple[float, Horizon, dict[str, Any]]:
     """Look up the newest known value of the device's state variable ``key``. Return that value, the
     intervals that have passed since it was valid, and the start of a record to save for the next decision.
@@ -155,9 +155,12 @@ def _latest_known_state(
     The value saved in ``memory`` is used unless the owner has reported a different state since then. Moving a
     departure that still lies ahead is no such report.
     """
-    report = hash_json_data(key, private["device"][key], private["times"])
+    report = hash_json_data(key, private_input["device"][key], private_input["times"])
     reading = hash_json_data(
-        key, private["device"][key], private["times"].get("arrive"), private["times"].get("measured")
+        key,
+        private_input["device"][key],
+        private_input["times"].get("arrive"),
+        private_input["times"].get("measured"),
     )
     # An input takes effect up to two intervals after it was sent.
     if memory is not None and (
@@ -165,28 +168,28 @@ def _latest_known_state(
         or (memory.get("reading") == reading and memory.get("until", -math.inf) >= horizon.first - 1)
     ):
         state, elapsed = memory["state"], horizon.first - memory["number"]
-    elif "measured" in private["times"]:
+    elif "measured" in private_input["times"]:
         state, elapsed = (
-            private["device"][key],
-            math.floor(-horizon.periods_until(private["times"]["measured"])),
+            private_input["device"][key],
+            math.floor(-horizon.periods_until(private_input["times"]["measured"])),
         )
     else:
         # Assume that the state is one interval old, because each decision is made one interval before it
         # takes effect.
-        state, elapsed = private["device"][key], 1
+        state, elapsed = private_input["device"][key], 1
     elapsed = min(max(elapsed, 0), _MAX_GAP_INTERVALS)
     past = replace(horizon, first=horizon.first - elapsed, periods=elapsed)
     return state, past, {"report": report, "reading": reading, "number": horizon.first}
 
 
 def _plan_vehicle(
-    private: Mapping[str, Any],
+    private_input: Mapping[str, Any],
     horizon: Horizon,
     grants: GrantedLimits | None,
     memory: Mapping[str, Any] | None,
 ) -> DevicePlan:
-    device = private["device"]
-    times = private["times"]
+    device = private_input["device"]
+    times = private_input["times"]
     periods = horizon.periods
     energy = device["energy"]
     power = device["power"]
@@ -203,7 +206,7 @@ def _plan_vehicle(
     )
     min_power, earlier = device.get("min_power", 0.0), memory or {}
     if grants is not None:
-        energy, past, memory = _latest_known_state(private, "energy", horizon, memory)
+        energy, past, memory = _latest_known_state(private_input, "energy", horizon, memory)
         offsets = np.arange(-past.periods, 0)
         charged = grants.mean_power(past, power, min_power)[(arrive <= offsets) & (offsets < depart)]
         memory["state"] = energy = max(0.0, energy - gain * math.fsum(charged))
@@ -331,9 +334,12 @@ def _model_delayed_charging(
 
 
 def _plan_heat_pump(
-    private: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits, memory: Mapping[str, Any] | None
+    private_input: Mapping[str, Any],
+    horizon: Horizon,
+    grants: GrantedLimits,
+    memory: Mapping[str, Any] | None,
 ) -> DevicePlan:
-    device, power = private["device"], private["device"]["power"]
+    device, power = private_input["device"], private_input["device"]["power"]
     retained = math.exp(-horizon.hours / (device["resistance"] * device["capacitance"]))
     warming = (1 - retained) * device["resistance"] * device["cop"]
 
@@ -346,7 +352,7 @@ def _plan_heat_pump(
             for key in ("outside", "low", "high")
         ]
 
-    start, past, memory = _latest_known_state(private, "start", horizon, memory)
+    start, past, memory = _latest_known_state(private_input, "start", horizon, memory)
     outside, _, high = sample(past)
     for k, granted in enumerate(grants.mean_power(past, power).tolist()):
         unheated = cool(start, outside[k])

@@ -120,20 +120,20 @@ def _restrict_constraint(parameters: ConstraintParameters, present: Collection[s
     }
 
 
-def _restrict_relayed_link(parameters: RelayedLink, present: Collection[str]) -> RelayedLink:
+def _restrict_relayed_link(link: RelayedLink, present: Collection[str]) -> RelayedLink:
     """Remove absent agents from the description of a link whose messages this agent only forwards.
 
     The relay must derive the same member list as the members do, because the first member is the tree's root.
     """
     kept: RelayedLink = {
-        **parameters,
-        "relays": _present_ids(parameters["relays"], present),
-        "members": _present_ids(parameters["members"], present),
+        **link,
+        "relays": _present_ids(link["relays"], present),
+        "members": _present_ids(link["members"], present),
     }
-    if "users" in parameters:
-        kept["users"] = _present_ids(parameters["users"], present)
-        kept["groups"], carriers = _constraint_participants(kept["users"], parameters["groups"], present)
-        kept["members"] = _present_ids(parameters["members"], carriers)
+    if "users" in link:
+        kept["users"] = _present_ids(link["users"], present)
+        kept["groups"], carriers = _constraint_participants(kept["users"], link["groups"], present)
+        kept["members"] = _present_ids(link["members"], carriers)
     return kept
 
 

@@ -147,22 +147,22 @@ class ConstraintPrice:
         self.price = self._before = dynamics.start if start is None else start
         self.announced = self.price
         self._counter, self.busy = 1.0, True
-        self._guard = StepSizeSafeguard(dynamics.kappa)
+        self._safeguard = StepSizeSafeguard(dynamics.kappa)
         self._load: float | None = None
 
     def state(self) -> ConstraintPriceState:
         """Return the price and its momentum and step-size state as plain values, for a snapshot."""
-        guard = self._guard
-        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
-        rest = (guard.kappa, best, guard.since, self._load)
-        return (self.price, self._before, self._counter, self.busy, *rest)
+        safeguard = self._safeguard
+        best = safeguard.best if math.isfinite(safeguard.best) else -1.0  # snapshots cannot contain infinity
+        safeguard_and_load = (safeguard.kappa, best, safeguard.since, self._load)
+        return (self.price, self._before, self._counter, self.busy, *safeguard_and_load)
 
     def restore(self, state: ConstraintPriceState) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
         self.price, self._before, self._counter, self.busy, kappa, best, since, self._load = state
-        self._guard.kappa = kappa
-        self._guard.best = best if best >= 0 else math.inf
-        self._guard.since = since
+        self._safeguard.kappa = kappa
+        self._safeguard.best = best if best >= 0 else math.inf
+        self._safeguard.since = since
 
     def switch_rule(self, dynamics: PriceDynamics) -> None:
         """Switch to another price rule and reset the momentum."""
@@ -207,7 +207,7 @@ class ConstraintPrice:
         if self._dynamics.gamma is not None:
             step = self._dynamics.gamma
         elif self._dynamics.is_fast_rule:
-            step = self._guard.kappa / max(shared, alone)
+            step = self._safeguard.kappa / max(shared, alone)
         else:
             step = self._dynamics.kappa / shared
         new = max(0.0, z + step * excess)
@@ -217,7 +217,7 @@ class ConstraintPrice:
                 self._counter = 1.0
             if excess > 0.0 or z > 0.0:
                 drifting = self._dynamics.corners and (new - self.price) * (self.price - self._before) >= 0.0
-                stalled = self._guard.detect_stall(
+                stalled = self._safeguard.detect_stall(
                     residual, EXCESS_DEMAND_NOISE * max(self._capacity, abs(load)), _drifting=drifting
                 )
                 self._counter = 1.0 if stalled else self._counter

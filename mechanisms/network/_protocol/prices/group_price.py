@@ -47,7 +47,7 @@ class OffsetPrices:
         self._offsets = dict.fromkeys(self._members, 0.0)
         self._before = dict(self._offsets)
         self._counter = 1.0
-        self._guard = StepSizeSafeguard(dynamics.kappa)
+        self._safeguard = StepSizeSafeguard(dynamics.kappa)
         self._demands: Mapping[AgentId, float] | None = None
         self.announced: Mapping[AgentId, float] = dict(self._offsets)
         self.pairs: tuple[float, ...] = (0.0,) * (len(self._members) - 1)
@@ -56,11 +56,11 @@ class OffsetPrices:
         """Return the members' price offsets, the momentum and the step size as plain values, for a
         snapshot.
         """
-        guard = self._guard
-        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
+        safeguard = self._safeguard
+        best = safeguard.best if math.isfinite(safeguard.best) else -1.0  # snapshots cannot contain infinity
         now, before = tuple(self._offsets.values()), tuple(self._before.values())
         demands = None if self._demands is None else tuple(self._demands[i] for i in self._members)
-        return (now, before, self._counter, guard.kappa, best, guard.since, demands)
+        return (now, before, self._counter, safeguard.kappa, best, safeguard.since, demands)
 
     def restore(self, state: OffsetState) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
@@ -68,9 +68,9 @@ class OffsetPrices:
         self._demands = None if demands is None else dict(zip(self._members, demands, strict=True))
         self._offsets = dict(zip(self._members, now, strict=True))
         self._before = dict(zip(self._members, before, strict=True))
-        self._guard.kappa = kappa
-        self._guard.best = best if best >= 0 else math.inf
-        self._guard.since = since
+        self._safeguard.kappa = kappa
+        self._safeguard.best = best if best >= 0 else math.inf
+        self._safeguard.since = since
 
     def switch_rule(self, dynamics: PriceDynamics) -> None:
         """Switch to another price rule and reset the momentum."""
@@ -125,7 +125,7 @@ class OffsetPrices:
         if self._dynamics.is_proved_rule:
             self._demands, demands = demands, extrapolate_one_step(demands, self._demands)
         w, fast = self.announced, self._dynamics.is_fast_rule
-        kappa = self._guard.kappa if fast else self._dynamics.kappa
+        kappa = self._safeguard.kappa if fast else self._dynamics.kappa
         g = {i: kappa / (counts[i] * spreads[i]) for i in self._members}
         mean = math.fsum(g[i] * demands[i] for i in self._members) / math.fsum(g.values())
         new = {i: w[i] + g[i] * (demands[i] - mean) for i in self._members}
@@ -133,7 +133,7 @@ class OffsetPrices:
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
             drifting = self._dynamics.corners and moves_in_same_direction(self._before, self._offsets, new)
-            stalled = self._guard.detect_stall(
+            stalled = self._safeguard.detect_stall(
                 residual, EXCESS_DEMAND_NOISE * max(map(abs, demands.values())), _drifting=drifting
             )
             if turned < 0.0 or stalled:

@@ -222,7 +222,7 @@ class InteriorPointSolver:
         """
         r1, r2, r3, r4 = residuals
         a = self._pairs.a
-        who = self._pairs.who
+        receiver = self._pairs.who
         group = self._pairs.group
         w = [p / u for p, u in zip(self.mu, self.u, strict=True)]
         v = [p / t for p, t in zip(self.price, self.t, strict=True)]
@@ -252,7 +252,9 @@ class InteriorPointSolver:
                         matrix[group[q]][group[p]] -= a[q] * w[q] * a[p] * w[p] / weight
         right = [
             r2[k]
-            + math.fsum(offset[q] + w[q] * a[q] * b[who[q]] / h[who[q]] for q in self._pairs.members[k])
+            + math.fsum(
+                offset[q] + w[q] * a[q] * b[receiver[q]] / h[receiver[q]] for q in self._pairs.members[k]
+            )
             - r6[number] / self.t[number]
             + v[number] * r4[number]
             for k, number in enumerate(self._pairs.link)
@@ -264,7 +266,7 @@ class InteriorPointSolver:
             (b[i] + math.fsum(a[q] * w[q] * dm[group[q]] for q in pairs)) / h[i]
             for i, pairs in enumerate(self._pairs.of)
         ]
-        du = [dm[group[q]] - a[q] * dx[who[q]] + r3[q] for q in range(len(a))]
+        du = [dm[group[q]] - a[q] * dx[receiver[q]] + r3[q] for q in range(len(a))]
         dmu = [offset[q] - w[q] * (du[q] - r3[q]) for q in range(len(a))]
         dt = [r4[k] - math.fsum(dm[j] for j in indices) for k, indices in enumerate(self._pairs.groups)]
         dprice = [r / t - f * d for r, t, f, d in zip(r6, self.t, v, dt, strict=True)]

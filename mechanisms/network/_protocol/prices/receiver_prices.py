@@ -106,16 +106,16 @@ class MulticastLinkPrices:
         self._before = dict(self.prices)
         self.announced = dict(self.prices)
         self._counter, self.busy = 1.0, True
-        self._guard = StepSizeSafeguard(dynamics.kappa)
+        self._safeguard = StepSizeSafeguard(dynamics.kappa)
         self._loads: Mapping[str, float] | None = None
 
     def state(self) -> ReceiverPriceState:
         """Return the prices and their momentum and step-size state as plain values, for a snapshot."""
-        guard = self._guard
-        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
+        safeguard = self._safeguard
+        best = safeguard.best if math.isfinite(safeguard.best) else -1.0  # snapshots cannot contain infinity
         prices, before = tuple(self.prices.values()), tuple(self._before.values())
         loads = None if self._loads is None else tuple(self._loads[i] for i in self._members)
-        return (prices, before, self._counter, self.busy, guard.kappa, best, guard.since, loads)
+        return (prices, before, self._counter, self.busy, safeguard.kappa, best, safeguard.since, loads)
 
     def restore(self, state: ReceiverPriceState) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
@@ -123,9 +123,9 @@ class MulticastLinkPrices:
         self._loads = None if loads is None else dict(zip(self._members, loads, strict=True))
         self.prices = dict(zip(self._members, prices, strict=True))
         self._before = dict(zip(self._members, before, strict=True))
-        self._guard.kappa = kappa
-        self._guard.best = best if best >= 0 else math.inf
-        self._guard.since = since
+        self._safeguard.kappa = kappa
+        self._safeguard.best = best if best >= 0 else math.inf
+        self._safeguard.since = since
 
     def switch_rule(self, dynamics: PriceDynamics) -> None:
         """Switch to another price rule and reset the momentum."""
@@ -176,7 +176,7 @@ class MulticastLinkPrices:
         if self._dynamics.gamma is not None:
             scales = dict.fromkeys(self._members, self._dynamics.gamma)
         elif self._dynamics.is_fast_rule or self._dynamics.is_proved_rule:
-            kappa = self._guard.kappa if self._dynamics.is_fast_rule else self._dynamics.kappa
+            kappa = self._safeguard.kappa if self._dynamics.is_fast_rule else self._dynamics.kappa
             scales = {
                 i: kappa / (coefficients[i] * max(counts[i], coefficients[i]) * spreads[i])
                 for i in self._members
@@ -208,7 +208,7 @@ class MulticastLinkPrices:
                 self._counter = 1.0
             if excess > 0.0 or any(z.values()):
                 drifting = self._dynamics.corners and moves_in_same_direction(self._before, self.prices, new)
-                stalled = self._guard.detect_stall(
+                stalled = self._safeguard.detect_stall(
                     residual, EXCESS_DEMAND_NOISE * self._capacity, _drifting=drifting
                 )
                 self._counter = 1.0 if stalled else self._counter
