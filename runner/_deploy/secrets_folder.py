@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import shutil
 import tempfile
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,49 +13,48 @@ from vicinal.broker._system.portability import O_BINARY, change_owner, is_posix
 from vicinal.runner._deploy.project_writer import foreign_file_error, list_files
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
 SECRETS_FOLDER = "secrets"
 # The names of the generated files, one in each line. Copies of the user's modules can have any name.
 INDEX_FILE = ".generated"
-# Versions before 0.6 wrote no index. Their files had these names, except for the copies of the user's modules
-# and data, which the project's main file lists.
-_FORMER_FILES = (
-    *("agent-*.json", "host-*.json", "recorder.json", "scenario.json", "ca.pem"),
-    *("broker.pem", "broker-key.pem", "broker-acl", "broker-passwords", "broker-users.conf"),
-    *("recorder.pem", "recorder-key.pem", "guest.pem", "guest-key.pem", "guest-acl", "guest-password*"),
-)
+# Versions before 0.6 wrote no index, but always this file.
+_RECORDER_FILE = "recorder.json"
 # On Windows, a read-only file is no more private, and cannot be deleted by the next generation.
 _SECRET_MODE = 0o400 if is_posix() else 0o600
 
 
-def refuse_foreign_secrets(main_file: Path, command: str) -> None:
-    """Raise ``UserError`` if replacing the folder would delete a file that vicinal did not generate.
-
-    Args:
-        main_file: the project's ``compose.yaml`` or ``kustomization.yaml``, which need not exist yet.
-    """
-    folder = main_file.with_name(SECRETS_FOLDER)
+def refuse_foreign_secrets(out: Path, command: str) -> None:
+    """Raise ``UserError`` if replacing the folder would delete a file that vicinal did not generate."""
+    folder = out / SECRETS_FOLDER
     if folder.is_symlink() or folder.is_file():
         raise foreign_file_error(folder, command)
-    present = list_files(folder)
-    if foreign := sorted(present - _select_generated_files(present, main_file)):
+    if _is_from_earlier_version(folder):
+        return
+    index = folder / INDEX_FILE
+    generated = index.read_text("utf-8", "replace").splitlines() if index.exists() else []
+    if foreign := sorted(list_files(folder) - {INDEX_FILE, *generated}):
         raise foreign_file_error(folder / foreign[0], command)
 
 
-def _select_generated_files(present: set[str], main_file: Path) -> set[str]:
-    """Return those of the folder's files that an earlier generation wrote."""
-    if INDEX_FILE in present:
-        index = main_file.with_name(SECRETS_FOLDER) / INDEX_FILE
-        return {INDEX_FILE, *index.read_text("utf-8", "replace").splitlines()}
-    if not main_file.exists() or "recorder.json" not in present:
-        return set()
-    listing = main_file.read_text("utf-8", "replace")
-    return {
-        name
-        for name in present
-        if f"{SECRETS_FOLDER}/{name}" in listing or any(fnmatchcase(name, known) for known in _FORMER_FILES)
-    }
+def _is_from_earlier_version(folder: Path) -> bool:
+    return (folder / _RECORDER_FILE).exists() and not (folder / INDEX_FILE).exists()
+
+
+def _set_aside(folder: Path, names: Collection[str]) -> None:
+    """Move files that may be the user's into a new private folder beside ``folder``, which Git ignores."""
+    backup = Path(tempfile.mkdtemp(prefix="former-secrets-", dir=folder.parent))
+    (backup / ".gitignore").write_text("*\n")
+    for name in names:
+        destination = backup / SECRETS_FOLDER / name
+        destination.parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).rename(destination)
+    logging.getLogger("vicinal").warning(
+        "%s: moved %s, which the project does not use, to %s; delete that folder unless you need them",
+        folder,
+        ", ".join(sorted(names)),
+        backup,
+    )
 
 
 def replace_secrets_directory(out: Path, files: Mapping[str, bytes], owner: tuple[int, int]) -> None:
@@ -63,14 +62,16 @@ def replace_secrets_directory(out: Path, files: Mapping[str, bytes], owner: tupl
     clients from connecting to the broker.
     """
     index = "".join(f"{name}\n" for name in sorted(files)).encode()
-    made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
+    staging = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
     try:
-        write_private_files(made, {**files, INDEX_FILE: index}, owner)
+        write_private_files(staging, {**files, INDEX_FILE: index}, owner)
         folder = out / SECRETS_FOLDER
+        if _is_from_earlier_version(folder) and (unused := list_files(folder) - files.keys()):
+            _set_aside(folder, unused)
         shutil.rmtree(folder, ignore_errors=True)
-        made.rename(folder)
+        staging.rename(folder)
     finally:
-        shutil.rmtree(made, ignore_errors=True)
+        shutil.rmtree(staging, ignore_errors=True)
 
 
 def write_private_files(folder: Path, files: Mapping[str, bytes], owner: tuple[int, int]) -> None:

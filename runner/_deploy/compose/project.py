@@ -134,7 +134,7 @@ def write_project(
     public_files = _collect_public_files(wishes, plan, text, user=f"{owner[0]}:{owner[1]}", run=run)
     try:
         public_files.refuse_foreign_files(out)
-        refuse_foreign_secrets(out / "compose.yaml", "compose")
+        refuse_foreign_secrets(out, "compose")
         _refuse_foreign_folders(out)
         build_context.refuse_foreign_context(out, context)
         out.mkdir(parents=True, exist_ok=True)

@@ -134,7 +134,7 @@ def write_deployment(
     public_files = _collect_public_files(plan, documents, comment)
     try:
         public_files.refuse_foreign_files(out)
-        refuse_foreign_secrets(out / KUSTOMIZATION_FILE, "deploy")
+        refuse_foreign_secrets(out, "deploy")
         out.mkdir(parents=True, exist_ok=True)
         replace_secrets_directory(out, files, current_owner())
         public_files.write(out)

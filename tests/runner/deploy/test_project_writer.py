@@ -86,7 +86,7 @@ def test_a_project_of_an_earlier_version_is_regenerated(generate, command, tmp_p
 
 
 @pytest.mark.parametrize("command", [COMPOSE, DEPLOY])
-def test_an_earlier_version_s_secrets_are_told_from_the_user_s(command, tmp_path, capsys):
+def test_an_earlier_version_s_secrets_folder_loses_no_file_of_the_user_s(command, tmp_path, caplog):
     (tmp_path / "own.py").write_text("def greet(config):\n    yield\n")
     (tmp_path / "own.toml").write_text(
         'topology.edges = [["a", "b"]]\nmechanism = { name = "protocol", function = "own:greet" }\n'
@@ -100,4 +100,10 @@ def test_an_earlier_version_s_secrets_are_told_from_the_user_s(command, tmp_path
         assert generate(command) == 0
         (project / "secrets" / INDEX_FILE).unlink()
     assert (project / "secrets/own.py").exists()
-    assert_refused_without_writing(generate, command, project / "secrets/token", project, capsys)
+    assert not list(project.glob("former-secrets-*"))
+    (project / "secrets/ca").write_text("mine")
+    assert generate(command) == 0
+    (backup,) = project.glob("former-secrets-*")
+    assert read_files(backup) == {backup / ".gitignore": b"*\n", backup / "secrets/ca": b"mine"}
+    assert backup.stat().st_mode & 0o777 == 0o700
+    assert f"moved ca, which the project does not use, to {backup}" in caplog.text
