@@ -5,6 +5,7 @@ with them.
 from __future__ import annotations
 
 import asyncio
+import time
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
@@ -27,6 +28,8 @@ LEAVE_TIMEOUT = 6.0
 # acknowledgements for that process. Nothing is lost: its agents retransmit the telemetry, and the recorder
 # acknowledges it again.
 MAX_SEND_BUFFER = 1 << 20
+# Seconds for which a host's imports are no stall. After that, the ordinary limit ends a host that hangs.
+MAX_START_SECONDS = 60.0
 
 ControlMessage = dict[str, Any]
 
@@ -71,6 +74,7 @@ class HostProcesses:
         self._readers: dict[int, asyncio.Task[None]] = {}
         self._unsent: dict[int, list[bytes]] = {}  # the messages for hosts that have yet to connect
         self._starting = set(range(count))
+        self._last_start = time.monotonic()
         self._closing = False
 
     async def start(self) -> None:
@@ -94,11 +98,12 @@ class HostProcesses:
             self._writers.pop(host).close()
         self._unsent[host] = []
         self._starting.add(host)
+        self._last_start = time.monotonic()
         await self._launcher.start_hosts([host])
 
     def are_starting(self) -> bool:
-        """Return whether a host, perhaps a restarted one, is not yet ready for its start message."""
-        return bool(self._starting)
+        """Return whether a host that was recently started or restarted is not yet ready."""
+        return bool(self._starting) and time.monotonic() < self._last_start + MAX_START_SECONDS
 
     def send(self, host: int, message: ControlMessage, *, if_room: bool = False) -> None:
         """Send a message to a host, unless the host has exited.

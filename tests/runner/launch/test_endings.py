@@ -304,7 +304,7 @@ async def test_failing_protocol_is_named_with_agent_round_and_cause(broken, host
 
 @pytest.mark.extended("starts real processes")
 async def test_protocol_that_fails_before_its_first_message_is_named(broken):
-    with pytest.raises(RunFailed, match=r"agent a0\d, round 0 .*LookupError: a0\d lost its notes"):
+    with pytest.raises(RunFailed, match=r"agent a0\d, round 0: LookupError: a0\d lost its notes"):
         await broken("raises_at_once")
 
 

@@ -17,7 +17,7 @@ import pytest
 from tests.runner.launch import table
 from vicinal.node._process.ticket import GREETING, LOOPBACK, SECRET_BYTES, connect_to_runner
 from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._launch import broker_run, entrance, fork_server, spawn_launcher
+from vicinal.runner._launch import broker_run, entrance, fork_server, host_processes, spawn_launcher
 from vicinal.runner._launch.host_processes import HostProcesses
 from vicinal.runner._launch.launch_state import LaunchState
 from vicinal.runner._launch.platform_support import uses_fork
@@ -146,6 +146,10 @@ async def test_imports_of_a_restarted_host_are_no_stall(monkeypatch):
         while not exits:  # noqa: ASYNC110  # filled by a callback
             await asyncio.sleep(0.01)
         await hosts.restart(0)
+        assert hosts.are_starting()
+        with monkeypatch.context() as patch:
+            patch.setattr(host_processes, "MAX_START_SECONDS", 0)
+            assert not hosts.are_starting()
         with pytest.raises(RunFailed, match="no progress"):
             await broker_run._wait_for_results(state, 0.01, cuts)
         assert 0 in hosts.pids
