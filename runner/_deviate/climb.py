@@ -7,7 +7,7 @@ import logging
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.interface._input_changes import collect_numbers, format_values
+from vicinal.interface._input_changes import collect_numbers, format_values, list_changes
 from vicinal.runner._deviate.cpu_limit import CutOff
 
 if TYPE_CHECKING:
@@ -249,7 +249,8 @@ class Climb:
         """Return the gain that rounding can explain. A declared bound may be far larger than any payoff."""
         if not self.uses_domain:
             return 0.0
-        return _ROUNDING_ULPS * math.ulp(max(map(abs, collect_numbers(entry)), default=0.0))
+        changed_numbers = collect_numbers(list_changes(self.start_entry, entry))
+        return _ROUNDING_ULPS * math.ulp(max(map(abs, changed_numbers), default=0.0))
 
     def _run(self, loaded: LoadedScenario, entry: object) -> Result | None:
         try:

@@ -32,7 +32,7 @@ class InputPart:
         is_finite: whether it can have no other value. For a list or record: no other length or keys.
         bounds: the smallest and the largest valid number, each None unless it is declared.
         in_record: whether it lies in a record, a tuple, or a list whose items differ in form.
-        is_union: whether its type has several members, such as ``float | None``.
+        is_union: whether its type has several members, such as ``float | None``, and is no finite choice.
         is_ranking: whether it is a list that holds no item twice in any true input, or an item of one.
     """
 
@@ -110,7 +110,8 @@ class DeclaredDomain:
     def _walk(self, part: InputPart, schema: InputSchema) -> Iterator[InputPart]:
         selected = schema.select(part.value)
         alternatives = schema.list_alternatives()
-        part = replace(part, is_union=len(alternatives) > 1)
+        is_finite = schema.list_all_members() is not None
+        part = replace(part, is_union=len(alternatives) > 1 and not is_finite)
         choices = [member for option in alternatives for member in option.list_members() or ()]
         if isinstance(part.value, bool) and not choices:
             yield replace(part, choices=(False, True), is_finite=True)
@@ -118,7 +119,6 @@ class DeclaredDomain:
         for alternative in alternatives:
             if alternative != selected and alternative.list_members() is None:
                 choices += self._list_examples(part.place, schema, alternative)
-        is_finite = schema.list_all_members() is not None
         if not isinstance(part.value, list | dict) or selected.list_members() is not None:
             yield replace(part, choices=tuple(choices), is_finite=is_finite, bounds=selected.find_bounds())
             return

@@ -168,3 +168,24 @@ class Complements(Duel[dict[str, float]]):
 
     def utility(self, own, allocation):
         return allocation[0]
+
+
+class DatedBid(TypedDict):
+    bid: float
+    nanoseconds: Annotated[int, Interval(ge=17 * 10**17, le=17 * 10**17)]
+
+
+class FeeUnlessZero(Duel[DatedBid]):
+    def decide(self, agent, own, other):
+        return Allocation([0.0], 2.0 * (own["bid"] != 0))
+
+    def utility(self, own, allocation):
+        return 0.0
+
+
+class PrizeForLeaving(Duel[Literal[1, 2] | Literal["out"]]):
+    def decide(self, agent, own, other):
+        return Allocation([0.0], -float(own == "out"))
+
+    def utility(self, own, allocation):
+        return 0.0

@@ -113,6 +113,16 @@ def test_declared_bounds_are_tried_even_with_another_sign():
     assert found.reports == pytest.approx({"a": -7.5, "b": 900})
 
 
+@pytest.mark.parametrize(
+    ("mechanism", "private_input", "gain"),
+    [(declared.FeeUnlessZero, {"bid": 7.0, "nanoseconds": 17 * 10**17}, 2), (declared.PrizeForLeaving, 1, 1)],
+    ids=["beside a huge number", "in a union of literals"],
+)
+def test_a_gain_is_taken_neither_for_rounding_nor_for_a_role(mechanism, private_input, gain):
+    (finding,) = vicinal.search_false_inputs(load(mechanism, [private_input] * 2), ["a"])
+    assert (finding.pays, finding.gain) == (True, gain)
+
+
 def test_rounding_at_a_large_bound_is_no_gain():
     assert 1e12 + 5.4 - 1e12 > 5.4 + 2e-5
     assert not check(declared.Pivotal, [6.1, 5.4]).broken

@@ -59,8 +59,9 @@ class PrivateInputs(Environment):
         if problems := find_agent_entry_problems(_KEY, values, list(graph), "an input"):
             raise Invalid(*problems)
         mechanism = plugins.load_mechanism(spec.mechanism.name)
+        mechanism_class: type = type(mechanism)
         try:
-            adapter = _build_input_adapter(type(mechanism))
+            adapter = _build_input_adapter(mechanism_class)
         except (PydanticUserError, NameError) as error:  # NameError: an annotation cannot be resolved
             raise invalid(
                 "mechanism.name",
