@@ -71,23 +71,23 @@ def build_graph(
         _check_connected(graph, directed, "topology.file")
         return graph, directed
     else:
-        own = getattr(topology, "seed", None)
-        drawn = topology.generate(seed if own is None else own)
-        nodes, directed = numbered_agent_ids(drawn.number_of_nodes()), topology.is_directed
-        edges = [(nodes[a], nodes[b]) for a, b in drawn.edges]
+        generator_seed = getattr(topology, "seed", None)
+        generated = topology.generate(seed if generator_seed is None else generator_seed)
+        nodes, directed = numbered_agent_ids(generated.number_of_nodes()), topology.is_directed
+        edges = [(nodes[a], nodes[b]) for a, b in generated.edges]
         _check_nodes(nodes, "topology")
         key = "topology"
     graph = nx.DiGraph()
     if loops := sum(a == b for a, b in edges):
         graph.graph["notes"] = (f"{key}: {format_count(loops, 'self-loop')} dropped",)
         edges = [(a, b) for a, b in edges if a != b]
-    both = edges if directed else edges + [(b, a) for a, b in edges]
+    directed_edges = edges if directed else edges + [(b, a) for a, b in edges]
     if isinstance(topology, ExplicitTopology) and topology.labels:
         graph.graph["labels"] = {
             agent: replace_control_characters(label) for agent, label in topology.labels.items()
         }
     graph.add_nodes_from(sorted(nodes))
-    graph.add_edges_from(sorted(set(both)))
+    graph.add_edges_from(sorted(set(directed_edges)))
     _check_connected(graph, directed, key)
     return graph, directed
 
@@ -113,41 +113,41 @@ def _check_edges(nodes: list[str], edges: Edges) -> None:
     known, problems = set(nodes), list[Problem]()
     for k, (a, b) in enumerate(edges):
         if a not in known or b not in known:
-            strangers = sorted({a, b} - known)
-            names = " and ".join(map(format_for_error, strangers))
+            unknown_ids = sorted({a, b} - known)
+            names = " and ".join(map(format_for_error, unknown_ids))
             got = f"got {format_for_error([a, b])}, but {names} is not in topology.nodes"
-            expected = f"a pair of known ids{did_you_mean(strangers[0], known)}"
+            expected = f"a pair of known ids{did_you_mean(unknown_ids[0], known)}"
             problems.append(Problem(f"topology.edges[{k}]", got, expected))
     if problems:
         raise Invalid(*problems)
 
 
 def _check_labels(topology: ExplicitTopology) -> None:
-    if strangers := sorted(set(topology.labels) - set(topology.nodes)):
-        meant = did_you_mean(strangers[0], topology.nodes)
+    if unknown_ids := sorted(set(topology.labels) - set(topology.nodes)):
+        suggestion = did_you_mean(unknown_ids[0], topology.nodes)
         raise invalid(
             "topology.labels",
-            f"{format_for_error(strangers[0])} is not in topology.nodes",
-            f"known ids{meant}",
+            f"{format_for_error(unknown_ids[0])} is not in topology.nodes",
+            f"known ids{suggestion}",
         )
 
 
 def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
     first = next(iter(graph))
-    heard = nx.descendants(graph, first) | {first}
-    cut = [agent for agent in graph if agent not in heard]
+    senders = nx.descendants(graph, first) | {first}
+    non_senders = [agent for agent in graph if agent not in senders]
     if not directed:
-        if cut:
+        if non_senders:
             raise invalid(
                 key,
-                f"no path between {first} and {{{format_name_list(cut)}}}",
+                f"no path between {first} and {{{format_name_list(non_senders)}}}",
                 "a connected graph" + _HINTS.get(key, ""),
             )
         return
-    listeners = nx.ancestors(graph, first) | {first}
-    deaf = [agent for agent in graph if agent not in listeners]
-    if cut or deaf:
-        pair = (first, cut) if cut else (deaf[0], [first])
+    receivers = nx.ancestors(graph, first) | {first}
+    non_receivers = [agent for agent in graph if agent not in receivers]
+    if non_senders or non_receivers:
+        pair = (first, non_senders) if non_senders else (non_receivers[0], [first])
         raise invalid(
             key,
             f"messages from {{{format_name_list(pair[1])}}} never reach {pair[0]}",
@@ -160,7 +160,7 @@ def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, 
     """Read a graph file, and return the graph and whether it is directed. The graph's attribute ``labels``
     holds the agents' display names, and ``notes`` holds notices for the user.
     """
-    sheet = read_graph_file(
+    graph_data = read_graph_file(
         "topology",
         topology.file,
         folder,
@@ -169,23 +169,24 @@ def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, 
         columns=topology.columns,
         worksheet=topology.sheet,
     )
-    pairs, directed, notes = group_edges_by_pair(sheet, topology.directed)
-    called = unique_node_names(sheet, topology.names)
-    ids = made_ids(called.values())
-    agents = {node: ids[name] for node, name in called.items()}
+    pairs, directed, notes = group_edges_by_pair(graph_data, topology.directed)
+    node_names = unique_node_names(graph_data, topology.names)
+    ids = made_ids(node_names.values())
+    agents = {node: ids[name] for node, name in node_names.items()}
     edges = [(agents[a], agents[b]) for a, b in pairs]
     graph = nx.DiGraph()
     graph.add_nodes_from(sorted(agents.values()))
     graph.add_edges_from(sorted(edges if directed else [*edges, *((b, a) for a, b in edges)]))
     if topology.component == "largest" and graph:
         # Among components of equal size, choose the one with the smallest agent id.
-        piece = min(nx.strongly_connected_components(graph), key=lambda nodes: (-len(nodes), min(nodes)))
-        if left := len(graph) - len(piece):
-            notes.append(f"{format_count(left, 'node')} outside the largest component left out")
-            graph.remove_nodes_from([agent for agent in graph if agent not in piece])
-    texts = {
-        agents[node]: replace_control_characters(label or called[node]) for node, label in sheet.nodes.items()
+        component = min(nx.strongly_connected_components(graph), key=lambda nodes: (-len(nodes), min(nodes)))
+        if dropped_count := len(graph) - len(component):
+            notes.append(f"{format_count(dropped_count, 'node')} outside the largest component left out")
+            graph.remove_nodes_from([agent for agent in graph if agent not in component])
+    labels = {
+        agents[node]: replace_control_characters(label or node_names[node])
+        for node, label in graph_data.nodes.items()
     }
-    graph.graph["labels"] = {agent: texts[agent] for agent in graph if texts[agent] != agent}
-    graph.graph["notes"] = tuple(f"{topology.file}: {note}" for note in (*sheet.notes, *notes))
+    graph.graph["labels"] = {agent: labels[agent] for agent in graph if labels[agent] != agent}
+    graph.graph["notes"] = tuple(f"{topology.file}: {note}" for note in (*graph_data.notes, *notes))
     return graph, directed

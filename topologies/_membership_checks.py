@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 
 def departing_agents(events: Sequence[AnyEvent]) -> dict[str, str]:
     """Map each agent that the events remove permanently to ``left`` or ``died``."""
-    found: dict[str, str] = {}
+    departures: dict[str, str] = {}
     for event in events:
         if isinstance(event, LeaveEvent):
-            found.update(dict.fromkeys(event.agents, "left"))
+            departures.update(dict.fromkeys(event.agents, "left"))
         elif isinstance(event, CrashEvent) and event.downtime == math.inf:
             for agent in event.agents:
-                found.setdefault(agent, "died")
-    return found
+                departures.setdefault(agent, "died")
+    return departures
 
 
 def late_join_times(events: Sequence[AnyEvent]) -> dict[str, float]:
@@ -53,13 +53,15 @@ def check_membership_changes(
         raise Invalid(*problems)
 
 
-def check_rejoining(spec: Scenario, *, bundled: bool) -> None:
+def check_rejoining(scenario: Scenario, *, bundled: bool) -> None:
     """Raise ``Invalid`` if an agent is to rejoin without its state, but the protocol cannot allow that."""
-    if spec.recovery.on_state_loss != "rejoin":
+    if scenario.recovery.on_state_loss != "rejoin":
         return
     if bundled:
-        reason = f"mechanism.name = {format_for_error(spec.mechanism.name)} needs the state of every agent"
-    elif spec.synchrony.mode != "free":
+        reason = (
+            f"mechanism.name = {format_for_error(scenario.mechanism.name)} needs the state of every agent"
+        )
+    elif scenario.synchrony.mode != "free":
         reason = 'synchrony.mode = "rounds"'
     else:
         return
@@ -67,14 +69,14 @@ def check_rejoining(spec: Scenario, *, bundled: bool) -> None:
 
 
 def _find_membership_problems(
-    spec: Scenario, agents: Sequence[str], directed: bool, can: Collection[str]
+    scenario: Scenario, agents: Sequence[str], directed: bool, tolerated: Collection[str]
 ) -> Iterator[Problem]:
-    events = spec.faults.event if spec.faults is not None else ()
+    events = scenario.faults.event if scenario.faults is not None else ()
     leaving = departing_agents(events)
     # Async agents wait for nobody, and what they do about a missing neighbour is up to their own code.
-    independent = names_async_agents(spec.mechanism.name)
-    goes_on = independent or spec.recovery.on_down == "continue"
-    if (goes_on or leaving) and directed and not independent:
+    independent = names_async_agents(scenario.mechanism.name)
+    continues = independent or scenario.recovery.on_down == "continue"
+    if (continues or leaving) and directed and not independent:
         # Refuse to remove agents from a directed graph. A removal can break strong connectivity, and the
         # other agents could not detect that.
         yield Problem(
@@ -83,10 +85,10 @@ def _find_membership_problems(
             'false, because agents may be removed: recovery.on_down = "continue", a leave or a permanent '
             "crash",
         )
-    yield from _find_unsupported_departures(spec.mechanism.name, can, leaving, goes_on=goes_on)
+    yield from _find_unsupported_departures(scenario.mechanism.name, tolerated, leaving, continues=continues)
     joining: dict[str, float] = {}  # agent -> the time at which it joins
     for k, event in enumerate(events):
-        if isinstance(event, CrashEvent) and event.downtime == math.inf and not goes_on:
+        if isinstance(event, CrashEvent) and event.downtime == math.inf and not continues:
             yield Problem(
                 f"faults.event[{k}].down",
                 f"got {format_for_error(event.down)}",
@@ -108,18 +110,18 @@ def _find_membership_problems(
 
 
 def _find_unsupported_departures(
-    mechanism: str, can: Collection[str], leaving: Collection[str], *, goes_on: bool
+    mechanism: str, tolerated: Collection[str], leaving: Collection[str], *, continues: bool
 ) -> Iterator[Problem]:
-    """Yield the kinds of departure that the scenario has, and the mechanism's ``leaving`` (``can``) lacks."""
+    """Yield the kinds of departure in the scenario that are not among those that are ``tolerated``."""
     because = f"because mechanism.name = {format_for_error(mechanism)}"
-    if leaving and "leave" not in can:
+    if leaving and "leave" not in tolerated:
         got = f"{next(iter(leaving))} is removed permanently"
         yield Problem("faults.event", got, f"no leave or permanent crash, {because}")
-    if goes_on and "silence" not in can:
+    if continues and "silence" not in tolerated:
         # This mechanism must wait for an unresponsive agent, because that agent may be merely disconnected
         # and still be using its allocation.
-        instead = "; agents may leave permanently" if "leave" in can else ""
-        expected = f'"wait", {because}: a silent agent may still be taking part{instead}'
+        alternative = "; agents may leave permanently" if "leave" in tolerated else ""
+        expected = f'"wait", {because}: a silent agent may still be taking part{alternative}'
         yield Problem("recovery.on_down", 'got "continue"', expected)
 
 

@@ -76,13 +76,13 @@ def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
         # reports both errors later.
         return ParsedAgents()
     try:
-        kind = plugins.environment(str(section.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
+        environment = plugins.environment(str(section.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
     except KeyError:
         return ParsedAgents()
     notes = derive_graph_from_table(data, table, folder)
     nodes = map_ids_to_node_names(data, folder)
-    parsed = insert_agent_table(data, kind, table, nodes, folder=folder)
-    if kind.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
+    parsed = insert_agent_table(data, environment, table, nodes, folder=folder)
+    if environment.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
         raise invalid(
             "utilities", f"{table['file']}: nothing for {format_name_list(missing)}", "a row for every agent"
         )
@@ -112,13 +112,13 @@ def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:
     section, filled = data.get("environment"), fill_default_plugins(data).get("environment")
     if isinstance(section, dict) and isinstance(filled, dict):
         try:
-            kind = plugins.environment(str(filled.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
+            environment = plugins.environment(str(filled.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
         except KeyError:
             return notes  # validation reports the unknown kind
-        _replace_names_with_ids(data, kind.plugin_hooks.agent_table or "", folder)
+        _replace_names_with_ids(data, environment.plugin_hooks.agent_table or "", folder)
         token = NODE_NAMES.set(lambda: map_ids_to_node_names(data, folder))
         try:
-            kind.plugin_hooks.expand_section(section, folder, notes)
+            environment.plugin_hooks.expand_section(section, folder, notes)
         finally:
             NODE_NAMES.reset(token)
     return notes
@@ -127,8 +127,8 @@ def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:
 def _replace_names_with_ids(data: dict[str, Any], key: str, folder: Path) -> None:
     """In the table of agents under the dotted ``key``, replace node names that are not valid ids."""
     table: Any = data
-    for part in key.split("."):
-        table = table.get(part) if isinstance(table, dict) else None
+    for segment in key.split("."):
+        table = table.get(segment) if isinstance(table, dict) else None
     if isinstance(table, dict) and (names := [name for name in table if not LEVEL.match(str(name))]):
         ids = {name: agent for agent, name in (map_ids_to_node_names(data, folder) or {}).items()}
         for name in names:
@@ -142,10 +142,10 @@ def warn_of_default_sampling(
     """Warn the user if the agents' values were drawn at random although the scenario file did not ask for
     that. Return the warning in a list, or [] if there is none.
     """
-    written = (
+    is_user_file = (
         path.is_file() and path.name != "resolved.json" and path.parent.resolve() != SCENARIO_FOLDER.resolve()
     )
-    if kind.plugin_hooks.agent_table is None or not written:
+    if kind.plugin_hooks.agent_table is None or not is_user_file:
         return []
     stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
     *sections, _ = kind.plugin_hooks.agent_table.split(".")
@@ -163,10 +163,10 @@ def warn_of_default_sampling(
     # because one may give the same values by chance.
     try:
         others = (spec.model_copy(update={"seed": spec.seed + k}) for k in (1, 2))
-        drawn = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
+        is_random = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
     except Invalid:  # The values are invalid with another seed, so they depend on the seed and are random.
-        drawn = True
-    return [notice] if drawn else []
+        is_random = True
+    return [notice] if is_random else []
 
 
 def _has_key(value: object, keys: frozenset[str]) -> bool:

@@ -42,21 +42,21 @@ class ScenarioTooLarge(Exception):
 
 
 @contextlib.contextmanager
-def install_size_check(screen: SizeCheck, *, again: bool = False) -> Iterator[None]:
-    """Install the size check ``screen`` for the ``with`` block. The check is called before each scenario
+def install_size_check(size_check: SizeCheck, *, again: bool = False) -> Iterator[None]:
+    """Install the size check ``size_check`` for the ``with`` block. The check is called before each scenario
     is built, and may raise ``ScenarioTooLarge``.
 
     The check receives the scenario, its size, and the estimated bytes of the parts that remain to be built.
     With ``again``, it is called once more when the private inputs are known.
     """
-    token = _screen.set((screen, again))
+    token = _screen.set((size_check, again))
     try:
         yield
     finally:
         _screen.reset(token)
 
 
-def check_size_before_building(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
+def check_size_before_building(scenario: Scenario, graph: nx.DiGraph | None = None) -> None:
     """Raise ``ScenarioTooLarge`` if a scenario needs too much memory to load, or fails the size check that
     ``install_size_check`` installed.
 
@@ -66,13 +66,17 @@ def check_size_before_building(spec: Scenario, graph: nx.DiGraph | None = None) 
     if graph is not None:
         size = measure_size(graph, {})
     else:
-        size = spec.topology._estimate_size() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
-    environment = plugins.environment(spec.environment.kind)
+        size = (
+            scenario.topology._estimate_size()
+            if isinstance(scenario.topology, GraphGenerator)
+            else ProblemSize()
+        )
+    environment = plugins.environment(scenario.environment.kind)
     if not is_outdated(environment, "estimate_problem_size", ("graph", "build")):
-        size = environment.estimate_problem_size(spec, size)
+        size = environment.estimate_problem_size(scenario, size)
     needed = estimate_loaded_memory(size if graph is None else ProblemSize(numbers=size.numbers))
-    if (screen := _screen.get()[0]) is not None:
-        screen(spec, size, needed)
+    if (size_check := _screen.get()[0]) is not None:
+        size_check(scenario, size, needed)
     for limit in read_memory_limits():
         if memory_lower_bound(needed) > limit.available:
             raise ScenarioTooLarge(
@@ -83,13 +87,15 @@ def check_size_before_building(spec: Scenario, graph: nx.DiGraph | None = None) 
             )
 
 
-def check_built_size(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
+def check_built_size(
+    scenario: Scenario, graph: nx.DiGraph, private_inputs: Mapping[str, PrivateInput]
+) -> None:
     """Raise ``ScenarioTooLarge`` if a fully built scenario fails the size check that ``install_size_check``
     installed.
     """
-    screen, again = _screen.get()
-    if screen is not None and again:
-        screen(spec, measure_size(graph, private), 0)
+    size_check, again = _screen.get()
+    if size_check is not None and again:
+        size_check(scenario, measure_size(graph, private_inputs), 0)
 
 
 def memory_lower_bound(estimate: int) -> int:
@@ -112,10 +118,12 @@ def estimate_loaded_memory(size: ProblemSize) -> int:
     return _BYTES_PER_AGENT * size.agents + _BYTES_PER_EDGE * size.edges + _BYTES_PER_NUMBER * size.numbers
 
 
-def measure_size(graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> ProblemSize:
+def measure_size(graph: nx.DiGraph, private_inputs: Mapping[str, PrivateInput]) -> ProblemSize:
     """Return the size of a scenario that has been built."""
     degrees = [len(neighbours) for _, neighbours in graph.adjacency()]
-    return ProblemSize(len(degrees), sum(degrees), max(degrees), _count_numbers(private, {}), private)
+    return ProblemSize(
+        len(degrees), sum(degrees), max(degrees), _count_numbers(private_inputs, {}), private_inputs
+    )
 
 
 def _count_numbers(value: Any, known: dict[int, int]) -> int:

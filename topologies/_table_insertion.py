@@ -64,20 +64,27 @@ class _Target:
     """The place in the scenario ``data`` that receives the table. ``keys`` is its path."""
 
     data: dict[str, Any]
-    kind: Environment
+    environment: Environment
     keys: Sequence[str]
 
     @cached_property
     def takes_tables(self) -> bool:
         """Whether an agent's input is a dict of parameters, and not a number or a list."""
-        if self.kind.kind == PRIVATE_INPUTS and list_record_fields(self.data.get("mechanism")) is not None:
+        if (
+            self.environment.kind == PRIVATE_INPUTS
+            and list_record_fields(self.data.get("mechanism")) is not None
+        ):
             return True
-        return self.kind.takes_utilities or takes_parameter_tables(self.kind.section, self.keys[1:])
+        return self.environment.takes_utilities or takes_parameter_tables(
+            self.environment.section, self.keys[1:]
+        )
 
     @property
     def takes_several_rows(self) -> bool:
         """Whether an agent may have several rows, such as a household with one for each device."""
-        return not self.kind.takes_utilities and _takes_several_rows(self.kind.section, self.keys[1:])
+        return not self.environment.takes_utilities and _takes_several_rows(
+            self.environment.section, self.keys[1:]
+        )
 
     def store(self, inputs: dict[str, object]) -> None:
         table = self.data
@@ -188,7 +195,9 @@ def _match_named_values(
     if named:
         ids = {str(node): agent for agent, node in (nodes or {}).items()}
         values = NamedValues(named, _describe_rows(rows), ids, notes)
-        inputs |= target.kind.plugin_hooks.match_names(target.data.setdefault("environment", {}), values)
+        inputs |= target.environment.plugin_hooks.match_names(
+            target.data.setdefault("environment", {}), values
+        )
     return inputs
 
 
@@ -199,14 +208,14 @@ def _match_columns(
     unrelated columns. Rows that were passed in a dict stay unchanged. ``headings`` has the original names of
     the columns that the user renamed.
     """
-    kind, data = target.kind, target.data
+    environment, data = target.environment, target.data
     cells = [row.said for row in rows.values() if row.place and isinstance(row.said, dict)]
-    if kind.takes_utilities:
+    if environment.takes_utilities:
         parameters = _collect_keys(FAMILY_PARAMETER_MODELS.values()) - {"agents", "parameters", "seed"}
         match_columns_to_parameters(cells, parameters | {"floor", "ceiling"}, notes)
-    elif models := parameter_table_models(kind.section, target.keys[1:]):
+    elif models := parameter_table_models(environment.section, target.keys[1:]):
         _match_columns_to_models(cells, models, headings, notes)
-    elif kind.kind != PRIVATE_INPUTS:
+    elif environment.kind != PRIVATE_INPUTS:
         lists = [value for value in data.get("environment", {}).values() if isinstance(value, list | dict)]
         declared = [name for names in (rows, ["family"], *lists) for name in names if isinstance(name, str)]
         drop_non_value_columns(cells, declared, notes, scores=target.keys[-1] == "scores")
@@ -234,14 +243,16 @@ def _collect_keys(models: Iterable[type[BaseModel]]) -> set[str]:
     return {key for model in models for key in fields_by_key(model)}
 
 
-def _move_bounds_to_environment(told: Mapping[str, Any], data: dict[str, Any], kind: Environment) -> None:
+def _move_bounds_to_environment(
+    inputs: Mapping[str, Any], data: dict[str, Any], environment: Environment
+) -> None:
     """Move each agent's ``floor`` and ``ceiling`` from its utility parameters to ``environment.floors`` and
     ``environment.ceilings``. Do nothing if the environment does not support these keys.
     """
-    for key in {"floors", "ceilings"} & fields_by_key(kind.section).keys():
+    for key in {"floors", "ceilings"} & fields_by_key(environment.section).keys():
         bounds = {
             agent: row.pop(key[:-1])
-            for agent, row in told.items()
+            for agent, row in inputs.items()
             if isinstance(row, dict) and key[:-1] in row and "class" not in row
         }
         if bounds and data["environment"].setdefault(key, bounds) is not bounds:
@@ -285,13 +296,15 @@ def _is_utilities_section(utilities: object, nodes: Mapping[str, Hashable] | Non
     return set(utilities) <= known - agents
 
 
-def _build_utilities_section(told: dict[str, Any]) -> dict[str, Any]:
+def _build_utilities_section(inputs: dict[str, Any]) -> dict[str, Any]:
     """Build the ``[utilities]`` section from each agent's parameters. A missing utility family is inferred
     from the parameter names. If the agents' families differ, the section's family is "mixed".
     """
     tables = {
-        agent: {"family": _utility_family_of(said), **said} if isinstance(said, dict) else said
-        for agent, said in told.items()
+        agent: {"family": _utility_family_of(parameters), **parameters}
+        if isinstance(parameters, dict)
+        else parameters
+        for agent, parameters in inputs.items()
     }
     if not all(isinstance(table, dict) for table in tables.values()):
         return {"agents": tables}  # validation will report the malformed entries
@@ -299,8 +312,8 @@ def _build_utilities_section(told: dict[str, Any]) -> dict[str, Any]:
     return sections[0] if len(sections) == 1 else {"family": "mixed", "agents": tables}
 
 
-def _utility_family_of(said: Mapping[str, object]) -> str:
-    return "custom" if "class" in said else _family_with_parameters(tuple(said))
+def _utility_family_of(parameters: Mapping[str, object]) -> str:
+    return "custom" if "class" in parameters else _family_with_parameters(tuple(parameters))
 
 
 @lru_cache(maxsize=64)
@@ -325,28 +338,28 @@ def _index_rows_by_agent(
         ids |= {agent: agent, str(node): agent}
     ids |= {node: agent for agent, node in (nodes or {}).items()}
     folded = cache(lambda: index_by_normalised_name((str(name), agent) for name, agent in ids.items()))
-    found: dict[str, list[AgentRow]] = {}
+    rows_by_agent: dict[str, list[AgentRow]] = {}
     for row in rows:
         place = f"{row.place}: " if row.place else ""
-        known = ids.get(row.agent) if isinstance(row.agent, Hashable) else None
-        known = (
-            known
+        known_id = ids.get(row.agent) if isinstance(row.agent, Hashable) else None
+        known_id = (
+            known_id
             or ids.get(str(row.agent))
             or folded().get(normalise_name(str(restore_node_name(row.agent))))
         )
-        known = known or ids.get(str(row.agent).removesuffix(".0"))
-        if known is None and nodes is not None:
+        known_id = known_id or ids.get(str(row.agent).removesuffix(".0"))
+        if known_id is None and nodes is not None:
             names = sorted(map(str, nodes.values()))
-            near = format_name_list(names) + did_you_mean(str(row.agent), names)
+            choices = format_name_list(names) + did_you_mean(str(row.agent), names)
             raise Invalid(
-                Problem("utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {near}")
+                Problem("utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {choices}")
             )
-        agent = known or str(row.agent)
-        if agent in found and not several:
-            got = f"{place}agent {row.agent!r} already appears in {found[agent][0].place}"
+        agent = known_id or str(row.agent)
+        if agent in rows_by_agent and not several:
+            got = f"{place}agent {row.agent!r} already appears in {rows_by_agent[agent][0].place}"
             raise Invalid(Problem("utilities", got, "one row per agent"))
-        found.setdefault(agent, []).append(row)
-    return found
+        rows_by_agent.setdefault(agent, []).append(row)
+    return rows_by_agent
 
 
 def _takes_several_rows(model: type[BaseModel], keys: Sequence[str]) -> bool:
@@ -376,7 +389,11 @@ def parameter_table_models(model: type[BaseModel], keys: Sequence[str]) -> list[
 
     The field is a dict by agent, and ``keys`` is its path within ``model``.
     """
-    return [found for value in _agent_value_types(model, keys) for found in _models_in_annotation(value)]
+    return [
+        table_model
+        for value in _agent_value_types(model, keys)
+        for table_model in _models_in_annotation(value)
+    ]
 
 
 def _agent_value_types(model: type[BaseModel], keys: Sequence[str]) -> Iterator[object]:
@@ -391,12 +408,12 @@ def _dict_value_types(annotation: object) -> Iterator[object]:
     if get_origin(annotation) is dict:
         yield get_args(annotation)[1]
         return
-    for part in get_args(annotation):
-        yield from _dict_value_types(part)
+    for argument in get_args(annotation):
+        yield from _dict_value_types(argument)
 
 
 def _models_in_annotation(annotation: object) -> Iterator[type[BaseModel]]:
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         yield annotation
-    for part in get_args(annotation):
-        yield from _models_in_annotation(part)
+    for argument in get_args(annotation):
+        yield from _models_in_annotation(argument)

@@ -107,21 +107,21 @@ def build_utility_specs(
     if isinstance(section, MixedFamily):
         return _build_mixed_utilities(section, environment, agents, folder)
     rng = np.random.default_rng(seed if section.seed is None else section.seed)
-    draw = _ParameterSampler(section, environment, agents, rng)
+    sampler = _ParameterSampler(section, environment, agents, rng)
     match section:
         case QuadraticFamily():
-            return _build_quadratics(section, draw)
+            return _build_quadratics(section, sampler)
         case QuadraticFormFamily():
-            return _build_quadratic_forms(section, draw)
+            return _build_quadratic_forms(section, sampler)
         case LogCoshFamily():
-            return _build_log_cosh_utilities(section, draw)
+            return _build_log_cosh_utilities(section, sampler)
         case CustomFamily():
-            given = (
+            arguments = (
                 section.agents
                 if section.agents is not None
-                else draw.custom_class_arguments(section.parameters or {})
+                else sampler.custom_class_arguments(section.parameters or {})
             )
-            return loading.check_custom_utilities(section, given, draw.goods, draw.bound, folder)
+            return loading.check_custom_utilities(section, arguments, sampler.goods, sampler.bound, folder)
 
 
 class _ParameterSampler:
@@ -140,7 +140,7 @@ class _ParameterSampler:
         agents: Sequence[str],
         rng: np.random.Generator,
     ) -> None:
-        self.goods, self._each = environment.goods, environment.each
+        self.goods, self._good_phrase = environment.goods, environment.each
         eta = explicit_setting(environment, "eta")
         self.eta, self.bound = eta or THESIS_ETA, eta or math.inf
         self.agents, self.shape = agents, (len(agents), self.goods)
@@ -150,25 +150,25 @@ class _ParameterSampler:
         """Return the utility parameter ``key`` as an array with one row per agent and one column per good.
         The scenario may give it per agent, as a distribution to sample, or as a constant.
         """
-        given = self._section.agents
-        if given is not None:
+        agent_tables = self._section.agents
+        if agent_tables is not None:
             rows = [
-                self._one_per_good(getattr(given[agent], key), f"utilities.agents.{agent}.{key}")
+                self._one_per_good(getattr(agent_tables[agent], key), f"utilities.agents.{agent}.{key}")
                 for agent in self.agents
             ]
             return np.array(rows)
-        own = getattr(self._section, key)
-        if own is None:  # test for None, because 0.0 is a valid value
-            own = default
-        if isinstance(own, Uniform):
-            return self._rng.uniform(*own.uniform, self.shape)
-        return np.broadcast_to(np.array(self._one_per_good(own, f"utilities.{key}")), self.shape)
+        source = getattr(self._section, key)
+        if source is None:  # test for None, because 0.0 is a valid value
+            source = default
+        if isinstance(source, Uniform):
+            return self._rng.uniform(*source.uniform, self.shape)
+        return np.broadcast_to(np.array(self._one_per_good(source, f"utilities.{key}")), self.shape)
 
     def sample_normal_matrices(self) -> NDArray[np.float64]:
         """Sample a K x K matrix of standard normal numbers for each agent, where K is the number of goods."""
         return self._rng.standard_normal((*self.shape, self.goods))
 
-    def custom_class_arguments(self, rules: Mapping[str, object]) -> dict[str, dict[str, object]]:
+    def custom_class_arguments(self, parameters: Mapping[str, object]) -> dict[str, dict[str, object]]:
         """Return each agent's arguments for a custom utility class. An argument given as a distribution is
         sampled once per good, and the others are copied.
         """
@@ -176,7 +176,7 @@ class _ParameterSampler:
             name: self._rng.uniform(*value.uniform, self.shape).tolist()
             if isinstance(value, Uniform)
             else [value] * len(self.agents)
-            for name, value in rules.items()
+            for name, value in parameters.items()
         }
         return {
             agent: {name: value[i] for name, value in values.items()} for i, agent in enumerate(self.agents)
@@ -186,7 +186,7 @@ class _ParameterSampler:
         if not isinstance(value, tuple):
             return [value] * self.goods
         if len(value) != self.goods:
-            expected = f"{self.goods}, one per {self._each}, or a single number"
+            expected = f"{self.goods}, one per {self._good_phrase}, or a single number"
             raise invalid(key, f"got {len(value)} numbers", expected)
         return list(value)
 
@@ -199,17 +199,17 @@ class _ParameterSampler:
         if self._section.agents is not None:
             return Invalid(
                 *(
-                    Problem(f"utilities.agents.{a}.{key}", f"got {seen}", expected)
-                    for a, seen in wrong.items()
+                    Problem(f"utilities.agents.{a}.{key}", f"got {description}", expected)
+                    for a, description in wrong.items()
                 )
             )
-        agent, seen = next(iter(wrong.items()))
+        agent, description = next(iter(wrong.items()))
         more = f" (and {len(wrong) - 1} more agents likewise)" if len(wrong) > 1 else ""
-        own = getattr(self._section, key)
-        if isinstance(own, Uniform):
-            got = f"got {format_for_error(own.uniform)}, from which agent {agent} drew {seen}{more}"
+        source = getattr(self._section, key)
+        if isinstance(source, Uniform):
+            got = f"got {format_for_error(source.uniform)}, from which agent {agent} drew {description}{more}"
             return invalid(f"utilities.{key}.uniform", got, expected)
-        return invalid(f"utilities.{key}", f"gives agent {agent} {seen}{more}", expected)
+        return invalid(f"utilities.{key}", f"gives agent {agent} {description}{more}", expected)
 
     def build_specs(self, family: str, **columns: NDArray[np.float64]) -> UtilitySpecs:
         """Return each agent's utility, from parameter arrays with one row per agent."""
@@ -232,76 +232,80 @@ def _build_mixed_utilities(
     known = [family for family in FAMILY_PARAMETER_MODELS if family != section.family]
     problems = []
     for agent, table in section.agents.items():
-        if (named := table.get("family")) not in known:
-            got = f"got {format_for_error(named)}" if "family" in table else "missing"
-            expected = f"one of {', '.join(known)}{did_you_mean(str(named), known)}"
+        if (family_name := table.get("family")) not in known:
+            got = f"got {format_for_error(family_name)}" if "family" in table else "missing"
+            expected = f"one of {', '.join(known)}{did_you_mean(str(family_name), known)}"
             problems.append(Problem(format_key_path(("utilities", "agents", agent, "family")), got, expected))
     if problems:
         raise Invalid(*problems)
-    found: UtilitySpecs = {}
-    for plain in group_into_sections(section.agents):
-        one = StandaloneUtilitiesSection.model_validate({"utilities": plain}).utilities
-        found |= build_utility_specs(one, environment, sorted(plain["agents"]), 0, folder)
-    return {agent: found[agent] for agent in agents}
+    utilities: UtilitySpecs = {}
+    for section_data in group_into_sections(section.agents):
+        family_section = StandaloneUtilitiesSection.model_validate({"utilities": section_data}).utilities
+        utilities |= build_utility_specs(
+            family_section, environment, sorted(section_data["agents"]), 0, folder
+        )
+    return {agent: utilities[agent] for agent in agents}
 
 
-def _build_quadratics(section: QuadraticFamily, draw: _ParameterSampler) -> UtilitySpecs:
-    eta = draw.eta
-    theta = draw.parameter_array("theta", Uniform(uniform=(-eta / 2, -1 / (2 * eta))))
-    sigma = draw.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
+def _build_quadratics(section: QuadraticFamily, sampler: _ParameterSampler) -> UtilitySpecs:
+    eta = sampler.eta
+    theta = sampler.parameter_array("theta", Uniform(uniform=(-eta / 2, -1 / (2 * eta))))
+    sigma = sampler.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
 
     def allowed(value: float) -> bool:
-        return is_curvature_allowed(-2 * value, draw.bound) or (value == 0.0 and draw.bound == math.inf)
+        return is_curvature_allowed(-2 * value, sampler.bound) or (value == 0.0 and sampler.bound == math.inf)
 
     wrong = {
         agent: f"theta = {value!r}, a curvature -2 theta = {-2 * value!r}"
-        for agent, row in zip(draw.agents, theta.tolist(), strict=True)
+        for agent, row in zip(sampler.agents, theta.tolist(), strict=True)
         if (value := next((value for value in row if not allowed(value)), None)) is not None
     }
     if wrong:
-        raise draw.parameter_error("theta", wrong, describe_curvature_range(draw.bound))
-    return draw.build_specs("quadratic", theta=theta, sigma=sigma)
+        raise sampler.parameter_error("theta", wrong, describe_curvature_range(sampler.bound))
+    return sampler.build_specs("quadratic", theta=theta, sigma=sigma)
 
 
-def _build_quadratic_forms(section: QuadraticFormFamily, draw: _ParameterSampler) -> UtilitySpecs:
-    eta, key = draw.eta, "hessian" if section.agents is not None else "curvature"
+def _build_quadratic_forms(section: QuadraticFormFamily, sampler: _ParameterSampler) -> UtilitySpecs:
+    eta, key = sampler.eta, "hessian" if section.agents is not None else "curvature"
     if section.agents is not None:
         hessians = np.array(
-            [_validate_square_hessian(section.agents[a].hessian, draw.goods, a) for a in draw.agents]
+            [_validate_square_hessian(section.agents[a].hessian, sampler.goods, a) for a in sampler.agents]
         )
     else:
-        curvature = draw.parameter_array("curvature", Uniform(uniform=(1 / eta, eta)))
-        normals = draw.sample_normal_matrices()
+        curvature = sampler.parameter_array("curvature", Uniform(uniform=(1 / eta, eta)))
+        normals = sampler.sample_normal_matrices()
         hessians = np.array(
             [hessian_from_eigenvalues(*of_agent) for of_agent in zip(curvature, normals, strict=True)]
         )
-    sigma = draw.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
+    sigma = sampler.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
     wrong = {}
-    for agent, hessian in zip(draw.agents, hessians, strict=True):
+    for agent, hessian in zip(sampler.agents, hessians, strict=True):
         values = np.linalg.eigvalsh(-hessian).tolist()
-        if not (is_curvature_allowed(values[0], draw.bound) and is_curvature_allowed(values[-1], draw.bound)):
+        if not (
+            is_curvature_allowed(values[0], sampler.bound) and is_curvature_allowed(values[-1], sampler.bound)
+        ):
             wrong[agent] = f"curvatures (eigenvalues of -H) from {values[0]!r} to {values[-1]!r}"
     if wrong:
-        raise draw.parameter_error(key, wrong, describe_curvature_range(draw.bound))
-    return draw.build_specs("quadratic-form", hessian=hessians, sigma=sigma)
+        raise sampler.parameter_error(key, wrong, describe_curvature_range(sampler.bound))
+    return sampler.build_specs("quadratic-form", hessian=hessians, sigma=sigma)
 
 
-def _build_log_cosh_utilities(section: LogCoshFamily, draw: _ParameterSampler) -> UtilitySpecs:
-    eta = draw.eta
-    low = draw.parameter_array("low", Uniform(uniform=(1 / eta, 1.0)))
-    high = draw.parameter_array("high", Uniform(uniform=(1.0, eta)))
-    sigma = draw.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
-    centre, width = draw.parameter_array("centre", 0.0), draw.parameter_array("width", 1.0)
-    rows = list(zip(draw.agents, low.tolist(), high.tolist(), width.tolist(), strict=True))
-    for key, seen, expected in (
+def _build_log_cosh_utilities(section: LogCoshFamily, sampler: _ParameterSampler) -> UtilitySpecs:
+    eta = sampler.eta
+    low = sampler.parameter_array("low", Uniform(uniform=(1 / eta, 1.0)))
+    high = sampler.parameter_array("high", Uniform(uniform=(1.0, eta)))
+    sigma = sampler.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
+    centre, width = sampler.parameter_array("centre", 0.0), sampler.parameter_array("width", 1.0)
+    rows = list(zip(sampler.agents, low.tolist(), high.tolist(), width.tolist(), strict=True))
+    for key, wrong, expected in (
         ("width", {a: f"width = {min(w)!r}" for a, _, _, w in rows if min(w) <= 0}, "a width > 0"),
         (
             "low",
             {
-                a: f"low = {one!r} beside high = {other!r}"
+                a: f"low = {lower!r} beside high = {upper!r}"
                 for a, lows, highs, _ in rows
-                for one, other in zip(lows, highs, strict=True)
-                if one > other
+                for lower, upper in zip(lows, highs, strict=True)
+                if lower > upper
             },
             "low at most high: they are the least and the greatest curvature",
         ),
@@ -310,23 +314,23 @@ def _build_log_cosh_utilities(section: LogCoshFamily, draw: _ParameterSampler) -
             {
                 a: f"low = {min(v)!r}, the least curvature"
                 for a, v, _, _ in rows
-                if not all(is_curvature_allowed(c, draw.bound) for c in v)
+                if not all(is_curvature_allowed(c, sampler.bound) for c in v)
             },
-            describe_curvature_range(draw.bound),
+            describe_curvature_range(sampler.bound),
         ),
         (
             "high",
             {
                 a: f"high = {max(v)!r}, the greatest curvature"
                 for a, _, v, _ in rows
-                if not all(is_curvature_allowed(c, draw.bound) for c in v)
+                if not all(is_curvature_allowed(c, sampler.bound) for c in v)
             },
-            describe_curvature_range(draw.bound),
+            describe_curvature_range(sampler.bound),
         ),
     ):
-        if seen:
-            raise draw.parameter_error(key, seen, expected)
-    return draw.build_specs("log-cosh", low=low, high=high, sigma=sigma, centre=centre, width=width)
+        if wrong:
+            raise sampler.parameter_error(key, wrong, expected)
+    return sampler.build_specs("log-cosh", low=low, high=high, sigma=sigma, centre=centre, width=width)
 
 
 def hessian_from_eigenvalues(
@@ -366,8 +370,8 @@ def _validate_square_hessian(
     for i, row in enumerate(hessian):
         for j in range(i):
             if abs(row[j] - hessian[j][i]) > ASYMMETRY_TOLERANCE * largest:
-                seen = f"got {row[j]!r} in row {i}, column {j}, and {hessian[j][i]!r} in row {j}, column {i}"
-                raise invalid(key, seen, "a symmetric matrix")
+                got = f"got {row[j]!r} in row {i}, column {j}, and {hessian[j][i]!r} in row {j}, column {i}"
+                raise invalid(key, got, "a symmetric matrix")
     return [[0.5 * (entry + hessian[j][i]) for j, entry in enumerate(row)] for i, row in enumerate(hessian)]
 
 

@@ -69,11 +69,11 @@ def translate_validation_errors(error: ValidationError, data: Mapping[str, objec
     items = sorted(error.errors(), key=lambda item: item["type"] != "extra_forbidden")
     # The keys that the environment needs depend on the mechanism, so report an unknown mechanism first.
     items.sort(key=lambda item: item["type"] != "unknown_name")
-    read = fill_default_plugins(data)
+    filled_data = fill_default_plugins(data)
     # A value that fits none of its key's alternatives has an error for each, and they read the same.
-    problems = list(dict.fromkeys(_translate_error(item, read) for item in items))
+    problems = list(dict.fromkeys(_translate_error(item, filled_data) for item in items))
     if any(problem.key.startswith("environment.") for problem in problems):
-        return [*_list_missing_environment_kind(read), *problems]
+        return [*_list_missing_environment_kind(filled_data), *problems]
     return problems
 
 
@@ -167,8 +167,8 @@ def find_sections_with_key(key: str) -> list[str]:
     return [dotted for section in fields_by_key(Scenario) if (dotted := f"{section}.{key}") in known]
 
 
-def _describe_choices(names: Sequence[str], seen: str) -> str:
-    return f"one of {', '.join(names)}{did_you_mean(seen, names)}"
+def _describe_choices(names: Sequence[str], written: str) -> str:
+    return f"one of {', '.join(names)}{did_you_mean(written, names)}"
 
 
 def error_key_path(loc: Keys, data: Mapping[str, object] = EMPTY) -> tuple[Keys, type[BaseModel] | None]:
@@ -249,10 +249,10 @@ def list_settable_keys() -> list[str]:
     tables["utilities"] = [*FAMILY_SECTIONS.values(), TableFile]
     tables |= {name: list(plugins.section_models(name)) for name in MODEL_SELECTOR_KEYS}
     tables["topology"] = [*GENERATORS.values(), ExplicitTopology, FileTopology, SharedLinkTopology]
-    found = {name for name in fields_by_key(Scenario) if name not in tables}
-    for name, every in tables.items():
-        found |= {f"{name}.{key}" for model in every for key in fields_by_key(model)}
-    return sorted(found)
+    keys = {name for name in fields_by_key(Scenario) if name not in tables}
+    for name, models in tables.items():
+        keys |= {f"{name}.{key}" for model in models for key in fields_by_key(model)}
+    return sorted(keys)
 
 
 def _find_error_field(keys: Keys, model: type[BaseModel] | None) -> FieldInfo | None:

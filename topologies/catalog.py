@@ -32,19 +32,21 @@ def find(source: str | Path) -> Path:
     try:
         if path.is_file():
             return path
-        named = SCENARIO_FOLDER / f"{source}.toml"
-        if path.name == str(source) and named.is_file():
-            return named
+        bundled_path = SCENARIO_FOLDER / f"{source}.toml"
+        if path.name == str(source) and bundled_path.is_file():
+            return bundled_path
     except OSError as error:  # for example, the name is too long or the folder is inaccessible
         raise ScenarioError(
             f"{source}: {error.strerror}; expected a TOML file or a bundled scenario"
         ) from None
-    near = closest_name(path.stem, [other.stem for other in SCENARIO_FOLDER.glob("*.toml")])
-    hint = f"did you mean the bundled scenario {near!r}? " if near is not None else ""
-    beside = closest_name(path.stem, [other.stem for other in path.parent.glob("*.toml")])
-    if beside is not None and (near is None or closest_name(path.stem, [beside, near]) == beside):
-        hint = f"did you mean {path.parent / beside}.toml? "
-    what = "is a folder" if path.is_dir() else "no such file or bundled scenario"
+    closest_bundled = closest_name(path.stem, [other.stem for other in SCENARIO_FOLDER.glob("*.toml")])
+    hint = f"did you mean the bundled scenario {closest_bundled!r}? " if closest_bundled is not None else ""
+    closest_file = closest_name(path.stem, [other.stem for other in path.parent.glob("*.toml")])
+    if closest_file is not None and (
+        closest_bundled is None or closest_name(path.stem, [closest_file, closest_bundled]) == closest_file
+    ):
+        hint = f"did you mean {path.parent / closest_file}.toml? "
+    reason = "is a folder" if path.is_dir() else "no such file or bundled scenario"
     raise ScenarioError(
-        f"{source}: {what}; {hint}expected a TOML file or a name that `vicinal scenarios` lists"
+        f"{source}: {reason}; {hint}expected a TOML file or a name that `vicinal scenarios` lists"
     )

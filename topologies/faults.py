@@ -1,4 +1,4 @@
-"""The ``[faults]`` section: link fault rates, scheduled events, and seeded random events (a *storm*).
+"""The ``[faults]`` section: link fault rates, scheduled events, and a seeded random fault schedule.
 
 docs/guides/faults.md describes each fault on the virtual network and over a real broker. Times are virtual or
 wall-clock seconds from the start of the run. A link ``[i, j]`` carries messages from i to j. ``schedule``
@@ -390,7 +390,7 @@ def _find_target_problems(faults: FaultsSection, known: set[str], linked: set[Ed
             case LinkCutEvent() | HoldEvent():
                 yield from _find_unknown_links(f"{key}.links", event.links, linked, known)
             case PartitionEvent():
-                seen: set[str] = set()
+                grouped: set[str] = set()
                 for g, group in enumerate(event.groups):
                     for m, agent in enumerate(group):
                         where = f"{key}.groups[{g}][{m}]"
@@ -398,13 +398,13 @@ def _find_target_problems(faults: FaultsSection, known: set[str], linked: set[Ed
                             yield Problem(
                                 where, f"got {format_for_error(agent)}", expected + did_you_mean(agent, known)
                             )
-                        elif agent in seen:
+                        elif agent in grouped:
                             yield Problem(
                                 where,
                                 f"got {format_for_error(agent)} a second time",
                                 "each agent in one group",
                             )
-                        seen.add(agent)
+                        grouped.add(agent)
             case BrokerRestartEvent():
                 pass
             case _:
@@ -415,15 +415,15 @@ def _find_unknown_links(
     key: str, links: Sequence[Edge], linked: set[Edge], known: Collection[str]
 ) -> Iterator[Problem]:
     for k, link in enumerate(links):
-        strangers = [agent for agent in link if agent not in known]
-        for agent in strangers:
+        unknown_agents = [agent for agent in link if agent not in known]
+        for agent in unknown_agents:
             expected = f"one of {format_name_list(sorted(known))}{did_you_mean(agent, known)}"
             yield Problem(
                 f"{key}[{k}]",
                 f"got {format_for_error(list(link))}; there is no agent {format_for_error(agent)}",
                 expected,
             )
-        if not strangers and link not in linked:
+        if not unknown_agents and link not in linked:
             yield Problem(f"{key}[{k}]", f"got {format_for_error(list(link))}", "two neighbours [i, j]")
 
 
@@ -485,33 +485,33 @@ def event_end_time(event: AnyEvent) -> float:
 
 
 def _sample_random_events(
-    storm: RandomFaultSchedule, rng: random.Random, agents: list[str], links: list[Edge]
+    random_schedule: RandomFaultSchedule, rng: random.Random, agents: list[str], links: list[Edge]
 ) -> Iterator[AnyEvent]:
     def sample_time() -> float:
-        return round(rng.uniform(*storm.between), 3)
+        return round(rng.uniform(*random_schedule.between), 3)
 
     def sample_duration() -> float:
-        return max(round(rng.uniform(*storm.lasts), 3), 0.001)
+        return max(round(rng.uniform(*random_schedule.lasts), 3), 0.001)
 
-    for _ in range(storm.crash):
+    for _ in range(random_schedule.crash):
         yield CrashEvent(kind="crash", at=sample_time(), agents=(rng.choice(agents),), down=sample_duration())
-    for _ in range(storm.amnesia):
+    for _ in range(random_schedule.amnesia):
         yield StateLossEvent(
             kind="amnesia", at=sample_time(), agents=(rng.choice(agents),), down=sample_duration()
         )
-    for _ in range(storm.pause):
+    for _ in range(random_schedule.pause):
         yield PauseEvent(
             kind="pause", at=sample_time(), agents=(rng.choice(agents),), lasts=sample_duration()
         )
-    for _ in range(storm.cut):
-        several = rng.sample(links, min(len(links), rng.randint(1, 3)))
-        yield LinkCutEvent(kind="cut", at=sample_time(), links=tuple(several), lasts=sample_duration())
-    for _ in range(storm.partition):
+    for _ in range(random_schedule.cut):
+        cut_links = rng.sample(links, min(len(links), rng.randint(1, 3)))
+        yield LinkCutEvent(kind="cut", at=sample_time(), links=tuple(cut_links), lasts=sample_duration())
+    for _ in range(random_schedule.partition):
         group = rng.sample(agents, rng.randint(1, max(1, len(agents) // 2)))
         yield PartitionEvent(
             kind="partition", at=sample_time(), groups=(tuple(sorted(group)),), lasts=sample_duration()
         )
-    for _ in range(storm.broker_kill):
+    for _ in range(random_schedule.broker_kill):
         yield BrokerRestartEvent(
             kind="broker-kill", at=sample_time(), down=sample_duration(), forget=rng.random() < 0.5
         )

@@ -129,18 +129,18 @@ def plugin_section_model(name: str, key: str, value: object) -> type[Section]:
         PydanticCustomError: if the plugin is unknown.
         vicinal.interface.plugins.BadFamily: if the plugin cannot be used.
     """
-    named = value.get(key, plugins.DEFAULT_PLUGIN_NAME) if isinstance(value, dict) else None
+    plugin_name = value.get(key, plugins.DEFAULT_PLUGIN_NAME) if isinstance(value, dict) else None
     find: Callable[[str], Any] = plugins.environment if name == "environment" else plugins.load_mechanism
     try:
-        if isinstance(named, str):
-            return find(named).section  # type: ignore[no-any-return]
+        if isinstance(plugin_name, str):
+            return find(plugin_name).section  # type: ignore[no-any-return]
     except KeyError:
         pass
     if not isinstance(value, dict):
         raise PydanticCustomError("no_table", "not a table")
     known = plugins.environment_kinds() if name == "environment" else plugins.mechanism_names()
     raise PydanticCustomError(
-        "unknown_name", "no such name", {"key": key, "tag": named, "known": list(known)}
+        "unknown_name", "no such name", {"key": key, "tag": plugin_name, "known": list(known)}
     )
 
 
@@ -153,8 +153,12 @@ def fill_default_plugins(data: Mapping[str, Any]) -> Mapping[str, Any]:
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
     bare = isinstance(mechanism, dict) and mechanism.get("name") == "protocol"
     if isinstance(mechanism, dict) and plugins.names_async_agents(mechanism.get("name")):
-        bare, given = True, {name: data.get(name, {}) for name in ASYNC_AGENT_SETTINGS}
-        implied = {k: ASYNC_AGENT_SETTINGS[k] | own for k, own in given.items() if isinstance(own, dict)}
+        bare, settings = True, {name: data.get(name, {}) for name in ASYNC_AGENT_SETTINGS}
+        implied = {
+            k: ASYNC_AGENT_SETTINGS[k] | section
+            for k, section in settings.items()
+            if isinstance(section, dict)
+        }
         data = {**data, **implied}
     if bare and environment in (None, {}, {"kind": PRIVATE_INPUTS}):
         environment = {"values": {}}  # a bare protocol needs no private inputs
@@ -385,10 +389,10 @@ class BrokerSection(Section):
         if value is not None:
             parts = urlsplit(value)
             try:
-                good = parts.scheme in ("mqtt", "mqtts") and parts.hostname and parts.port != 0
+                is_valid = parts.scheme in ("mqtt", "mqtts") and parts.hostname and parts.port != 0
             except ValueError:  # the port is not a number
-                good = False
-            if not good or parts.path not in ("", "/") or parts.query or parts.fragment:
+                is_valid = False
+            if not is_valid or parts.path not in ("", "/") or parts.query or parts.fragment:
                 raise PydanticCustomError("url", "not a broker URL")
         return value
 
@@ -494,8 +498,8 @@ class PrivacySection(Section):
 
     def public_rules(self) -> dict[str, object]:
         """Return the entries that this section adds to the mechanism's public rules."""
-        given = self.model_dump(exclude={"sums"}, exclude_none=True)
-        return {MASKED_SUMS: {"colluders": 7, **given}} if self.sums == "masked" else {}
+        settings = self.model_dump(exclude={"sums"}, exclude_none=True)
+        return {MASKED_SUMS: {"colluders": 7, **settings}} if self.sums == "masked" else {}
 
 
 class UnitsSection(Section):

@@ -89,12 +89,12 @@ class LoadedScenario:
     hash: str = field(init=False)
 
     def __post_init__(self) -> None:
-        plain = self.explicit_sections()
+        data = self.explicit_sections()
         # Exclude the agents' display names and the size of a complete record from the hash, because they do
         # not affect the run.
-        plain["topology"].pop("labels", None)
-        plain["record"].pop("thin_above", None)
-        content = json.dumps(plain, sort_keys=True, allow_nan=False)
+        data["topology"].pop("labels", None)
+        data["record"].pop("thin_above", None)
+        content = json.dumps(data, sort_keys=True, allow_nan=False)
         object.__setattr__(self, "hash", hashlib.sha256(content.encode()).hexdigest())
 
     @property
@@ -140,15 +140,17 @@ class LoadedScenario:
 
     def _user_code_paths(self) -> tuple[str, ...]:
         """Return all ``module:name`` paths that the scenario refers to."""
-        spec = self.spec
-        own = [spec.utilities.class_] if isinstance(spec.utilities, CustomFamily) else []
-        if isinstance(spec.utilities, MixedFamily):
-            own = [str(table.get("class", "")) for table in spec.utilities.agents.values()]
-        named = [*own, spec.learning.dynamics, *_plugin_names(spec)]
-        named += [name for part in (self.environment, self.family) for name in part.classes(spec).values()]
-        if ":" in spec.mechanism.name:
-            named += self.family.plugin_hooks.protocols.values()
-        return tuple(name for name in named if ":" in name)
+        scenario = self.spec
+        utility_classes = [scenario.utilities.class_] if isinstance(scenario.utilities, CustomFamily) else []
+        if isinstance(scenario.utilities, MixedFamily):
+            utility_classes = [str(table.get("class", "")) for table in scenario.utilities.agents.values()]
+        names = [*utility_classes, scenario.learning.dynamics, *_plugin_names(scenario)]
+        names += [
+            name for plugin in (self.environment, self.family) for name in plugin.classes(scenario).values()
+        ]
+        if ":" in scenario.mechanism.name:
+            names += self.family.plugin_hooks.protocols.values()
+        return tuple(name for name in names if ":" in name)
 
     @property
     def environment(self) -> Environment:
@@ -243,7 +245,7 @@ class LoadedScenario:
         """Return each agent's configuration for a run: its private input, its neighbours and the rules."""
         recovery, recorded = self.spec.recovery, self.recorded
         every = self.spec.record.every
-        parts = self.game().parts(
+        configs = self.game().parts(
             run,
             record_every=every if len(recorded) == len(self.graph) else 0,
             tick=self.spec.synchrony.period,
@@ -251,8 +253,8 @@ class LoadedScenario:
             grace=recovery.grace,
             on_state_loss=recovery.on_state_loss,
         )
-        return parts | {
-            i: replace(parts[i], record_every=every) for i in recorded if not parts[i].record_every
+        return configs | {
+            i: replace(configs[i], record_every=every) for i in recorded if not configs[i].record_every
         }
 
     @property
@@ -260,12 +262,12 @@ class LoadedScenario:
         """The agents whose measurements are recorded. Normally these are all agents. If there are more than
         ``record.agents``, that many are chosen, evenly spaced in id order.
         """
-        agents, most = self.agents, self.spec.record.agents
+        agents, max_recorded = self.agents, self.spec.record.agents
         if not self.spec.record.every:
             return frozenset()
-        if len(agents) <= most:
+        if len(agents) <= max_recorded:
             return frozenset(agents)
-        return frozenset(agents[k * len(agents) // most] for k in range(most))
+        return frozenset(agents[k * len(agents) // max_recorded] for k in range(max_recorded))
 
     @property
     def _thins_record(self) -> bool:
@@ -299,53 +301,55 @@ class LoadedScenario:
 
     def explicit_sections(self) -> dict[str, Any]:
         """Return ``resolved()`` without the settings that the run derives."""
-        spec = self.spec
-        spelt = self.environment.plugin_hooks.resolve(spec, self.utilities)
-        plain = spec.model_dump(
-            mode="json", exclude_none=True, exclude={"topology", "utilities", *spelt} - {"mechanism"}
+        scenario = self.spec
+        resolved_sections = self.environment.plugin_hooks.resolve(scenario, self.utilities)
+        data = scenario.model_dump(
+            mode="json",
+            exclude_none=True,
+            exclude={"topology", "utilities", *resolved_sections} - {"mechanism"},
         )
         edges = [[a, b] for a, b in self.graph.edges if self.directed or a < b]
-        if spec.defaults == 1:
+        if scenario.defaults == 1:
             # Version 0.1 had no `defaults` key, and adding it would change the scenario hash of that
             # version's runs.
-            del plain["defaults"]
+            del data["defaults"]
         if self._thins_record:
             # Set record.thin explicitly. It defaults to false if a scenario sets record.every, and the
             # resolved scenario always does, so reloading would otherwise turn it off.
-            plain["record"]["thin"] = True
+            data["record"]["thin"] = True
             if self._thin_above:
-                plain["record"]["thin_above"] = self._thin_above
-        if spec.record.agents == RecordSection().agents:
+                data["record"]["thin_above"] = self._thin_above
+        if scenario.record.agents == RecordSection().agents:
             # Omit record.agents when it has its default value, so that the scenario hash of older runs does
             # not change.
-            del plain["record"]["agents"]
-        if spec.recovery.on_down == "wait":
+            del data["record"]["agents"]
+        if scenario.recovery.on_down == "wait":
             # Omit recovery.on_down and recovery.grace when on_down has its default. Older runs lack both
             # keys, and adding them would change those runs' scenario hash.
-            del plain["recovery"]["on_down"], plain["recovery"]["grace"]
-        if spec.recovery.on_state_loss == "restart":
-            del plain["recovery"]["on_state_loss"]  # older runs lack this key too
-        if plugins.names_async_agents(spec.mechanism.name):
-            stopping = plain.pop("stopping")  # such a scenario has this section only for an expected answer
-            if "expected" in plain["mechanism"]:
-                plain["stopping"] = {key: stopping[key] for key in ("tolerance", "scale") if key in stopping}
-        plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
+            del data["recovery"]["on_down"], data["recovery"]["grace"]
+        if scenario.recovery.on_state_loss == "restart":
+            del data["recovery"]["on_state_loss"]  # older runs lack this key too
+        if plugins.names_async_agents(scenario.mechanism.name):
+            stopping = data.pop("stopping")  # such a scenario has this section only for an expected answer
+            if "expected" in data["mechanism"]:
+                data["stopping"] = {key: stopping[key] for key in ("tolerance", "scale") if key in stopping}
+        data["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
-            plain["topology"]["labels"] = self.labels
-        plain |= spelt
-        if not plain["mechanism"].get("unguaranteed"):
+            data["topology"]["labels"] = self.labels
+        data |= resolved_sections
+        if not data["mechanism"].get("unguaranteed"):
             # Omit mechanism.unguaranteed when it is false. Older runs lack this key, and adding it would
             # change their scenario hash.
-            plain["mechanism"].pop("unguaranteed", None)
-        if spec.broker.url is not None:
-            parts = urlsplit(spec.broker.url)
-            plain["broker"]["url"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
-        return plain
+            data["mechanism"].pop("unguaranteed", None)
+        if scenario.broker.url is not None:
+            parts = urlsplit(scenario.broker.url)
+            data["broker"]["url"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
+        return data
 
 
-def _plugin_names(spec: Scenario) -> tuple[str, str]:
+def _plugin_names(scenario: Scenario) -> tuple[str, str]:
     """Return the environment's kind and the mechanism's name."""
-    return spec.environment.kind, spec.mechanism.name
+    return scenario.environment.kind, scenario.mechanism.name
 
 
 def load_scenario(source: str | Path, overrides: Overrides = (), seed: int | None = None) -> LoadedScenario:
@@ -361,8 +365,8 @@ def load_scenario(source: str | Path, overrides: Overrides = (), seed: int | Non
     """
     path = find(source)
     text, data = read_scenario_file(path)
-    origin = apply_overrides(data, overrides)
-    return resolve_scenario(path, text, data, origin, seed)
+    origins = apply_overrides(data, overrides)
+    return resolve_scenario(path, text, data, origins, seed)
 
 
 def resolve_scenario(
@@ -393,29 +397,29 @@ def resolve_scenario(
         table = inline_utilities_file(data, path.parent)
         origin.update(table.places)
         expanded = expand_environment(data, path.parent)
-        spec, graph, directed = resolve_public(data, path.parent)
-        environment = plugins.environment(spec.environment.kind)
-        _sizes.check_size_before_building(spec, graph)
-        utilities = environment.build(spec, graph, path.parent)
-        _sizes.check_built_size(spec, graph, utilities)
-        if is_masked(spec):
-            _privacy_checks.load_masking_support(spec).check_inputs(spec, utilities)
-        loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
+        scenario, graph, directed = resolve_public(data, path.parent)
+        environment = plugins.environment(scenario.environment.kind)
+        _sizes.check_size_before_building(scenario, graph)
+        utilities = environment.build(scenario, graph, path.parent)
+        _sizes.check_built_size(scenario, graph, utilities)
+        if is_masked(scenario):
+            _privacy_checks.load_masking_support(scenario).check_inputs(scenario, utilities)
+        loaded = LoadedScenario(scenario, path, text, graph, directed, utilities)
         if loaded._expected is not None:
             loaded._expected.require_valid()
         notes = graph.graph.get("notes", ())
         added = (
             *table.notes,
             *expanded,
-            *_privacy_checks.describe_masked_exposure(spec, graph),
+            *_privacy_checks.describe_masked_exposure(scenario, graph),
             *environment._list_notices(loaded),
-            *warn_of_default_sampling(path, spec, environment, graph, utilities),
+            *warn_of_default_sampling(path, scenario, environment, graph, utilities),
         )
         if added:
             graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         if notices := loading.record_user_files(loaded._user_code_paths(), loaded._bundle):
             graph.graph["notes"] = [*loaded.notes, *(f"{path}: {notice}" for notice in notices)]
-        if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
+        if scenario.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
     return loaded
 
@@ -426,44 +430,44 @@ def default_name(path: Path) -> str:
 
 def resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, nx.DiGraph, bool]:
     """Return a scenario's validated sections, its graph, and whether the graph is directed."""
-    spec = Scenario.model_validate(data)
-    if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
+    scenario = Scenario.model_validate(data)
+    if scenario.defaults == 1 and (legacy := getattr(scenario.mechanism, "legacy_defaults", None)):
         # The scenario key `defaults = 1` selects the mechanism defaults of vicinal 0.1. Fill them in
         # explicitly, because they are part of the scenario's hash.
-        spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
-    environment, family = plugins.environment(spec.environment.kind), load_scenario_mechanism(spec)
-    if is_masked(spec):
-        spec = _privacy_checks.check_masked_settings(spec)
-    _check_sections_consistent(spec, environment, family)
-    for key, name in {**environment.classes(spec), **family.classes(spec)}.items():
+        scenario = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
+    environment, mechanism = plugins.environment(scenario.environment.kind), load_scenario_mechanism(scenario)
+    if is_masked(scenario):
+        scenario = _privacy_checks.check_masked_settings(scenario)
+    _check_sections_consistent(scenario, environment, mechanism)
+    for key, name in {**environment.classes(scenario), **mechanism.classes(scenario)}.items():
         loading.import_user_class(folder, key, name)
-    _sizes.check_size_before_building(spec)
-    built = environment.graph(spec, folder)
+    _sizes.check_size_before_building(scenario)
+    built = environment.graph(scenario, folder)
     if built is not None:
         graph, directed = built
-    elif isinstance(spec.topology, SharedLinkTopology):
-        expected = f"no such key, because environment.kind = {format_for_error(spec.environment.kind)}"
-        raise invalid("topology.links", f"got {format_for_error(spec.topology.links)}", expected)
+    elif isinstance(scenario.topology, SharedLinkTopology):
+        expected = f"no such key, because environment.kind = {format_for_error(scenario.environment.kind)}"
+        raise invalid("topology.links", f"got {format_for_error(scenario.topology.links)}", expected)
     else:
-        graph, directed = build_graph(spec.topology, spec.seed, folder)
-    if is_masked(spec):
-        _privacy_checks.check_masked_graph(spec, graph, directed)
-    if spec.faults is not None:
-        faults.check_fault_targets(spec.faults, tuple(graph), graph.edges)
-        if spec.faults.drift and spec.mechanism.name != "async":
+        graph, directed = build_graph(scenario.topology, scenario.seed, folder)
+    if is_masked(scenario):
+        _privacy_checks.check_masked_graph(scenario, graph, directed)
+    if scenario.faults is not None:
+        faults.check_fault_targets(scenario.faults, tuple(graph), graph.edges)
+        if scenario.faults.drift and scenario.mechanism.name != "async":
             expected = faults.DRIFT_NEEDS_SIMULATION.removeprefix("expected ")
-            raise invalid("faults.drift", f"got {spec.faults.drift:g}", expected)
-        if spec.faults.first_hold_key and spec.mechanism.name != "async":
+            raise invalid("faults.drift", f"got {scenario.faults.drift:g}", expected)
+        if scenario.faults.first_hold_key and scenario.mechanism.name != "async":
             expected = faults.HOLD_NEEDS_SIMULATION.removeprefix("expected ")
-            raise invalid(spec.faults.first_hold_key, 'got "hold"', expected)
-        if spec.mechanism.name == "async" and spec.mechanism.fifo:
-            faults.require_no_held_copies(spec.faults)
-    membership.check_rejoining(spec, bundled=is_bundled(family, within="mechanisms"))
-    membership.check_membership_changes(spec, tuple(graph), directed, family.leaving)
-    if ":" in spec.learning.dynamics:
-        loading.check_learning_dynamics(spec.learning.dynamics, folder, spec.learning.parameters)
-    family.check_graph(spec, graph, directed)
-    return spec, graph, directed
+            raise invalid(scenario.faults.first_hold_key, 'got "hold"', expected)
+        if scenario.mechanism.name == "async" and scenario.mechanism.fifo:
+            faults.require_no_held_copies(scenario.faults)
+    membership.check_rejoining(scenario, bundled=is_bundled(mechanism, within="mechanisms"))
+    membership.check_membership_changes(scenario, tuple(graph), directed, mechanism.leaving)
+    if ":" in scenario.learning.dynamics:
+        loading.check_learning_dynamics(scenario.learning.dynamics, folder, scenario.learning.parameters)
+    mechanism.check_graph(scenario, graph, directed)
+    return scenario, graph, directed
 
 
 @contextlib.contextmanager
@@ -531,35 +535,37 @@ def import_user_plugins(data: Mapping[str, object], folder: Path) -> None:
         Invalid: if Python has another module of that name.
     """
     for section, key in (("environment", "kind"), ("mechanism", "name")):
-        named = data.get(section)
-        if isinstance(named, dict) and ":" in str(named.get(key)):
-            loading.import_user_class(folder, f"{section}.{key}", str(named[key]))
+        table = data.get(section)
+        if isinstance(table, dict) and ":" in str(table.get(key)):
+            loading.import_user_class(folder, f"{section}.{key}", str(table[key]))
 
 
-def _check_sections_consistent(spec: Scenario, environment: Environment, family: Mechanism) -> None:
+def _check_sections_consistent(scenario: Scenario, environment: Environment, mechanism: Mechanism) -> None:
     """Raise ``Invalid`` if the scenario's sections are inconsistent with each other."""
-    kind, name = _plugin_names(spec)
-    if kind not in family.environments:
-        able = [n for n in plugins.mechanism_names() if kind in plugins.load_mechanism(n).environments]
+    kind, name = _plugin_names(scenario)
+    if kind not in mechanism.environments:
+        compatible = [n for n in plugins.mechanism_names() if kind in plugins.load_mechanism(n).environments]
         expected = (
-            f"{' or '.join(map(format_for_error, able)) or 'another one'}, "
+            f"{' or '.join(map(format_for_error, compatible)) or 'another one'}, "
             f"because environment.kind = {format_for_error(kind)}"
         )
-        raise invalid("mechanism.name", f"got {format_for_error(name)}", expected + did_you_mean(name, able))
-    family.check(spec)
-    if spec.stopping.tolerance >= 1 and kind != "consensus":  # only there is the tolerance absolute
-        raise invalid("stopping.tolerance", f"got {spec.stopping.tolerance:g}", "a number in (0, 1)")
-    if not environment.takes_utilities and spec.utilities != QuadraticFamily():
+        raise invalid(
+            "mechanism.name", f"got {format_for_error(name)}", expected + did_you_mean(name, compatible)
+        )
+    mechanism.check(scenario)
+    if scenario.stopping.tolerance >= 1 and kind != "consensus":  # only there is the tolerance absolute
+        raise invalid("stopping.tolerance", f"got {scenario.stopping.tolerance:g}", "a number in (0, 1)")
+    if not environment.takes_utilities and scenario.utilities != QuadraticFamily():
         expected = f"no such section, because environment.kind = {format_for_error(kind)}"
         raise invalid("utilities", "given", expected)
-    if not family.takes_learning and spec.learning != LearningSection():
+    if not mechanism.takes_learning and scenario.learning != LearningSection():
         got, expected = (
-            f"got {format_for_error(spec.learning.dynamics)}",
+            f"got {format_for_error(scenario.learning.dynamics)}",
             f"no such section, because mechanism.name = {format_for_error(name)}",
         )
         raise invalid("learning.dynamics", got, expected)
-    if spec.synchrony.mode not in (modes := family.plugin_hooks.protocols):
+    if scenario.synchrony.mode not in (modes := mechanism.plugin_hooks.protocols):
         expected = (
             f"{' or '.join(map(format_for_error, modes))}, because mechanism.name = {format_for_error(name)}"
         )
-        raise invalid("synchrony.mode", f"got {format_for_error(spec.synchrony.mode)}", expected)
+        raise invalid("synchrony.mode", f"got {format_for_error(scenario.synchrony.mode)}", expected)

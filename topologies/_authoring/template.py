@@ -115,17 +115,17 @@ def all_agree(net):
 def build_template(mechanism: str) -> str:
     """Return a scenario for the mechanism as TOML. Raises ScenarioError if there is no example of it."""
     data, example = _find_example(mechanism)
-    spec = Scenario.model_validate(data)
+    scenario = Scenario.model_validate(data)
     lines = [
         f"# A scenario for {mechanism}" + (f", based on the example {example}." if example else "."),
         "# Keys that are commented out are optional. `vicinal show FILE` checks your changes.",
         "",
         f"title = {format_value(f'My {mechanism} scenario')}",
-        f"seed = {spec.seed}  # determines all random values",
+        f"seed = {scenario.seed}  # determines all random values",
     ]
     for name in fields_by_key(Scenario):
-        section = getattr(spec, name)
-        unused = name == "utilities" and not plugins.environment(spec.environment.kind).takes_utilities
+        section = getattr(scenario, name)
+        unused = name == "utilities" and not plugins.environment(scenario.environment.kind).takes_utilities
         unused |= name == "stopping" and plugins.names_async_agents(mechanism)
         if name == "synchrony" and mechanism == "protocol":
             lines.append(_PROTOCOL_SYNCHRONY)
@@ -145,10 +145,10 @@ def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
     mechanism without injected faults. The name is empty for the examples of this module.
     """
     examples: dict[str, tuple[Mapping[str, Any], str]] = {k: (data, "") for k, data in _OWN_EXAMPLES.items()}
-    found = [
+    bundled_examples = [
         (fill_default_plugins(tomllib.loads(path.read_text("utf-8"))), name) for name, _, path in bundled()
     ]
-    for data, name in sorted(found, key=lambda pair: _example_sort_key(*pair)):
+    for data, name in sorted(bundled_examples, key=lambda pair: _example_sort_key(*pair)):
         if "faults" not in data:
             examples.setdefault(data["mechanism"]["name"], (data, name))
     if mechanism not in examples:
@@ -167,14 +167,14 @@ def _example_sort_key(data: Mapping[str, object], name: str) -> tuple[bool, int]
     return size.isdigit() and int(size) > 50, len(str({**data, "title": ""}))
 
 
-def _format_section(section: BaseModel, given: Mapping[str, object]) -> Iterator[str]:
-    """Yield the TOML lines of one scenario section. The keys set in ``given`` come first, followed by the
+def _format_section(section: BaseModel, values: Mapping[str, object]) -> Iterator[str]:
+    """Yield the TOML lines of one scenario section. The keys set in ``values`` come first, followed by the
     other keys as comments that show their defaults.
     """
     fields = fields_by_key(type(section))
-    for key in sorted(fields, key=lambda key: key not in given):
-        if key in given:
-            lines = format_entry(key, given[key])
+    for key in sorted(fields, key=lambda key: key not in values):
+        if key in values:
+            lines = format_entry(key, values[key])
         else:
             default = to_jsonable_python(fields[key].default if fields[key].default_factory is None else None)
             lines = [f"# {key} = {'...' if default is None else format_value(default)}"]

@@ -27,8 +27,8 @@ def normalise_listed_graph(section: dict[str, Any]) -> dict[str, Any]:
     ids = assign_agent_ids(_list_distinct_names(nodes))
     normalised = dict(section)
     labels = {agent: name for name, agent in ids.items() if agent != name}
-    if labels and isinstance(given := section.get("labels", {}), dict):
-        normalised["labels"] = labels | given
+    if labels and isinstance(stated_labels := section.get("labels", {}), dict):
+        normalised["labels"] = labels | stated_labels
     normalised["nodes"] = _replace_names(nodes, ids)
     normalised["edges"] = [_replace_names(edge, ids) for edge in edges]
     return normalised

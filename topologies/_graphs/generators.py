@@ -37,7 +37,7 @@ Probability = Annotated[float, Field(gt=0, le=1, description="a probability in (
 
 
 class GraphGenerator(Section):
-    """Base class for generators. ``draw`` returns a graph on 0..N-1, directed if ``is_directed``."""
+    """Base class for generators. ``generate`` returns a graph on 0..N-1, directed if ``is_directed``."""
 
     is_directed: ClassVar[bool] = False
 
@@ -119,12 +119,12 @@ class ErdosRenyi(GraphGenerator):
         return _undirected_problem_size(self.agents, int(expected - 6 * expected**0.5))
 
     def generate(self, seed: int) -> nx.Graph:
-        alone = self.agents * (1 - self.p) ** (self.agents - 1)
-        if alone > MAX_EXPECTED_ISOLATED:
+        isolated = self.agents * (1 - self.p) ** (self.agents - 1)
+        if isolated > MAX_EXPECTED_ISOLATED:
             raise _parameter_error(
                 "p",
                 self.p,
-                f"a larger value: this leaves {alone:.0f} of {self.agents} agents isolated on average",
+                f"a larger value: this leaves {isolated:.0f} of {self.agents} agents isolated on average",
             )
         return _sample_until_connected(
             lambda s: nx.gnp_random_graph(self.agents, self.p, seed=s), seed, "p", self.p
@@ -299,13 +299,15 @@ class DirectedRing(GraphGenerator):
         return ProblemSize(self.agents, min(self.agents + self.chords, self.agents * (self.agents - 1)), 1)
 
     def generate(self, seed: int) -> nx.DiGraph:
-        n, most = self.agents, self.agents * (self.agents - 2)
-        if self.chords > most:
-            raise _parameter_error("chords", self.chords, f"at most {most} with agents = {n}")
+        n, max_chords = self.agents, self.agents * (self.agents - 2)
+        if self.chords > max_chords:
+            raise _parameter_error("chords", self.chords, f"at most {max_chords} with agents = {n}")
         graph = nx.cycle_graph(n, create_using=nx.DiGraph)
         # An extra edge (chord) ends at least two positions further along the ring, so that it is neither a
         # self-loop nor one of the ring's own edges.
-        for chord in sorted(np.random.default_rng(seed).choice(most, self.chords, replace=False).tolist()):
+        for chord in sorted(
+            np.random.default_rng(seed).choice(max_chords, self.chords, replace=False).tolist()
+        ):
             i, step = divmod(chord, n - 2)
             graph.add_edge(i, (i + 2 + step) % n)
         return graph
@@ -337,9 +339,11 @@ def _build_full_tree(branching: int, agents: int) -> nx.Graph:
     return nx.from_edgelist(((k - 1) // branching, k) for k in range(1, agents))
 
 
-def _sample_until_connected(draw: Callable[[int], nx.Graph], seed: int, key: str, value: object) -> nx.Graph:
+def _sample_until_connected(
+    sample: Callable[[int], nx.Graph], seed: int, key: str, value: object
+) -> nx.Graph:
     for s in range(seed, seed + MAX_CONNECTED_ATTEMPTS):
-        graph = draw(s)
+        graph = sample(s)
         if nx.is_connected(graph):
             return graph
     raise invalid(

@@ -34,12 +34,12 @@ def stress_layout(distances: NodePositions) -> NodePositions:
     n = len(distances)
     centring = np.eye(n) - 1 / n
     values, vectors = np.linalg.eigh(-0.5 * centring @ distances**2 @ centring)
-    places = vectors[:, -2:] * np.sqrt(np.maximum(values[-2:], 1e-6))
+    positions = vectors[:, -2:] * np.sqrt(np.maximum(values[-2:], 1e-6))
     weights = 1 / (distances + np.eye(n)) ** 2 - np.eye(n)
     inverse = np.linalg.pinv(np.diag(weights.sum(1)) - weights)
     for _ in range(STRESS_ITERATIONS):
-        gaps = np.linalg.norm(places[:, None] - places[None], axis=2)
+        gaps = np.linalg.norm(positions[:, None] - positions[None], axis=2)
         pull = -weights * distances / np.maximum(gaps, 1e-9)
-        places = inverse @ (pull - np.diag(pull.sum(1))) @ places
-    places = places - places.mean(0)
-    return np.asarray(places @ np.linalg.svd(places, full_matrices=False)[2].T)
+        positions = inverse @ (pull - np.diag(pull.sum(1))) @ positions
+    positions = positions - positions.mean(0)
+    return np.asarray(positions @ np.linalg.svd(positions, full_matrices=False)[2].T)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._graphs.layout import NodePositions
 
 MAX_DRAWN_AGENTS = 60  # A graph with more agents than this is summarised, as its drawing would be unreadable.
-# The exact diameter is shown for trees and for graphs with at most MOST_EXACT agents. For other graphs, a
+# The exact diameter is shown for trees and for graphs with at most this many agents. For other graphs, a
 # lower bound is shown.
 MAX_EXACT_DIAMETER_AGENTS = 500
 DENSE_MEAN_DEGREE = 6.0  # the mean degree above which drawn edges hide each other
@@ -36,41 +36,43 @@ def draw(graph: nx.DiGraph, directed: bool, width: int = 80) -> str:
         The text, without a final line break. Only a very long id can make a line exceed ``width``.
     """
     width = max(width, 60)
-    plain = graph if directed else graph.to_undirected()
-    tree = not directed and nx.is_tree(plain)
-    lines = [_format_headline(plain, directed, tree), ""]
-    if len(plain) > MAX_DRAWN_AGENTS:
+    drawn_graph = graph if directed else graph.to_undirected()
+    tree = not directed and nx.is_tree(drawn_graph)
+    lines = [_format_headline(drawn_graph, directed, tree), ""]
+    if len(drawn_graph) > MAX_DRAWN_AGENTS:
         lines += _draw_degree_histogram(graph, directed, width)
         return "\n".join(lines)
-    lines += _draw_tree(plain, width) if tree else _draw_braille_picture(graph, directed, width)
+    lines += _draw_tree(drawn_graph, width) if tree else _draw_braille_picture(graph, directed, width)
     lines += ["", *_format_neighbour_lists(graph, directed, width)]
     return "\n".join(lines)
 
 
-def _format_headline(plain: nx.Graph, directed: bool, tree: bool) -> str:
+def _format_headline(drawn_graph: nx.Graph, directed: bool, tree: bool) -> str:
     kind = "directed graph" if directed else ("tree" if tree else "undirected graph")
-    edges = plain.number_of_edges()
-    return f"{len(plain)} agents, {edges} edges, {kind}, diameter {_describe_diameter(plain, tree)}"
+    edges = drawn_graph.number_of_edges()
+    return (
+        f"{len(drawn_graph)} agents, {edges} edges, {kind}, diameter {_describe_diameter(drawn_graph, tree)}"
+    )
 
 
-def _describe_diameter(plain: nx.Graph, tree: bool) -> str:
-    if len(plain) <= MAX_EXACT_DIAMETER_AGENTS and not tree:
-        return str(nx.diameter(plain))
+def _describe_diameter(drawn_graph: nx.Graph, tree: bool) -> str:
+    if len(drawn_graph) <= MAX_EXACT_DIAMETER_AGENTS and not tree:
+        return str(nx.diameter(drawn_graph))
     # Find the agent farthest from an arbitrary start, then the greatest distance from that agent (double
     # sweep). This is a lower bound on the diameter, and exact on trees.
-    far = list(nx.single_source_shortest_path_length(plain, next(iter(plain))))[-1]
-    bound = max(nx.single_source_shortest_path_length(plain, far).values())
+    farthest = list(nx.single_source_shortest_path_length(drawn_graph, next(iter(drawn_graph))))[-1]
+    bound = max(nx.single_source_shortest_path_length(drawn_graph, farthest).values())
     return str(bound) if tree else f">= {bound}"
 
 
 def _draw_degree_histogram(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
     counts = Counter(dict(graph.out_degree).values())
-    most = max(counts.values())
+    max_count = max(counts.values())
     lines = [
         "agents by the number of agents they listen to" if directed else "agents by number of neighbours"
     ]
     for degree, count in sorted(counts.items()):
-        bar = "█" * max(1, round(count / most * (width - 20)))
+        bar = "█" * max(1, round(count / max_count * (width - 20)))
         lines.append(f"{degree:>6} {bar} {count}")
     return lines
 
@@ -97,28 +99,32 @@ def _draw_tree(tree: nx.Graph, width: int) -> list[str]:
 
 
 def _draw_braille_picture(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
-    nodes, plain = list(graph), graph.to_undirected()
-    degrees = [degree for _, degree in plain.degree]
+    nodes, undirected = list(graph), graph.to_undirected()
+    degrees = [degree for _, degree in undirected.degree]
     dense = sum(degrees) / len(nodes) > DENSE_MEAN_DEGREE
     if dense and len(nodes) > MAX_DRAWN_DENSE_AGENTS:
         return _draw_adjacency_matrix(graph, directed, width)
     labels = [node if len(node) <= MAX_LABEL_LENGTH else node[: MAX_LABEL_LENGTH - 1] + "…" for node in nodes]
     longest = max(map(len, labels))
-    round_ = directed or dense or max(degrees) <= 2
+    is_circular = directed or dense or max(degrees) <= 2
     rows = min(30, 8 + len(nodes) // 2 + (4 if directed else 0))
     columns = min(width, round(2.4 * rows) + 3 * longest)
-    places = circular_layout(len(nodes)) if round_ else stress_layout(nx.floyd_warshall_numpy(plain, nodes))
+    positions = (
+        circular_layout(len(nodes))
+        if is_circular
+        else stress_layout(nx.floyd_warshall_numpy(undirected, nodes))
+    )
     canvas = BrailleCanvas(columns, rows)
-    spots = dict(zip(nodes, canvas.place_nodes(places, longest), strict=True))
-    for a, b in plain.edges:
-        canvas.draw_line(spots[a], spots[b])
+    cells = dict(zip(nodes, canvas.place_nodes(positions, longest), strict=True))
+    for a, b in undirected.edges:
+        canvas.draw_line(cells[a], cells[b])
     for node, label in zip(nodes, labels, strict=True):
-        canvas.draw_label(spots[node], label)
+        canvas.draw_label(cells[node], label)
     if not directed:
         return canvas.render_lines()
     for a, b in graph.edges:
         if not graph.has_edge(b, a):
-            canvas.draw_arrowhead(spots[a], spots[b])
+            canvas.draw_arrowhead(cells[a], cells[b])
     return [*canvas.render_lines(), "", "i → j: i listens to j; no arrow: both ways"]
 
 
@@ -141,17 +147,22 @@ def _format_neighbour_lists(graph: nx.DiGraph, directed: bool, width: int) -> li
     if directed:
         title, entries = "agents and the direction of their messages", []
         for node in graph:
-            hears, heard = sorted(graph.successors(node)), sorted(graph.predecessors(node))
-            entries.append(f"{node:<{longest}}  receives from {' '.join(hears)}; sends to {' '.join(heard)}")
+            senders, receivers = sorted(graph.successors(node)), sorted(graph.predecessors(node))
+            entries.append(
+                f"{node:<{longest}}  receives from {' '.join(senders)}; sends to {' '.join(receivers)}"
+            )
     else:
         title = "neighbours"
         entries = [f"{node:<{longest}}  {' '.join(sorted(graph[node]))}" for node in graph]
     widest = max(map(len, entries))
     if widest > width:
         return [title, *(line for entry in entries for line in _wrap_entry(entry, width, longest + 2))]
-    beside = max(1, (width + 4) // (widest + 4))
-    down = -(-len(entries) // beside)
-    rows = ["    ".join(f"{entry:<{widest}}" for entry in entries[k::down]).rstrip() for k in range(down)]
+    column_count = max(1, (width + 4) // (widest + 4))
+    row_count = -(-len(entries) // column_count)
+    rows = [
+        "    ".join(f"{entry:<{widest}}" for entry in entries[k::row_count]).rstrip()
+        for k in range(row_count)
+    ]
     return [title, *rows]
 
 
@@ -190,23 +201,26 @@ class BrailleCanvas:
         """
         low, size = places.min(0), np.maximum(np.ptp(places, axis=0), 1e-9)
         # Limit the vertical stretch, so that a flat layout stays flat.
-        wide, high = self.columns - label - 2, self.rows - 1
+        width, height = self.columns - label - 2, self.rows - 1
         unit = (places - low) / size
         unit[:, 1] = 0.5 + (unit[:, 1] - 0.5) * min(1.0, 2.0 * size[1] / size[0])
         taken: list[CellPosition] = []
         for x, y in unit:
-            wish = (round(label / 2 + 1 + x * wide), round(y * high))
-            taken.append(self._nearest_free_cell(wish, taken, label))
+            preferred_cell = (round(label / 2 + 1 + x * width), round(y * height))
+            taken.append(self._nearest_free_cell(preferred_cell, taken, label))
         return taken
 
-    def _nearest_free_cell(self, wish: CellPosition, taken: list[CellPosition], label: int) -> CellPosition:
-        def clear(spot: CellPosition) -> bool:
-            return all(spot[1] != row or abs(spot[0] - column) > label + 1 for column, row in taken)
+    def _nearest_free_cell(
+        self, preferred_cell: CellPosition, taken: list[CellPosition], label_length: int
+    ) -> CellPosition:
+        def clear(cell: CellPosition) -> bool:
+            return all(cell[1] != row or abs(cell[0] - column) > label_length + 1 for column, row in taken)
 
         near = sorted(
-            ((wish[0], row) for row in range(self.rows)), key=lambda spot: (abs(spot[1] - wish[1]), spot[1])
+            ((preferred_cell[0], row) for row in range(self.rows)),
+            key=lambda cell: (abs(cell[1] - preferred_cell[1]), cell[1]),
         )
-        return next((spot for spot in near if clear(spot)), wish)
+        return next((cell for cell in near if clear(cell)), preferred_cell)
 
     def draw_line(self, start: CellPosition, end: CellPosition) -> None:
         """Draw a dotted line between the centres of two cells."""
@@ -226,15 +240,15 @@ class BrailleCanvas:
     def draw_arrowhead(self, start: CellPosition, end: CellPosition) -> None:
         """Draw an arrowhead on the line from ``start`` to ``end``, just before the label at its end."""
         steps = 4 * max(abs(end[0] - start[0]), abs(end[1] - start[1]), 1)
-        for part in np.linspace(1, 0, steps):
-            spot = (
-                round(start[0] + part * (end[0] - start[0])),
-                round(start[1] + part * (end[1] - start[1])),
+        for fraction in np.linspace(1, 0, steps):
+            cell = (
+                round(start[0] + fraction * (end[0] - start[0])),
+                round(start[1] + fraction * (end[1] - start[1])),
             )
-            if spot not in self._text:
+            if cell not in self._text:
                 # Double the vertical distance, because a character cell is twice as high as it is wide.
                 turn = np.arctan2(2 * (end[1] - start[1]), end[0] - start[0]) / (2 * np.pi)
-                self._text[spot] = _ARROWS[round(turn * 8) % 8]
+                self._text[cell] = _ARROWS[round(turn * 8) % 8]
                 return
 
     def render_lines(self) -> list[str]:

@@ -82,7 +82,9 @@ def read_capacities(capacities: object, notes: list[str]) -> object:
 
 def _capacities_by_name(capacities: Any) -> dict[str, Any]:
     """Return the capacities by name, numbering the goods if they have no names."""
-    given = to_builtin_types(capacities)
-    if isinstance(given, dict):
-        return given
-    return {f"good-{k}": amount for k, amount in enumerate(given if isinstance(given, list) else [given])}
+    amounts = to_builtin_types(capacities)
+    if isinstance(amounts, dict):
+        return amounts
+    return {
+        f"good-{k}": amount for k, amount in enumerate(amounts if isinstance(amounts, list) else [amounts])
+    }

@@ -55,7 +55,7 @@ _MAX_INDENTED_NODES = 1000
 
 
 def scenario_from_arguments(
-    source: object, *, overrides: Overrides = (), seed: int | None = None, **brought: object
+    source: object, *, overrides: Overrides = (), seed: int | None = None, **arguments: object
 ) -> LoadedScenario:
     """Build a scenario from the arguments of ``vicinal.run``, validate it, and fill in its defaults and
     random values.
@@ -65,17 +65,19 @@ def scenario_from_arguments(
             messages from j.
         overrides: as for ``load_scenario``. They are applied last.
         seed: replaces the scenario's seed.
-        brought: the arguments of ``vicinal.run`` that describe the problem. ``utilities`` may also be a
+        arguments: the arguments of ``vicinal.run`` that describe the problem. ``utilities`` may also be a
             section.
     Raises:
         ScenarioError: as for ``load_scenario``. An error in a table names the row, column and agent.
     """
-    if is_local_function(function := brought.get("expected")):
+    if is_local_function(function := arguments.get("expected")):
         # A stored run could not import this function, so the scenario holds its answer instead.
-        loaded = scenario_from_arguments(source, overrides=overrides, seed=seed, **brought | {"expected": 0})
+        loaded = scenario_from_arguments(
+            source, overrides=overrides, seed=seed, **arguments | {"expected": 0}
+        )
         with as_scenario_errors(loaded.path, {}, {}):
-            brought["expected"] = ExpectedAnswer(function, loaded).to_json()
-    builder = _ScenarioBuilder(source, brought, read_attributes=True)
+            arguments["expected"] = ExpectedAnswer(function, loaded).to_json()
+    builder = _ScenarioBuilder(source, arguments, read_attributes=True)
     try:
         return builder.build(overrides, seed)
     except ScenarioError as error:
@@ -84,7 +86,7 @@ def scenario_from_arguments(
         # Attributes such as `theta` may serve another purpose. If the scenario is valid without them, then
         # they are not utilities.
         try:
-            loaded = _ScenarioBuilder(source, brought, read_attributes=False).build(overrides, seed)
+            loaded = _ScenarioBuilder(source, arguments, read_attributes=False).build(overrides, seed)
         except ScenarioError:
             raise error from None
         reason = str(error).partition("\n")[0].removeprefix(f"{PSEUDO_PATH}: ")
@@ -116,7 +118,7 @@ class _ScenarioBuilder:
             self._arguments, self._code_folders = arguments_to_sections(arguments, self._draft.nodes)
         self._source_has_environment = "environment" in self._draft.data
         self._replaced_mechanism: object = None
-        self._table = ParsedAgents()
+        self._parsed_agents = ParsedAgents()
         self._samples_utilities = False
 
     def build(self, overrides: Overrides, seed: int | None) -> LoadedScenario:
@@ -163,9 +165,9 @@ class _ScenarioBuilder:
 
     def _find_utilities(self, environment: Environment | None) -> object:
         """Return the argument ``utilities``, or else the utilities among the node attributes, or None."""
-        given = self._arguments.get("utilities")
-        if given is not None or environment is None or not lacks_utilities(self._draft.data, environment):
-            return given
+        utilities = self._arguments.get("utilities")
+        if utilities is not None or environment is None or not lacks_utilities(self._draft.data, environment):
+            return utilities
         if not (self._read_attributes and isinstance(self._source, nx.Graph)):
             return None
         rows, self.used_attributes = read_node_preferences(self._source, environment)
@@ -212,7 +214,7 @@ class _ScenarioBuilder:
         if "topology" not in data and not environment.takes_utilities:
             self._notes += derive_graph_from_table(data, utilities, folder)
         agents = self._draft.nodes or map_ids_to_node_names(data, folder)
-        self._table = insert_agent_table(data, environment, utilities, agents, goods)
+        self._parsed_agents = insert_agent_table(data, environment, utilities, agents, goods)
 
     def _load(
         self, environment: Environment | None, origins: OverrideOrigins, seed: int | None
@@ -222,7 +224,9 @@ class _ScenarioBuilder:
         indent = 2 if len(draft.nodes or ()) <= _MAX_INDENTED_NODES else None
         text = draft.text or json.dumps(draft.data, indent=indent, default=str)
         try:
-            return resolve_scenario(draft.path, text, draft.data, {**origins, **self._table.places}, seed)
+            return resolve_scenario(
+                draft.path, text, draft.data, {**origins, **self._parsed_agents.places}, seed
+            )
         except ScenarioError as error:
             lines = str(error).split("\n")
             unknown_mechanism = environment is None and lines[0].startswith(f"{draft.path}: mechanism.name: ")
@@ -230,14 +234,14 @@ class _ScenarioBuilder:
                 # The other errors concern the default environment, which the user did not ask for.
                 raise ScenarioError(lines[0]) from None
             shown, omitted = lines[:MAX_REPORTED_ERRORS], lines[MAX_REPORTED_ERRORS:]
-            if self._table.agents and omitted:  # one wrong column causes an error for every agent
+            if self._parsed_agents.agents and omitted:  # one wrong column causes an error for every agent
                 raise ScenarioError("\n".join([*shown, f"and {len(omitted)} more errors"])) from None
             raise
 
     def _require_row_for_each_agent(self, environment: Environment | None, loaded: LoadedScenario) -> None:
-        if not self._table.agents or environment is None or not environment.all_want:
+        if not self._parsed_agents.agents or environment is None or not environment.all_want:
             return
-        if missing := [agent for agent in loaded.agents if agent not in self._table.agents]:
+        if missing := [agent for agent in loaded.agents if agent not in self._parsed_agents.agents]:
             raise ScenarioError(
                 f"{self._draft.path}: utilities: nothing for {format_name_list(missing)}; "
                 "expected a row for every agent"
@@ -248,7 +252,7 @@ class _ScenarioBuilder:
         # A user's class may have selected private inputs, which are never sampled by default.
         if self._samples_utilities and loaded.spec.environment.kind != PRIVATE_INPUTS:
             notes.append(_describe_default_sampling(self._source, loaded.spec.seed))
-        notes += self._table.notes
+        notes += self._parsed_agents.notes
         return (
             *loaded.notes,
             *_describe_removed_edges(self._source, loaded),

@@ -18,12 +18,12 @@ def assign_link_ids(
     names: Iterable[object], nodes: Mapping[str, Hashable], notes: list[str]
 ) -> dict[str, str]:
     """Map each link's name to a valid id. A link that is a node of the graph gets that node's id."""
-    given = [str(name) for name in names]
-    of_nodes = {str(node): i for i, node in nodes.items()}
-    made = assign_agent_ids([*nodes, *given])
-    ids = {name: of_nodes.get(name, made[name]) for name in given}
+    link_names = [str(name) for name in names]
+    node_ids = {str(node): i for i, node in nodes.items()}
+    generated_ids = assign_agent_ids([*nodes, *link_names])
+    ids = {name: node_ids.get(name, generated_ids[name]) for name in link_names}
     if changed := [
-        f"{format_for_error(name)} as {i}" for name, i in ids.items() if i != name and name not in of_nodes
+        f"{format_for_error(name)} as {i}" for name, i in ids.items() if i != name and name not in node_ids
     ]:
         notes.append(f"links appear under their ids: {format_name_list(changed)}")
     return ids
@@ -33,11 +33,11 @@ def replace_link_names_with_ids(needs: Any, ids: Mapping[str, str]) -> None:
     """Replace link names by link ids in ``needs``, which gives the links that each agent needs. This
     modifies ``needs`` in place.
     """
-    for agent, own in needs.items() if isinstance(needs, dict) else ():
-        if isinstance(own, Mapping):
-            needs[agent] = {ids.get(str(name), name): amount for name, amount in own.items()}
-        elif isinstance(own, list):
-            needs[agent] = [ids.get(str(name), name) for name in own]
+    for agent, links in needs.items() if isinstance(needs, dict) else ():
+        if isinstance(links, Mapping):
+            needs[agent] = {ids.get(str(name), name): amount for name, amount in links.items()}
+        elif isinstance(links, list):
+            needs[agent] = [ids.get(str(name), name) for name in links]
 
 
 def keep_adjacent_links(
@@ -47,7 +47,7 @@ def keep_adjacent_links(
     and links. This modifies ``needs`` in place.
     """
     pairs = set(map(frozenset, edges))
-    near = {i: [link for link in links if {i, link} in pairs] for i, links in needs.items()}
-    if near != needs:
-        needs.update(near)
+    adjacent = {i: [link for link in links if {i, link} in pairs] for i, links in needs.items()}
+    if adjacent != needs:
+        needs.update(adjacent)
         notes.append("each agent needs the links that are its neighbours in the graph")

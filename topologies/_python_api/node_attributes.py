@@ -24,21 +24,21 @@ if TYPE_CHECKING:
 _PREFERENCE_SOURCE_KEYS = frozenset({"file", "draw", "counts", "seed"})
 
 
-def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
+def lacks_utilities(data: Mapping[str, Any], environment: Environment) -> bool:
     """Return whether the scenario neither gives the agents' preferences nor specifies how to sample them."""
-    if kind.plugin_hooks.agent_table is None or "utilities" in data:
+    if environment.plugin_hooks.agent_table is None or "utilities" in data:
         return False
     name = data["mechanism"].get("name") if isinstance(data.get("mechanism"), dict) else None
     if name == "protocol" or names_async_agents(name):
         return False  # a bare protocol's inputs are optional, and are never drawn
-    section, *keys = kind.plugin_hooks.agent_table.split(".")
+    section, *keys = environment.plugin_hooks.agent_table.split(".")
     if section != "environment":
         return section not in data
     return not data[section].keys() & {*keys[:1], *_PREFERENCE_SOURCE_KEYS}
 
 
 def read_node_preferences(
-    graph: nx.Graph, kind: Environment
+    graph: nx.Graph, environment: Environment
 ) -> tuple[dict[Hashable, dict[str, object]], list[str]]:
     """Read the agents' preferences from a graph's node attributes. Return the preferences by node and the
     names of the attributes used. Both are empty if no attributes match the environment's parameters.
@@ -46,18 +46,18 @@ def read_node_preferences(
     Graphs carry unrelated attributes such as ``width`` or ``family``, so parameters count only if some node
     has a complete set of them.
     """
-    assert kind.plugin_hooks.agent_table is not None
-    keys = kind.plugin_hooks.agent_table.split(".")[1:]
+    assert environment.plugin_hooks.agent_table is not None
+    keys = environment.plugin_hooks.agent_table.split(".")[1:]
     nodes = dict(graph.nodes(data=True))
     models: list[type[BaseModel]]
-    if kind.takes_utilities:
+    if environment.takes_utilities:
         models = [model for model in FAMILY_PARAMETER_MODELS.values() if not issubclass(model, UtilityFamily)]
     else:
-        models = parameter_table_models(kind.section, keys)
+        models = parameter_table_models(environment.section, keys)
     if not models:
-        return _read_single_attribute(nodes, keys[-1], kind._number_attribute)
+        return _read_single_attribute(nodes, keys[-1], environment._number_attribute)
     parameters = _find_complete_parameters(nodes, models)
-    if parameters and kind.takes_utilities and any(map(_names_utility_family, nodes.values())):
+    if parameters and environment.takes_utilities and any(map(_names_utility_family, nodes.values())):
         parameters.add("family")
     rows = {}
     for node, attributes in nodes.items():

@@ -80,9 +80,9 @@ def _draft_from_graph(graph: nx.Graph) -> ScenarioDraft:
     return ScenarioDraft({"name": name, "topology": topology}, nodes=nodes)
 
 
-def explicit_settings(spec: Scenario) -> dict[str, object]:
+def explicit_settings(scenario: Scenario) -> dict[str, object]:
     """Convert a validated scenario back to a dict that holds only the keys that were set explicitly."""
-    return spec.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
+    return scenario.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
 
 
 def convert_if_graph(source: object, notes: list[str]) -> object:

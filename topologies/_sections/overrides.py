@@ -34,19 +34,19 @@ def apply_overrides(data: dict[str, Any], overrides: Overrides) -> OverrideOrigi
     Raises:
         ScenarioError: if an override lacks ``=`` or a key, or its path crosses a value that is not a table.
     """
-    origin: OverrideOrigins = {}
-    for dotted, value, said in _iterate_overrides(overrides):
+    origins: OverrideOrigins = {}
+    for dotted, value, description in _iterate_overrides(overrides):
         keys = tuple(key.strip() for key in dotted.split("."))
         if not all(keys):
-            raise ScenarioError(f"{said}: expected dotted.key=value, as in environment.eta=30.0")
+            raise ScenarioError(f"{description}: expected dotted.key=value, as in environment.eta=30.0")
         table = data
         for depth, key in enumerate(keys[:-1]):
             table = table.setdefault(key, {})
             if not isinstance(table, dict):
-                raise ScenarioError(f"{said}: {'.'.join(keys[: depth + 1])} is not a table")
+                raise ScenarioError(f"{description}: {'.'.join(keys[: depth + 1])} is not a table")
         table[keys[-1]] = value
-        origin[".".join(keys)] = f"--set {'.'.join(keys)}"
-    return origin
+        origins[".".join(keys)] = f"--set {'.'.join(keys)}"
+    return origins
 
 
 def _iterate_overrides(overrides: Overrides) -> Iterator[tuple[str, object, str]]:

@@ -245,8 +245,8 @@ def utility_family_tag(value: object) -> object:
     """Return the ``family`` of a ``[utilities]`` section, by default "quadratic". Pydantic uses it to select
     the section's model.
     """
-    found = value.get("family", "quadratic") if isinstance(value, dict) else "quadratic"
-    return getattr(value, "family", found)
+    family = value.get("family", "quadratic") if isinstance(value, dict) else "quadratic"
+    return getattr(value, "family", family)
 
 
 FAMILY_SECTIONS: dict[str, type[UtilityFamily]] = {
@@ -292,9 +292,11 @@ def group_into_sections(agents: Mapping[str, Mapping[str, Any]]) -> list[dict[st
     Args:
         agents: agent -> its table, including ``family`` and, for a custom utility, ``class``.
     """
-    found: dict[tuple[Any, Any], dict[str, Any]] = {}
+    sections: dict[tuple[Any, Any], dict[str, Any]] = {}
     for agent, table in agents.items():
-        named = {key: table[key] for key in ("family", "class") if key in table}
-        section = found.setdefault((named.get("family"), named.get("class")), {**named, "agents": {}})
-        section["agents"][agent] = {key: value for key, value in table.items() if key not in named}
-    return list(found.values())
+        selector = {key: table[key] for key in ("family", "class") if key in table}
+        section = sections.setdefault(
+            (selector.get("family"), selector.get("class")), {**selector, "agents": {}}
+        )
+        section["agents"][agent] = {key: value for key, value in table.items() if key not in selector}
+    return list(sections.values())

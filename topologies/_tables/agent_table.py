@@ -84,7 +84,7 @@ def read_agent_table(
     if isinstance(table, str | Path) or (is_file_reference(table) and "file" not in names):
         return _read_file(_validate_file(table, key), folder, key, names, notes)
     if isinstance(table, Mapping):
-        return [AgentRow("", agent, to_builtins_keeping_labels(said)) for agent, said in table.items()]
+        return [AgentRow("", agent, to_builtins_keeping_labels(values)) for agent, values in table.items()]
     if hasattr(table, "iloc") and table.ndim == 1:
         return [
             AgentRow(f"row {k}", i, to_builtins_keeping_labels(x)) for k, (i, x) in enumerate(table.items())
@@ -161,10 +161,10 @@ def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes:
     rows = build_agent_rows(records, column, names, key, notes)
     if table.columns:
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
-        found = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
+        headings = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
         rows = [
             AgentRow(
-                row.place, row.agent, {new: row.said[old] for new, old in found.items() if old in row.said}
+                row.place, row.agent, {new: row.said[old] for new, old in headings.items() if old in row.said}
             )
             for row in rows
         ]
@@ -363,16 +363,16 @@ def build_agent_rows(
         first = next(iter(row.values()), "")
         agent = row.pop(column, None)
         row.pop(_INDEX, None)
-        said = {name: value for name, value in row.items() if not _UNNAMED.fullmatch(name)}
-        unnamed |= len(said) < len(row)
+        values = {name: value for name, value in row.items() if not _UNNAMED.fullmatch(name)}
+        unnamed |= len(values) < len(row)
         label = str(first if agent is None else restore_node_name(agent))
-        footnote = not said and (agent is None or (bool(names) and " " in label))
+        footnote = not values and (agent is None or (bool(names) and " " in label))
         if normalise_name(label) not in names and (SUMMARY_LABEL_PATTERN.fullmatch(label) or footnote):
             notes.append(f"{place} ({format_for_error(label)}) is left out")
         elif agent is None:
             raise invalid(key, f"{place} has no {column!r}", "a name in every row")
         else:
-            rows.append(AgentRow(place, agent, said))
+            rows.append(AgentRow(place, agent, values))
     if not rows:
         raise invalid(key, "got only totals and remarks", "rows of data")
     if unnamed:
@@ -389,20 +389,20 @@ def nest_dotted_columns(said: Mapping[str, Any]) -> dict[str, Any]:
     Raises:
         ValueError: with a name that is both a column and a prefix of other columns.
     """
-    found: dict[str, Any] = {}
+    nested: dict[str, Any] = {}
     prefixes = {name.partition(".")[0] for name in said if "." in name}
     for name, value in said.items():
         file = name in prefixes and isinstance(value, str) and TABLE_FILE_NAME.fullmatch(value)
         *tables, last = (name, "file") if file else name.split(".")
-        inside = found
+        current = nested
         for table in tables:
-            inside = inside.setdefault(table, {})
-            if not isinstance(inside, dict):
+            current = current.setdefault(table, {})
+            if not isinstance(current, dict):
                 raise ValueError(table)
-        if last in inside:
+        if last in current:
             raise ValueError(last)
-        inside[last] = value
-    return {name: _numbered_dicts_to_lists(value) for name, value in found.items()}
+        current[last] = value
+    return {name: _numbered_dicts_to_lists(value) for name, value in nested.items()}
 
 
 def _numbered_dicts_to_lists(value: object) -> object:

@@ -40,8 +40,8 @@ class NamedValues:
     columns: list[str] = field(init=False)
 
     def __post_init__(self) -> None:
-        seen = list(dict.fromkeys(name for row in self.rows.values() for name in row))
-        self.columns = _sort_numbered_columns(seen, 0) or _sort_numbered_columns(seen, 1) or seen
+        names = list(dict.fromkeys(name for row in self.rows.values() for name in row))
+        self.columns = _sort_numbered_columns(names, 0) or _sort_numbered_columns(names, 1) or names
 
     @property
     def rows_differ_in_columns(self) -> bool:
@@ -58,13 +58,13 @@ class NamedValues:
         row, place = self.rows[agent], self.places[agent]
         if len(self.columns) == len(names) and row.keys() != set(names):
             names = _sort_numbered_columns(self.columns, 0) or names
-        if strange := row.keys() - set(names):
+        if unmatched := row.keys() - set(names):
             known = index_by_normalised_name((name, name) for name in names)
-            respelt = {
-                known.get(normalise_name(name), name) if name in strange else name: x
+            renamed = {
+                known.get(normalise_name(name), name) if name in unmatched else name: x
                 for name, x in row.items()
             }
-            row = respelt if len(respelt) == len(row) else row
+            row = renamed if len(renamed) == len(row) else row
         if unknown := sorted(row.keys() - set(names)):
             expected = f"one of {format_name_list(names)}{did_you_mean(unknown[0], names)}"
             raise invalid("utilities", f"{place}: unknown name {unknown[0]!r}", expected)
@@ -146,17 +146,20 @@ def order_parameters_by_good(
         places: as in ``NamedValues``.
         goods: their names, in order; None if the scenario does not name them.
     """
-    found = {
+    locations = {
         f"{places[agent]}, {key}": (table, key)
         for agent, table in tables.items()
         if isinstance(table, dict)
         for key, value in table.items()
         if isinstance(value, dict)
     }
-    named = NamedValues({at: table[key] for at, (table, key) in found.items()}, {at: at for at in found})
+    named = NamedValues(
+        {place: table[key] for place, (table, key) in locations.items()},
+        {place: place for place in locations},
+    )
     matched = named.ordered_rows(goods)
     if not goods and named.rows_differ_in_columns:
         got = f"the goods {format_name_list(named.columns)} appear in different orders"
         raise invalid("utilities", got, "one order in every row, or capacities={name: amount}")
-    for at, (table, key) in found.items():
-        table[key] = matched[at]
+    for place, (table, key) in locations.items():
+        table[key] = matched[place]

@@ -77,10 +77,10 @@ def build_series(
     lengths = spans.ends - spans.starts
     gaps, zero_gaps = ([], gaps) if options.gaps == "zero" else _split_off_pauses(gaps, pauses)
     zero_starts = [start for start, _, _ in zero_gaps]
-    at = np.searchsorted(spans.starts, zero_starts)
-    edges = np.insert(edges, at, zero_starts)
-    values = np.insert(values, at, 0.0)
-    lengths = np.insert(lengths, at, lengths[at - 1])
+    indices = np.searchsorted(spans.starts, zero_starts)
+    edges = np.insert(edges, indices, zero_starts)
+    values = np.insert(values, indices, 0.0)
+    lengths = np.insert(lengths, indices, lengths[indices - 1])
     series = TimeSeries(
         array("d", edges.tobytes()),
         array("d", values.tobytes()),

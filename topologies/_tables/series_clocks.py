@@ -119,18 +119,18 @@ def _find_span(clock: datetime, start: float, written_end: WrittenTime) -> Span 
 def respell_ends(rows: Sequence[TimedRow], zone: tzinfo) -> list[TimedRow]:
     """Correct the ends that are written with the date or the UTC offset of their row's start."""
     result = list(rows)
-    left = Counter(row.start for row in rows)
+    remaining = Counter(row.start for row in rows)
     for k, row in enumerate(rows):
         time = row.start
         before = rows[max(k - 1, 0)].start
-        left[time] -= 1
+        remaining[time] -= 1
         if time.day and time.day == before.day and time.seconds == 0 and before.seconds >= 23 * 3600:
             result[k] = row._replace(start=replace(time, seconds=SECONDS_PER_DAY))
         elif time.zone is None and math.isnan(_find_midnight(time.day, zone)):
             clock = time.combine_with_day(EPOCH, zone)
             earlier = (clock - timedelta(seconds=1)).timestamp() + 1
             spring = earlier == clock.timestamp() > clock.replace(fold=1).timestamp()
-            if (spring and earlier % 3600 == 0) or (earlier < clock.timestamp() and left[time]):
+            if (spring and earlier % 3600 == 0) or (earlier < clock.timestamp() and remaining[time]):
                 result[k] = row._replace(start=WrittenTime(EPOCH, earlier, UTC))
     return result
 

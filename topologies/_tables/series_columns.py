@@ -55,13 +55,13 @@ def find_agent_rows(table: SeriesTable, names: Mapping[str, str]) -> tuple[str, 
 
 def find_named_column(key: str, table: SeriesTable, name: str) -> str:
     """Return the column whose heading is ``name``, with or without a unit, or else contains it."""
-    header = [each for each in table.columns if each not in table.times]
-    found = [name] if name in header else group_by_agent(header, {name: name}).get(name)
-    found = found or [each for each in header if contains_words(each, name)]
+    header = [heading for heading in table.columns if heading not in table.times]
+    matches = [name] if name in header else group_by_agent(header, {name: name}).get(name)
+    matches = matches or [heading for heading in header if contains_words(heading, name)]
     # "Flat 1" is no part of "Flat 10".
-    part = re.compile(rf"(?<!\d(?=\d)){re.escape(normalise_name(name))}(?!(?<=\d)\d)")
-    found = found or [each for each in header if part.search(normalise_name(each))]
-    return found[0] if len(found) == 1 else find_column(name, header, f"{key}.column")
+    pattern = re.compile(rf"(?<!\d(?=\d)){re.escape(normalise_name(name))}(?!(?<=\d)\d)")
+    matches = matches or [heading for heading in header if pattern.search(normalise_name(heading))]
+    return matches[0] if len(matches) == 1 else find_column(name, header, f"{key}.column")
 
 
 def find_default_column(
@@ -73,29 +73,29 @@ def find_default_column(
         owner: the written name of the agent or limit, or "".
         named: the written name of each agent that has columns -> these columns.
     """
-    own = _drop_remark_columns(table, named.get(owner, []))
-    candidates = own or table.numeric
+    owner_columns = _drop_remark_columns(table, named.get(owner, []))
+    candidates = owner_columns or table.numeric
     if len(candidates) > 1 and quantity == "price":
         # Price lists also hold volumes or exchange rates.
         candidates = [name for name in candidates if parse_price_unit(unit_in_heading(name))]
-    if own and len(candidates) == 1:
+    if owner_columns and len(candidates) == 1:
         return candidates[0]
     belongs_to_agent = bool(candidates) and any(candidates[0] in columns for columns in named.values())
     if len(candidates) == 1 and not belongs_to_agent:
         return _prefer_empty_column_of_owner(table, owner, candidates[0])
     if not named:
         refuse_daily_rows(key, table.source, zip(*table.columns.values(), strict=True))
-    raise _explain_choice_of_columns(key, table, quantity, owner, own, belongs_to_agent)
+    raise _explain_choice_of_columns(key, table, quantity, owner, owner_columns, belongs_to_agent)
 
 
-def _drop_remark_columns(table: SeriesTable, own: list[str]) -> list[str]:
+def _drop_remark_columns(table: SeriesTable, owner_columns: list[str]) -> list[str]:
     """Return the numbers among an agent's columns, for exports with "Flat 1 (kWh)" and "Flat 1 (status)".
 
     Columns whose heading is merely repeated are all kept, because either could be meant.
     """
-    if len(own) < 2 or any(re.search(r" #\d+$", name) for name in own):
-        return own
-    return [name for name in own if name in table.numeric] or own
+    if len(owner_columns) < 2 or any(re.search(r" #\d+$", name) for name in owner_columns):
+        return owner_columns
+    return [name for name in owner_columns if name in table.numeric] or owner_columns
 
 
 def _prefer_empty_column_of_owner(table: SeriesTable, owner: str, only_numbers: str) -> str:
@@ -110,14 +110,19 @@ def _prefer_empty_column_of_owner(table: SeriesTable, owner: str, only_numbers: 
 
 
 def _explain_choice_of_columns(
-    key: str, table: SeriesTable, quantity: Quantity, owner: str, own: list[str], belongs_to_agent: bool
+    key: str,
+    table: SeriesTable,
+    quantity: Quantity,
+    owner: str,
+    owner_columns: list[str],
+    belongs_to_agent: bool,
 ) -> Invalid:
-    """Return the error that offers columns to choose from. ``own`` are those named after ``owner``."""
-    if own or belongs_to_agent:
-        got = f"{len(own) or 'no'} columns are named after {format_for_error(owner)}"
+    """Return the error that offers columns to choose from. ``owner_columns`` are named after ``owner``."""
+    if owner_columns or belongs_to_agent:
+        got = f"{len(owner_columns) or 'no'} columns are named after {format_for_error(owner)}"
     else:
         got = f"{len(table.numeric) or 'no'} columns hold numbers"
-    offered = own or table.numeric or list(table.columns)
+    offered = owner_columns or table.numeric or list(table.columns)
     advice = ""
     if quantity == "power":
         offered = [name for name in offered if not _only_rises(table.distinct[name])] or offered

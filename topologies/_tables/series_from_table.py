@@ -185,7 +185,9 @@ class TableSeries:
 
         def group_columns() -> dict[str, list[str]]:
             header = (name for name in table.columns if name not in table.times)
-            return {names[i]: found for i, found in series_columns.group_by_agent(header, names).items()}
+            return {
+                names[i]: headings for i, headings in series_columns.group_by_agent(header, names).items()
+            }
 
         named = self._sources.once((table, "columns", agent or owner.id), group_columns)
         return series_columns.find_default_column(
@@ -281,13 +283,15 @@ class TableSeries:
         column = self._selected
         times = find_time_columns(column.table, column.name)
         timeline = self._read_timeline(column.table, times, options.every)
-        is_own = column.has_value[timeline.positions]
-        shares_time = ~is_own & np.isin(timeline.times, timeline.times[is_own])
+        has_value = column.has_value[timeline.positions]
+        shares_time = ~has_value & np.isin(timeline.times, timeline.times[has_value])
         if shares_time.any() and (shares_time & timeline.is_near_repeated_hour).any():
             # Another sensor's row in an hour that the clocks repeat would pass for the first of the two.
             # Full columns skip only such rows, to share the result. A sparse one parses only its own rows.
-            is_sparse = is_own.mean() < _SPARSE_SHARE
-            blank_rows = timeline.positions[~is_own & (timeline.is_near_repeated_hour | is_sparse)].tolist()
+            is_sparse = has_value.mean() < _SPARSE_SHARE
+            blank_rows = timeline.positions[
+                ~has_value & (timeline.is_near_repeated_hour | is_sparse)
+            ].tolist()
             timeline = self._read_timeline(column.table, times, options.every, blank_rows)
         timeline = timeline.select(column.has_value[timeline.positions])
         if options.gaps != "zero":
@@ -348,7 +352,7 @@ class TableSeries:
             describe_likely_sensor(options) if self._rows.has_likely_sensor else "",
         )
         keys = self._complete_keys(unit.name) if options.file else {}
-        where_columns = (find_column(each, list(table.columns), self._key) for each in options.where)
+        where_columns = (find_column(heading, list(table.columns), self._key) for heading in options.where)
         return Reading(
             source=options.file or self._key,
             column=" for ".join(map(format_for_error, (name, *options.where.values()))),
@@ -358,7 +362,7 @@ class TableSeries:
             per=options.per,
             unit=describe_unit(unit, options, request.quantity, self.lengths),
             remarks=remarks,
-            registers={name, *(cell for each in where_columns for cell in table.group_rows(each))},
+            registers={name, *(cell for heading in where_columns for cell in table.group_rows(heading))},
             twins=self._rows.twins,
             times=describe_times(timeline, list_unread_times(table, name, timeline.settings.columns)),
             keys=keys,
@@ -384,13 +388,13 @@ class TableSeries:
     def _complete_keys(self, unit: str) -> dict[str, object]:
         """Return the given keys together with those that state what was inferred, or {} if nothing was."""
         options, timeline = self._options, self._rows.timeline
-        own_unit = {"price": f"EUR/{options.per}", "power": options.per[:-1], "other": None}
+        scenario_units = {"price": f"EUR/{options.per}", "power": options.per[:-1], "other": None}
         needs_zone = self._zone is not None or not timeline.has_offsets
         inferred = {
             "file": options.file,
             **({} if options.time else _infer_time_keys(self._rows)),
             "column": self._selected.name,
-            "unit": unit or own_unit[self._request.quantity],
+            "unit": unit or scenario_units[self._request.quantity],
             "timezone": str(timeline.settings.zone) if timeline.settings.zone and needs_zone else None,
             "stamps": "end" if timeline.settings.stamps_end else "start",
             "gaps": "zero" if self._zeros.size or self._rows.pauses else "previous",
@@ -398,13 +402,13 @@ class TableSeries:
         if are_stamps_doubtful(options, timeline):
             del inferred["stamps"]  # Pasting "start" would silence the notice that it is probably wrong.
         inferred = {name: value for name, value in inferred.items() if value is not None}
-        given = options.model_dump(exclude_defaults=True)
-        if inferred.keys() <= given.keys():
+        stated_keys = options.model_dump(exclude_defaults=True)
+        if inferred.keys() <= stated_keys.keys():
             return {}
         ordered = dict.fromkeys(
-            ["file", *(name for name in given if name.startswith("time_") or name == "time")]
+            ["file", *(name for name in stated_keys if name.startswith("time_") or name == "time")]
         )
-        return ordered | inferred | given | {"column": self._selected.name}
+        return ordered | inferred | stated_keys | {"column": self._selected.name}
 
 
 def _spans_whole_table(options: SeriesOptions, rows: SeriesRows) -> bool:
@@ -429,9 +433,9 @@ def _infer_time_keys(rows: SeriesRows) -> dict[str, object]:
 def _find_lengths_set_by_blanks(rows: SeriesRows) -> list[float]:
     """Return the different lengths of the rows with a value, or [] if the other rows change none of them."""
     timeline = rows.timeline
-    is_own = rows.column.has_value[timeline.positions]
-    if timeline.has_ends or is_own.all():
+    has_value = rows.column.has_value[timeline.positions]
+    if timeline.has_ends or has_value.all():
         return []
-    alone = timeline.select(is_own)
-    lengths = (timeline.ends - timeline.starts)[is_own]
+    alone = timeline.select(has_value)
+    lengths = (timeline.ends - timeline.starts)[has_value]
     return [] if np.array_equal(lengths, alone.ends - alone.starts) else sorted(set(lengths.tolist()))

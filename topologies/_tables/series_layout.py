@@ -106,14 +106,14 @@ def _has_unnamed_row_names(header: Sequence[str], body: Rows) -> bool:
 def _make_distinct(header: Sequence[str]) -> list[str]:
     """Return distinct names for a header's cells, such as "Unnamed: 0" and "Status #2"."""
     counts = Counter(header)
-    seen = Counter[str]()
+    occurrences = Counter[str]()
     names = []
     for k, heading in enumerate(header):
-        seen[heading] += 1
+        occurrences[heading] += 1
         if not heading:
             names.append(f"Unnamed: {k}")
         else:
-            names.append(f"{heading} #{seen[heading]}" if counts[heading] > 1 else heading)
+            names.append(f"{heading} #{occurrences[heading]}" if counts[heading] > 1 else heading)
     return names
 
 

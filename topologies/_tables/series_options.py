@@ -197,7 +197,7 @@ def read_options(key: str, value: Any) -> SeriesOptions:
     return options
 
 
-def _require_fitting_time_keys(key: str, options: SeriesOptions, given: Collection[str]) -> None:
+def _require_fitting_time_keys(key: str, options: SeriesOptions, stated_keys: Collection[str]) -> None:
     if options.values is not None:
         for name in _TIME_KEYS:
             if getattr(options, name) is not None:
@@ -205,10 +205,10 @@ def _require_fitting_time_keys(key: str, options: SeriesOptions, given: Collecti
                     f"{key}.{name}", "given", "no such key, because start and every time the values"
                 )
         return
-    if "start" in given:
+    if "start" in stated_keys:
         raise invalid(f"{key}.start", "given", "no such key, because the rows have times of their own")
     if options.time is None:
-        if "every" in given:
+        if "every" in stated_keys:
             expected = (
                 "no such key, because the rows have times of their own; with time, it sets their length"
             )

@@ -99,18 +99,18 @@ class SeriesReader:
         options = read_options(key, value)
         if options.values is not None:
             return replace(self._read_values(key, options, quantity, every), fee=self._read_fee(key, options))
-        who = Owner(owner, self.names.get(owner, "") if agent else "")
+        series_owner = Owner(owner, self.names.get(owner, "") if agent else "")
         request = SeriesRequest(
-            key, options, quantity, who, self.names, self.zone, every, isinstance(value, TimedValues)
+            key, options, quantity, series_owner, self.names, self.zone, every, isinstance(value, TimedValues)
         )
-        found = TableSeries(request, self._sources)
-        self._handle_flaws(key, options, found)
-        if found.has_loose_zone:
+        table_series = TableSeries(request, self._sources)
+        self._handle_flaws(key, options, table_series)
+        if table_series.has_loose_zone:
             self.loosely_zoned.add(key)
-        series, reading = found.convert()
+        series, reading = table_series.convert()
         series = replace(series, fee=self._read_fee(key, options))
         if reading is not None:
-            self._readings[key] = reading, series, found.lengths
+            self._readings[key] = reading, series, table_series.lengths
         return series
 
     def settle_flaws(self, start: float, end: float) -> None:
@@ -131,17 +131,19 @@ class SeriesReader:
             files.setdefault(reading.source, []).append(entry)
         return [note for readings in files.values() for note in describe_file(readings, (end - start) / 3600)]
 
-    def _handle_flaws(self, key: str, options: SeriesOptions, found: TableSeries) -> None:
+    def _handle_flaws(self, key: str, options: SeriesOptions, table_series: TableSeries) -> None:
         self._flawed.pop(key, None)
-        if not found.flaws:
+        if not table_series.flaws:
             return
         # A plan can use any row of a series that repeats.
-        if not self.defers_flaws or options.repeat or found.series.repeat:
-            raise found.flaws[0].explain()
-        for flaw in found.flaws:
+        if not self.defers_flaws or options.repeat or table_series.series.repeat:
+            raise table_series.flaws[0].explain()
+        for flaw in table_series.flaws:
             if math.isinf(flaw.start):
                 raise flaw.explain()
-        self._flawed[key] = FlawedSeries(found.series, found.flaws, carries_values=options.gaps != "zero")
+        self._flawed[key] = FlawedSeries(
+            table_series.series, table_series.flaws, carries_values=options.gaps != "zero"
+        )
 
     def _read_fee(self, key: str, options: SeriesOptions) -> TimeSeries | None:
         """Return ``add`` if it is a table of clock times. They are local, whatever the data's zone."""

@@ -28,16 +28,16 @@ if TYPE_CHECKING:
 _LONGEST_SYMBOL = 3
 
 
-def states_other_unit(own: str, other: str) -> bool:
-    """Return whether a heading or label states a unit that ``own`` cannot have, as "Air (°C)" does.
+def states_other_unit(register: str, other: str) -> bool:
+    """Return whether a heading or label states a unit that ``register`` cannot have, as "Air (°C)" does.
 
     A name without a unit is no evidence, and neither are brackets that both have, as in "Day (T1)".
     """
-    own_unit, other_unit = unit_in_heading(own).lower(), unit_in_heading(other).lower()
+    register_unit, other_unit = unit_in_heading(register).lower(), unit_in_heading(other).lower()
     if other_unit:
-        return own_unit not in ("", other_unit)
+        return register_unit not in ("", other_unit)
     has_symbol = 0 < len(bracketed_text(other)) <= _LONGEST_SYMBOL
-    return has_symbol and bool(own_unit or not bracketed_text(own))
+    return has_symbol and bool(register_unit or not bracketed_text(register))
 
 
 def has_regular_steps(timeline: Timeline) -> bool:
@@ -47,12 +47,12 @@ def has_regular_steps(timeline: Timeline) -> bool:
     return timeline.has_ends or bool(is_regular)
 
 
-def find_twins(own: Sequence[str], filled: Mapping[str, Indices]) -> dict[str, Indices]:
-    """Return the registers that take turns with those named ``own``, each with the times at which it counts
+def find_twins(names: Sequence[str], filled: Mapping[str, Indices]) -> dict[str, Indices]:
+    """Return the registers that take turns with those in ``names``, each with the times at which it counts
     instead of them. ``filled`` holds the indices of the times at which each register has a value.
     """
-    covered = np.zeros(1 + max(each.max(initial=0) for each in filled.values()), bool)
-    for name in filled.keys() & set(own):
+    covered = np.zeros(1 + max(indices.max(initial=0) for indices in filled.values()), bool)
+    for name in filled.keys() & set(names):
         covered[filled[name]] = True
 
     def takes_turns(name: str) -> bool:
@@ -62,25 +62,29 @@ def find_twins(own: Sequence[str], filled: Mapping[str, Indices]) -> dict[str, I
 
     twins = {}
     # "Import Day" and "Export Day" both take turns with "Import Night". The more similar name is its twin.
-    for name in sorted(filter(takes_turns, filled), key=lambda x: -SequenceMatcher(None, x, own[0]).ratio()):
+    for name in sorted(
+        filter(takes_turns, filled), key=lambda x: -SequenceMatcher(None, x, names[0]).ratio()
+    ):
         if takes_turns(name):
             twins[name] = filled[name][~covered[filled[name]]]
             covered[filled[name]] = True
     return twins
 
 
-def find_twin_rows(table: SeriesTable, column: str, own: Sequence[str]) -> dict[str, list[int]]:
-    """Return the cells of ``column`` that take turns with the cells ``own``, each with its rows."""
+def find_twin_rows(table: SeriesTable, column: str, registers: Sequence[str]) -> dict[str, list[int]]:
+    """Return the cells of ``column`` that take turns with the cells ``registers``, each with its rows."""
     if not table.times:
         return {}
     groups, times = table.group_rows(column), table.time_indices
-    twins = find_twins(own, {cell: times[rows] for cell, rows in groups.items()})
+    twins = find_twins(registers, {cell: times[rows] for cell, rows in groups.items()})
     if twins and (start := find_time_columns(table).start):
         # A total ends later than the first of its own rows, but begins with it.
         starts = {x: {tuple(table.columns[n][k] for n in start) for k in groups[x]} for x in groups}
-        mine = set().union(*(starts.get(x, ()) for x in own))
+        register_starts = set().union(*(starts.get(x, ()) for x in registers))
         twins = {
-            x: at for x, at in twins.items() if 4 * len(mine & starts[x]) < min(len(mine), len(starts[x]))
+            x: indices
+            for x, indices in twins.items()
+            if 4 * len(register_starts & starts[x]) < min(len(register_starts), len(starts[x]))
         }
     return {cell: groups[cell][np.isin(times[groups[cell]], x)].tolist() for cell, x in twins.items()}
 
@@ -92,9 +96,16 @@ def find_idle_rows(timeline: Timeline, numbers: NDArray[np.float64], twins: Sequ
     rows = np.concatenate([np.empty(0, np.intp), *twins])
     if not rows.size:
         return rows
-    own = timeline.starts[~np.isnan(numbers[timeline.positions])]
-    other = timeline.starts[np.isin(timeline.positions, rows)]
-    return rows if own.size and other.size and own[0] < other[-1] and other[0] < own[-1] else rows[:0]
+    register_starts = timeline.starts[~np.isnan(numbers[timeline.positions])]
+    twin_starts = timeline.starts[np.isin(timeline.positions, rows)]
+    return (
+        rows
+        if register_starts.size
+        and twin_starts.size
+        and register_starts[0] < twin_starts[-1]
+        and twin_starts[0] < register_starts[-1]
+        else rows[:0]
+    )
 
 
 def suggest_where(key: str, table: SeriesTable, where: Mapping[str, object], rows: Sequence[int]) -> str:
@@ -103,8 +114,10 @@ def suggest_where(key: str, table: SeriesTable, where: Mapping[str, object], row
     A suggested value selects a register together with its twins, so that no part of the day is lost.
     """
     # A column that numbers the rows or tells the time of day would select only a part of one series.
-    most = max(2, 0.75 * len(table.places))
-    names = [x for x, cells in table.labels.items() if len(cells) <= most and not table.resembles_hours(x)]
+    max_labels = max(2, 0.75 * len(table.places))
+    names = [
+        x for x, cells in table.labels.items() if len(cells) <= max_labels and not table.resembles_hours(x)
+    ]
     kinds = {name: list(dict.fromkeys(table.columns[name][k] for k in rows)) for name in names}
 
     def rank(name: str) -> tuple[float, int]:
@@ -115,7 +128,7 @@ def suggest_where(key: str, table: SeriesTable, where: Mapping[str, object], row
     choices, remarks = [], []
     for cell in kinds.get(column, ()):
         cells = [cell, *find_twin_rows(table, column, [cell])]
-        shared = " ".join(word for word in cell.split() if all(word in each.split() for each in cells))
+        shared = " ".join(word for word in cell.split() if all(word in other.split() for other in cells))
         if set(table.match_cells(column, shared)) != set(cells):
             shared = cell
             remarks.append(f"; {format_name_list(sorted(cells))} take turns, so each needs its own series")

@@ -55,9 +55,9 @@ class TimeCache:
         return times[text]
 
     def _parse_new_text(self, text: str, day_first: bool | None) -> WrittenTime:
-        if found := _DATE_AND_CLOCK.fullmatch(text):  # few of the dates and of the clock times are new
-            clock = self.parse(found[2], day_first)
-            return WrittenTime(self.parse(found[1], day_first).day, clock.seconds, clock.zone)
+        if match := _DATE_AND_CLOCK.fullmatch(text):  # few of the dates and of the clock times are new
+            clock = self.parse(match[2], day_first)
+            return WrittenTime(self.parse(match[1], day_first).day, clock.seconds, clock.zone)
         return parse_time(text, day_first=day_first)
 
 

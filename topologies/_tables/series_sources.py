@@ -58,11 +58,11 @@ class SeriesSources:
             # The result holds the data, so that no other object gets its id.
             identity = id(options.data), options.time_headings, options.end_headings
             return self.once(identity, lambda: (_data_to_table(key, options), options.data))[0]
-        name = TableFile(file=options.file, encoding=options.encoding, sheet=options.sheet)
+        table_file = TableFile(file=options.file, encoding=options.encoding, sheet=options.sheet)
         if options.time is None:
-            return self.once((name, "guessed"), lambda: self._open(key, name).guess_table(key))
-        file = self.once(name, lambda: self._open(key, name))
-        layout = name, options.time_headings, options.end_headings, options.time_format
+            return self.once((table_file, "guessed"), lambda: self._open(key, table_file).guess_table(key))
+        file = self.once(table_file, lambda: self._open(key, table_file))
+        layout = table_file, options.time_headings, options.end_headings, options.time_format
         headers = self.once(layout, lambda: find_possible_headers(key, file, options))
         top = choose_header(headers, options.column, len(file.rows))
         return self.once((layout, top), lambda: cut_stated_table(key, file, top, options, self.notes))
@@ -83,10 +83,10 @@ class SeriesSources:
             (table, column, wanted), lambda: table.take_rows(table.find_rows(key, column, wanted))
         )
 
-    def _open(self, key: str, name: TableFile) -> SeriesFile:
+    def _open(self, key: str, table_file: TableFile) -> SeriesFile:
         notes: list[str] = []
-        file = SeriesFile(name, self.folder, key, notes)
-        self.notes += [f"{name.file}: {note}" for note in notes]
+        file = SeriesFile(table_file, self.folder, key, notes)
+        self.notes += [f"{table_file.file}: {note}" for note in notes]
         return file
 
 

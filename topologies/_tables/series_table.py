@@ -82,12 +82,12 @@ class SeriesTable:
         """The columns of times, each with whether it holds dates, clock times or both."""
         if stated := (*self.stated_start, *self.stated_end):
             return {name: _classify_times(self.columns[name]) or "stamp" for name in stated}
-        found = {name: kind for name, cells in self.columns.items() if (kind := _classify_times(cells))}
-        varying = {name: kind for name, kind in found.items() if not self._is_export_time(name, kind)}
+        kinds = {name: kind for name, cells in self.columns.items() if (kind := _classify_times(cells))}
+        varying = {name: kind for name, kind in kinds.items() if not self._is_export_time(name, kind)}
         if set(varying.values()) == {"date"} and len(self.distinct[next(iter(varying))]) < len(self.places):
             varying |= {name: "clock" for name, cells in self.distinct.items() if _are_hour_ranges(cells)}
         tells_time_of_day = bool(set(varying.values()) - {"date"})
-        return varying if len(self.places) > 1 and tells_time_of_day else found
+        return varying if len(self.places) > 1 and tells_time_of_day else kinds
 
     def _is_export_time(self, column: str, kind: TimeKind) -> bool:
         """A timestamp that all rows share is that of the export, or a customer number like a Unix time."""
@@ -133,9 +133,9 @@ class SeriesTable:
         return self.take_rows(firsts.tolist()) if 2 * len(firsts) <= len(self.places) else self
 
     def _number_rows_by(self, names: Iterable[str]) -> Indices:
-        found: dict[tuple[str, ...], int] = {}
+        numbers: dict[tuple[str, ...], int] = {}
         rows = zip(*(self.columns[name] for name in names), strict=True)
-        return np.array([found.setdefault(cells, len(found)) for cells in rows], np.intp)
+        return np.array([numbers.setdefault(cells, len(numbers)) for cells in rows], np.intp)
 
     def resembles_hours(self, column: str) -> bool:
         """Return whether a column that is not read as times seems to tell the time of day."""
@@ -166,15 +166,15 @@ class SeriesTable:
     def match_cells(self, column: str, wanted: str) -> list[str]:
         """Return the different cells of a column that are ``wanted``, or else contain it as whole words."""
         groups, text = self.group_rows(column), normalise_name(wanted)
-        found = [wanted] if wanted in groups else [cell for cell in groups if normalise_name(cell) == text]
-        return found or [cell for cell in groups if text and contains_words(cell, wanted)]
+        matches = [wanted] if wanted in groups else [cell for cell in groups if normalise_name(cell) == text]
+        return matches or [cell for cell in groups if text and contains_words(cell, wanted)]
 
     def find_rows(self, key: str, column: str, wanted: str) -> list[int]:
         """Return the rows whose cell in ``column`` matches ``wanted``. Raise ``Invalid`` if none does."""
         groups = self.group_rows(column)
-        if not (found := self.match_cells(column, wanted)):
+        if not (matches := self.match_cells(column, wanted)):
             raise invalid(key, f"got {format_for_error(wanted)}", f"one of {format_name_list(list(groups))}")
-        return sorted(k for cell in found for k in groups[cell].tolist())
+        return sorted(k for cell in matches for k in groups[cell].tolist())
 
     def parse_numbers(
         self, key: str, column: str, decimal: Literal[".", ","] | None
@@ -231,11 +231,11 @@ class SeriesColumn:
         """Return the column with further rows of the table that it was selected from, but no values."""
         kept = {*places, *self.table.places}
         table = whole.take_rows([k for k, place in enumerate(whole.places) if place in kept])
-        own = np.array([place not in places for place in table.places])
-        numbers = np.full(len(own), np.nan)
-        numbers[own] = self.numbers
-        has_value = np.zeros(len(own), bool)
-        has_value[own] = self.has_value
+        is_original = np.array([place not in places for place in table.places])
+        numbers = np.full(len(is_original), np.nan)
+        numbers[is_original] = self.numbers
+        has_value = np.zeros(len(is_original), bool)
+        has_value[is_original] = self.has_value
         return SeriesColumn(table, self.name, numbers, has_value)
 
 

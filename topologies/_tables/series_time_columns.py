@@ -52,10 +52,10 @@ def find_time_columns(table: SeriesTable, values: str = "") -> TimeColumns:
         return TimeColumns(table.stated_start, table.stated_end)
     candidates = [table.stated_start] if table.stated_start else _list_time_candidates(table, values)
     if len(candidates) > 1:
-        ends = [each for each in candidates if _names_ends(each[-1])]
+        ends = [candidate for candidate in candidates if _names_ends(candidate[-1])]
     else:
-        ends = [each for each in candidates if _names_ends(" ".join(each))]
-    starts = [each for each in candidates if each not in ends]
+        ends = [candidate for candidate in candidates if _names_ends(" ".join(candidate))]
+    starts = [candidate for candidate in candidates if candidate not in ends]
     return TimeColumns(starts[0] if starts else (), ends[0] if ends else ())
 
 

@@ -34,7 +34,7 @@ class TimeSettings:
         stamps_end: whether a row's only time is its end.
         pattern: the key ``time_format``.
         stated_step: the seconds that every row lasts, if the key ``every`` says so.
-        lone_step: the seconds that the only row of a table lasts, unless it says so itself.
+        lone_step: the seconds that the only row of a table lasts, unless it states its end.
         skipped_rows: the positions that get no time. They still show the order of day and month.
     """
 

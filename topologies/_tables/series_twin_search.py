@@ -98,9 +98,9 @@ class TwinSearch:
             return rows
         candidates = self._find_columns_at_other_times(rows.column)
         signs = self._count_signs_by_row(rows, candidates)
-        signs_by_name = {name: int(signs[found].max()) for name, found in candidates.items()}
+        signs_by_name = {name: int(signs[indices].max()) for name, indices in candidates.items()}
         needed_signs = self._count_needed_signs(signs_by_name.values())
-        twins = {name: found for name, found in candidates.items() if signs_by_name[name] < needed_signs}
+        twins = {name: indices for name, indices in candidates.items() if signs_by_name[name] < needed_signs}
         sensor_times = [_get_times(rows.timeline, candidates[name]) for name in candidates.keys() - twins]
         if self.request.options.gaps == "zero":  # any row that is left out shows a pause
             sensor_times.append(_get_times(rows.timeline, np.flatnonzero(signs >= needed_signs)))
@@ -165,7 +165,7 @@ class TwinSearch:
             whole_timeline=merged_timeline if sensor_rows else None,
             twins=twins,
             idle=idle,
-            sensor_times=[_get_times(merged_timeline, found) for found in sensor_rows],
+            sensor_times=[_get_times(merged_timeline, indices) for indices in sensor_rows],
             has_likely_sensor=self._reports_likely_sensor(LIKELY in signs.values(), needed_signs),
         )
 
@@ -185,7 +185,7 @@ class TwinSearch:
             rows = self.sources.drop_footer(self.sources.select_rows(key, whole, others))
             twins = find_twin_rows(rows, column, list(table.group_rows(column)))
             if twins and not group_by_agent(twins, names):
-                return {cell: {rows.places[k] for k in found} for cell, found in twins.items()}
+                return {cell: {rows.places[k] for k in indices} for cell, indices in twins.items()}
         return {}
 
     def _count_signs_by_row(self, rows: SeriesRows, candidates: Mapping[str, Indices]) -> NDArray[np.int_]:
@@ -199,9 +199,9 @@ class TwinSearch:
         rhythm = ColumnRhythm(column, rows.timeline)
         if not (rhythm.keeps_pace and rhythm.is_interrupted):
             return signs
-        for name, found in candidates.items():
+        for name, indices in candidates.items():
             has_other_unit = states_other_unit(column.name, name)
-            signs[found] = rhythm.count_signs_of_sensor(found, has_other_unit=has_other_unit)
+            signs[indices] = rhythm.count_signs_of_sensor(indices, has_other_unit=has_other_unit)
         rest = _find_blank_rows(column, excluded=[*rows.idle, *candidates.values()])
         # A finer column leaves gaps in this one. They repeat a price or a power, but multiply an energy.
         has_finer_column = _hold_numbers(column.table, rest) and not rhythm.are_missing_readings(rest)
@@ -262,8 +262,8 @@ def _rows_state_other_unit(column: SeriesColumn, cell: str, rows: Indices) -> bo
     """Do the ``rows`` of the kind ``cell`` state another unit than the column's own rows?"""
     table, own_row = column.table, int(column.has_value.argmax())
     for name in filter(is_unit_heading, table.labels):
-        own, other = table.columns[name][own_row], table.columns[name][rows[0]]
-        if other in table.labels[name] and unit_in_text(own) not in ("", unit_in_text(other)):
+        own_cell, other_cell = table.columns[name][own_row], table.columns[name][rows[0]]
+        if other_cell in table.labels[name] and unit_in_text(own_cell) not in ("", unit_in_text(other_cell)):
             return True
     own_kinds = (cells[own_row] for cells in table.columns.values() if cells[rows[0]] == cell)
     return states_other_unit(next(own_kinds), cell)
@@ -294,7 +294,7 @@ def _find_rows_by_kind(table: SeriesTable, kinds: Mapping[str, set[str]]) -> dic
     for k, place in enumerate(table.places):
         if place in kind_at:
             rows[kind_at[place]].append(k)
-    return {cell: np.array(found, np.intp) for cell, found in rows.items()}
+    return {cell: np.array(indices, np.intp) for cell, indices in rows.items()}
 
 
 def _find_rows_at(table: SeriesTable, places: set[str]) -> Indices:

@@ -106,9 +106,11 @@ def list_unit_columns(table: SeriesTable, column: str) -> list[str]:
     subjects = {name: _find_subject(name) for name in table.labels if is_unit_heading(name)}
     if not any(subjects.values()):
         return list(subjects)
-    own, quantities = _split_words(column), _list_quantities(table)
+    column_words, quantities = _split_words(column), _list_quantities(table)
     # "Usage unit" belongs to the column "Usage", and not to "Demand".
-    return [name for name, subject in subjects.items() if subject <= own or subject not in quantities]
+    return [
+        name for name, subject in subjects.items() if subject <= column_words or subject not in quantities
+    ]
 
 
 @functools.lru_cache(maxsize=4096)  # each series of a wide table looks at all its headings

@@ -61,8 +61,8 @@ class ChosenUnit(NamedTuple):
     @property
     def is_energy(self) -> bool:
         """Whether it is a unit of energy, such as kWh."""
-        found = parse_power_unit(self.name)
-        return found is not None and found[1]
+        parsed = parse_power_unit(self.name)
+        return parsed is not None and parsed[1]
 
 
 def choose_unit(

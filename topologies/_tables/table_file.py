@@ -119,18 +119,18 @@ def find_column(name: str, header: Sequence[str], key: str) -> str:
     """Return the entry of ``header`` that equals ``name``, if necessary ignoring case, accents and word
     separators. Raise ``Invalid`` unless exactly one matches.
     """
-    found = (
+    matches = (
         [name]
         if name in header
         else [other for other in header if normalise_name(other) == normalise_name(name)]
     )
-    if len(found) != 1:
+    if len(matches) != 1:
         raise invalid(
             key,
             f"got {format_for_error(name)}",
             f"one of {format_name_list(header)}{did_you_mean(name, header)}",
         )
-    return found[0]
+    return matches[0]
 
 
 def parse_numeric_cells(
@@ -156,30 +156,30 @@ def parse_numeric_cells(
     }
     try:
         evidence = ((place, row[name]) for place, row, name in cells if name not in remarks)
-        point = table.decimal or detect_table_decimal_mark(evidence, separator)
+        decimal_mark = table.decimal or detect_table_decimal_mark(evidence, separator)
     except UnreadableFile as error:
         expected = f'one decimal mark, which {key}.decimal = "." or "," can state; write a list as [10, 12]'
         raise invalid(key, f"{table.file}: {error}", expected) from None
-    if point == separator and table.decimal is None:
+    if decimal_mark == separator and table.decimal is None:
         notes.append("commas inside cells are read as decimal marks; write a list as [10, 12]")
     for place, row, name in cells:
         try:
-            if name not in remarks or point in possible_decimal_marks(row[name]):
-                row[name] = _parse_cell(row[name], point)
+            if name not in remarks or decimal_mark in possible_decimal_marks(row[name]):
+                row[name] = _parse_cell(row[name], decimal_mark)
         except ValueError:
-            expected = f"a finite number with the decimal mark {format_for_error(point)}"
+            expected = f"a finite number with the decimal mark {format_for_error(decimal_mark)}"
             raise invalid(
                 key, f"{table.file}, {place}: got {format_for_error(row[name])}", expected
             ) from None
 
 
-def _parse_cell(cell: str, point: str) -> object:
+def _parse_cell(cell: str, decimal_mark: str) -> object:
     if possible_decimal_marks(cell):
-        return int(cell) if cell.lstrip("+-").isdecimal() else parse_number(cell, point)
+        return int(cell) if cell.lstrip("+-").isdecimal() else parse_number(cell, decimal_mark)
     if not (cell.startswith("[") and cell.endswith("]")):
         return cell
     # If the file uses decimal commas, a list such as [1,5] is ambiguous: it could hold one number or two.
-    if point == "," and "," in cell.replace(", ", ""):
+    if decimal_mark == "," and "," in cell.replace(", ", ""):
         raise ValueError(cell)
     try:
         return json.loads(cell.replace("'", '"'))

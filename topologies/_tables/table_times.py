@@ -136,13 +136,13 @@ def parse_time(text: str, *, day_first: bool | None) -> WrittenTime:
         return replace(written, zone=written.zone or zoned[1])
     if re.fullmatch(r"\d+(\.\d*)?", text) and UNIX_TIME_RANGE[0] <= float(text) < UNIX_TIME_RANGE[1]:
         return WrittenTime(date(1970, 1, 1), float(text), UTC)
-    if not (found := _CLOCK.fullmatch(text)):
+    if not (match := _CLOCK.fullmatch(text)):
         return WrittenTime(_parse_date(text, text, day_first), 0.0)
-    seconds = _count_seconds(found)
-    zone = _read_offset(found)
-    if days := _DAYS.fullmatch(found["date"] or "0 days"):
+    seconds = _count_seconds(match)
+    zone = _read_offset(match)
+    if days := _DAYS.fullmatch(match["date"] or "0 days"):
         return WrittenTime(None, int(days[1]) * SECONDS_PER_DAY + seconds, zone)
-    return WrittenTime(_parse_date(found["date"], text, day_first), seconds, zone)
+    return WrittenTime(_parse_date(match["date"], text, day_first), seconds, zone)
 
 
 def _split_zone_suffix(text: str) -> tuple[str, tzinfo] | None:
@@ -177,8 +177,8 @@ def detect_day_first(texts: Iterable[str]) -> bool | None:
     """Return whether dates such as 1/5/2027 begin with the day, or None if the cells do not determine the
     order.
     """
-    found = filter(None, map(_SLASHED.match, (_WEEKDAY.sub("", text) for text in texts)))
-    orders = {int(each[1]) > 12 for each in found if max(int(each[1]), int(each[2])) > 12}
+    matches = filter(None, map(_SLASHED.match, (_WEEKDAY.sub("", text) for text in texts)))
+    orders = {int(match[1]) > 12 for match in matches if max(int(match[1]), int(match[2])) > 12}
     return orders.pop() if len(orders) == 1 else None
 
 
@@ -195,12 +195,12 @@ def _parse_date(text: str, cell: str, day_first: bool | None) -> date:
     text, formats = _WEEKDAY.sub("", text).replace(",", ""), (*_NUMERIC_DATE_FORMATS, *_NAMED_MONTH_FORMATS)
     # Every format has three fields. Trying formats is slow, because ``strptime`` caches only five of them.
     candidates = [(text, form) for form in formats] if len(re.findall(r"\w+", text)) >= 3 else []
-    if found := _SLASHED.fullmatch(text):
-        if day_first is None and int(found[1]) != int(found[2]):
+    if match := _SLASHED.fullmatch(text):
+        if day_first is None and int(match[1]) != int(match[2]):
             expected = f"a date such as 2027-01-05{_DAY_FIRST_HINT}"
             raise TimeError(f"{format_for_error(cell)} can begin with the day or the month", expected)
-        form = f"{'%d %m' if day_first else '%m %d'} {'%Y' if len(found[3]) == 4 else '%y'}"
-        candidates = [(" ".join(found.groups()), form)]
+        form = f"{'%d %m' if day_first else '%m %d'} {'%Y' if len(match[3]) == 4 else '%y'}"
+        candidates = [(" ".join(match.groups()), form)]
     for written, form in candidates:
         if day := _strptime_date(written, form):
             break

@@ -84,8 +84,8 @@ class TimePattern:
 
     def _match_hour_24(self, text: str) -> WrittenTime | None:
         """Meters that stamp a row with its end call the last one of a day 24:00, which strptime refuses."""
-        for found in re.finditer("(?=24)", text):
-            time = self._match_start(f"{text[: found.start()]}23{text[found.start() + 2 :]}")
+        for match in re.finditer("(?=24)", text):
+            time = self._match_start(f"{text[: match.start()]}23{text[match.start() + 2 :]}")
             if time is not None and time.seconds == 23 * 3600:
                 return WrittenTime(time.day, 24 * 3600, time.zone)
         return None

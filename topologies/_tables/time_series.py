@@ -64,10 +64,10 @@ class TimeSeries:
         """Return the mean between each two consecutive times. Unless the series repeats, its first and last
         values continue indefinitely.
         """
-        own = self._own_means(edges)
+        base_means = self._own_means(edges)
         if self.fee is None:
-            return own
-        return [value + fee for value, fee in zip(own, self.fee.means(edges), strict=True)]
+            return base_means
+        return [value + fee for value, fee in zip(base_means, self.fee.means(edges), strict=True)]
 
     def _own_means(self, edges: Sequence[float]) -> list[float]:
         periods = itertools.pairwise(edges)
@@ -114,13 +114,13 @@ class TimeSeries:
         pieces: list[tuple[float, float]] = []
         while start < end:
             stop = min(end, (start // _OFFSET_CHANGE_GRID + 1) * _OFFSET_CHANGE_GRID)
-            phase, left = (start + utc_offset(start, self.zone) - first) % length, stop - start
-            while left > 0:
-                part, cycles = min(left, length - phase), 1 if phase else max(left // length, 1)
+            phase, remaining = (start + utc_offset(start, self.zone) - first) % length, stop - start
+            while remaining > 0:
+                duration, cycles = min(remaining, length - phase), 1 if phase else max(remaining // length, 1)
                 pieces += [
-                    (cycles * time, x) for time, x in self._pieces(first + phase, first + phase + part)
+                    (cycles * time, x) for time, x in self._pieces(first + phase, first + phase + duration)
                 ]
-                phase, left = 0.0, left - cycles * part
+                phase, remaining = 0.0, remaining - cycles * duration
             start = stop
         return pieces
 

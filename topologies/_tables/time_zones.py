@@ -45,9 +45,9 @@ def parse_zone(name: str) -> tzinfo | None:
     name = name.strip()
     if name.upper() in ("UTC", "GMT", "Z"):
         return UTC
-    if found := _OFFSET.fullmatch(name):
-        offset = timedelta(hours=int(found[2]), minutes=int(found[3] or 0))
-        return timezone(-offset if found[1] == "-" else offset)
+    if match := _OFFSET.fullmatch(name):
+        offset = timedelta(hours=int(match[2]), minutes=int(match[3] or 0))
+        return timezone(-offset if match[1] == "-" else offset)
     winter, *summer = name.upper().split("/")
     if winter in _HEADING_ZONES and ABBREVIATION_OFFSETS.keys() >= set(summer):
         return _load_heading_zone(name, _HEADING_ZONES[winter])
@@ -90,8 +90,8 @@ def zone_in_heading(heading: str) -> tzinfo | None:
     """Return the zone that a heading such as ``MTU (CET/CEST)`` or ``utc_timestamp`` names, or None."""
     if (text := bracketed_text(heading)) and (zone := parse_zone(text)):
         return zone
-    found = re.search(r"(?<![a-z])(?:(?:utc|gmt)(?:[-+][\d:]+)?|cet)(?![a-z])", heading, re.I)
-    return parse_zone(found[0]) if found else None
+    match = re.search(r"(?<![a-z])(?:(?:utc|gmt)(?:[-+][\d:]+)?|cet)(?![a-z])", heading, re.I)
+    return parse_zone(match[0]) if match else None
 
 
 def split_joined_words(text: str) -> str:
@@ -105,8 +105,8 @@ def zone_in_text(text: str) -> tzinfo | None:
     """
     text, _ = _split_off_zone_of_lone_time(text)
     text = re.sub(r"(?<![-+\d])\d\d?:\d\d(:\d\d)? ?\(?[A-Z]{3,4}", "", text)
-    found = _ZONE_IN_TEXT.search(text) or _ZONE_IN_TEXT.search(split_joined_words(text))
-    return parse_zone(found[0].replace(" ", "")) if found else None
+    match = _ZONE_IN_TEXT.search(text) or _ZONE_IN_TEXT.search(split_joined_words(text))
+    return parse_zone(match[0].replace(" ", "")) if match else None
 
 
 def zone_of_lone_time(text: str) -> tzinfo | None:

@@ -56,27 +56,27 @@ def seconds_per_unit(unit: str) -> int | None:
 
 def parse_power_unit(unit: str) -> tuple[int, bool] | None:
     """Return the watts or watt-hours in a unit such as ``kW``, and whether it is one of energy."""
-    found = _POWER_OR_ENERGY.fullmatch(unit)
-    return (_WATTS[found[1].lower()], bool(found[2])) if found else None
+    match = _POWER_OR_ENERGY.fullmatch(unit)
+    return (_WATTS[match[1].lower()], bool(match[2])) if match else None
 
 
 def parse_price_unit(unit: str) -> int | None:
     """Return the watt-hours that cost one whole unit of currency at a price of 1. That is 1,000,000 for
     ``EUR/MWh`` and 100,000 for ``ct/kWh``. Return None if ``unit`` is not a price of energy.
     """
-    found = _PRICE.fullmatch(unit)
-    return _WATTS[found[2].lower()] * (100 if _HUNDREDTH.fullmatch(found[1]) else 1) if found else None
+    match = _PRICE.fullmatch(unit)
+    return _WATTS[match[2].lower()] * (100 if _HUNDREDTH.fullmatch(match[1]) else 1) if match else None
 
 
 def unit_in_heading(heading: str) -> str:
     """Return the unit of a heading such as ``Price [EUR/MWh]`` or ``load_kw``, or "" if it has none."""
     text = unicodedata.normalize("NFKC", re.sub(r"_w$", " (W)", heading, flags=re.I)).replace("_", " ")
     text = re.sub(r"\b([kKM]) (?=Wh?\b)", r"\1", text)
-    if found := _PRICE_IN_HEADING.search(text):
-        return f"{found[1]}/{found[2]}"
+    if match := _PRICE_IN_HEADING.search(text):
+        return f"{match[1]}/{match[2]}"
     if _HUNDREDTH.fullmatch(unit := bracketed_text(text)) and unit.lower() not in ("c", "p"):
         return unit  # a price, though not of a known amount of energy
-    return found[0] if (found := _POWER_IN_HEADING.search(text)) else ""
+    return match[0] if (match := _POWER_IN_HEADING.search(text)) else ""
 
 
 def respell_units(text: str) -> str:
@@ -145,10 +145,10 @@ def check_price_headings(headings: Collection[str], keys: Collection[str], notes
     """
     units = {heading: bracketed_text(heading) for heading in headings}
     sizes = {
-        heading: found[0]
+        heading: parsed[0]
         for heading, unit in units.items()
         if normalise_column_name(heading) in ("power", "energy", "capacity", "high")
-        and (found := parse_power_unit(unit))
+        and (parsed := parse_power_unit(unit))
     }
     for heading, unit in units.items():
         price = _PRICE.fullmatch(unit)

@@ -52,8 +52,8 @@ class UserCodeBundle:
     @property
     def third_party_imports(self) -> dict[str, Path]:
         """The ``imports`` other than the user's own modules, vicinal and the standard library."""
-        own = {module.partition(".")[0] for module in self.modules}
-        known = {"vicinal", *own, *sys.stdlib_module_names}
+        user_modules = {module.partition(".")[0] for module in self.modules}
+        known = {"vicinal", *user_modules, *sys.stdlib_module_names}
         return {module: file for module, file in self.imports.items() if module not in known}
 
     @property
@@ -108,25 +108,25 @@ def _expand_include_entry(entry: str, roots: list[Path]) -> Iterator[tuple[Path,
         raise invalid("include", got, "another name, because vicinal writes a file of this name")
     for root in roots:
         start = root / relative
-        found = sorted(start.rglob("*")) if os.path.isdir(start) else [start]
-        if files := [p for p in found if os.path.isfile(p) and "__pycache__" not in p.parts]:
+        paths = sorted(start.rglob("*")) if os.path.isdir(start) else [start]
+        if files := [p for p in paths if os.path.isfile(p) and "__pycache__" not in p.parts]:
             yield from ((root, path) for path in files)
             return
     raise invalid("include", got, f"a file, or a folder with files, in {roots[0]}")
 
 
 def _add_modules(bundle: UserCodeBundle, pending: list[str], folder: Path) -> None:
-    seen = set(bundle.modules)
+    visited = set(bundle.modules)
     while pending:
         module = pending.pop(0)
-        if module in seen or not re.fullmatch(r"[\w-]+(\.[\w-]+)*", module):
+        if module in visited or not re.fullmatch(r"[\w-]+(\.[\w-]+)*", module):
             continue
-        seen.add(module)
+        visited.add(module)
         parent = module.rpartition(".")[0]
         pending.append(parent)
-        if (found := _locate_user_module(module, folder)) is None:
+        if (location := _locate_user_module(module, folder)) is None:
             continue
-        root, path = found
+        root, path = location
         bundle.modules[module] = path
         if root not in bundle.roots:
             bundle.roots.append(root)
@@ -137,7 +137,7 @@ def _add_modules(bundle: UserCodeBundle, pending: list[str], folder: Path) -> No
         for imported in imports:
             bundle.imports.setdefault(imported.partition(".")[0], path)
         folders = [path.parent, *(path.parent / s for s in strings if os.path.isdir(path.parent / s))]
-        for file in (place / s for place in folders for s in strings if "." in s):
+        for file in (parent_folder / s for parent_folder in folders for s in strings if "." in s):
             if os.path.isfile(file):
                 bundle.mentioned[file.relative_to(root).as_posix()] = file
 
@@ -151,10 +151,10 @@ def _locate_user_module(module: str, folder: Path) -> tuple[Path, Path] | None:
     spec = (
         getattr(sys.modules[top], "__spec__", None) if top in sys.modules else importlib.util.find_spec(top)
     )
-    places = [] if spec is None else list(spec.submodule_search_locations or filter(None, [spec.origin]))
-    if not all(map(is_user_file, places)):
+    locations = [] if spec is None else list(spec.submodule_search_locations or filter(None, [spec.origin]))
+    if not all(map(is_user_file, locations)):
         return None
-    for root in (folder, *(Path(place).absolute().parent for place in places)):
+    for root in (folder, *(Path(location).absolute().parent for location in locations)):
         stem = root.joinpath(*module.split("."))
         for path in (stem / "__init__.py", stem.with_suffix(".py")):
             if os.path.isfile(path):

@@ -96,16 +96,21 @@ def check_custom_utilities(
     if folder is not None:
         import_user_class(folder, "utilities.class", section.class_)
     specs = {
-        agent: {"family": "custom", "class": section.class_, "goods": goods, "parameters": dict(own)}
-        for agent, own in arguments.items()
+        agent: {
+            "family": "custom",
+            "class": section.class_,
+            "goods": goods,
+            "parameters": dict(agent_arguments),
+        }
+        for agent, agent_arguments in arguments.items()
     }
     if skips_user_imports():
         return specs
     problems = []
-    for agent, own in arguments.items():
+    for agent, agent_arguments in arguments.items():
         key = "utilities.parameters" if section.agents is None else f"utilities.agents.{agent}"
         try:
-            utility = Custom.make(section.class_, own, goods)
+            utility = Custom.make(section.class_, agent_arguments, goods)
             utility.probe()
         except (ValueError, UtilityError) as error:
             problems.append(
@@ -150,18 +155,23 @@ def import_user_class(folder: Path, key: str, name: str) -> None:
     except ValueError as error:
         raise Invalid(_problem_from_message(key, str(error))) from None
     _check_not_shadowed(key, name, folder)
-    for module, own in bundle.modules.items():
-        _require_same_file(key, name, module, getattr(sys.modules.get(module), "__file__", None), own)
+    for module, user_file in bundle.modules.items():
+        _require_same_file(key, name, module, getattr(sys.modules.get(module), "__file__", None), user_file)
 
 
-def _require_same_file(key: str, name: str, what: str, used: str | Path | None, own: Path) -> None:
+def _require_same_file(
+    key: str, name: str, subject: str, loaded_file: str | Path | None, user_file: Path
+) -> None:
     """Raise ``Invalid`` if Python loaded a different file in place of one of the scenario's files.
 
-    ``used`` is the loaded file, and ``own`` is the scenario's file of the same name. They are compared by
-    content.
+    ``loaded_file`` is compared by content with ``user_file``, the scenario's file of the same name.
     """
-    if used is not None and Path(used).is_file() and Path(used).read_bytes() != own.read_bytes():
-        got = f"got {format_for_error(name)}, but Python takes {what} from {used}, not {own}"
+    if (
+        loaded_file is not None
+        and Path(loaded_file).is_file()
+        and Path(loaded_file).read_bytes() != user_file.read_bytes()
+    ):
+        got = f"got {format_for_error(name)}, but Python takes {subject} from {loaded_file}, not {user_file}"
         raise invalid(key, got, "a module name that is not already in use, or a new process")
 
 
@@ -174,9 +184,9 @@ def record_user_files(names: Sequence[str], bundle: UserCodeBundle) -> list[str]
         return []
     for name in dict.fromkeys(names):
         if name.partition(":")[0] in bundle.modules and (root := find_import_root(name)) is not None:
-            for file, own in (bundle.mentioned | bundle.paths).items():
+            for file, user_file in (bundle.mentioned | bundle.paths).items():
                 if root not in bundle.roots:
-                    _require_same_file("include", name, file, root / file, own)
+                    _require_same_file("include", name, file, root / file, user_file)
         record_file_state(name, bundle)
     return [
         f"your code mentions {file}, which is not copied to run directories, containers or workers; "
@@ -216,12 +226,14 @@ def _check_not_shadowed(key: str, name: str, folder: Path) -> None:
         Invalid: naming both files.
     """
     top = name.partition(":")[0].partition(".")[0]
-    own = next((p for p in (folder / f"{top}.py", folder / top / "__init__.py") if p.is_file()), None)
-    found = getattr(sys.modules.get(top), "__file__", None) or "built in"
-    if own is not None and not (Path(found).is_file() and Path(found).read_bytes() == own.read_bytes()):
+    user_file = next((p for p in (folder / f"{top}.py", folder / top / "__init__.py") if p.is_file()), None)
+    loaded_file = getattr(sys.modules.get(top), "__file__", None) or "built in"
+    if user_file is not None and not (
+        Path(loaded_file).is_file() and Path(loaded_file).read_bytes() == user_file.read_bytes()
+    ):
         raise invalid(
             key,
-            f"got {format_for_error(name)}, but Python imports {top} from {found}, not {own}",
+            f"got {format_for_error(name)}, but Python imports {top} from {loaded_file}, not {user_file}",
             "a module name that is not already in use",
         )
 

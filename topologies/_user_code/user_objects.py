@@ -32,12 +32,17 @@ def arguments_to_sections(
     translated = dict(arguments)
     translated["mechanism"], import_path = _build_mechanism_section(arguments)
     import_paths = [import_path]
-    private = arguments.get("private")
+    private_inputs = arguments.get("private")
     utilities = arguments.get("utilities")
-    if arguments.get("protocol") is not None and nodes is not None and private is None and utilities is None:
-        private = {node: {} for node in nodes.values()}
-    if private is not None:
-        values = _index_inputs_by_agent(private, nodes or {})
+    if (
+        arguments.get("protocol") is not None
+        and nodes is not None
+        and private_inputs is None
+        and utilities is None
+    ):
+        private_inputs = {node: {} for node in nodes.values()}
+    if private_inputs is not None:
+        values = _index_inputs_by_agent(private_inputs, nodes or {})
         if utilities is not None:
             raise invalid("private", "given together with utilities", "only one of the two")
         settings = arguments.get("environment") or {}
@@ -87,11 +92,13 @@ def _build_mechanism_section(arguments: Mapping[str, Any]) -> tuple[Mapping[str,
     return section, section["name"]
 
 
-def _index_inputs_by_agent(private: object, nodes: Mapping[str, Hashable]) -> dict[str, Any]:
-    if not isinstance(private, Mapping):
-        raise invalid("private", f"got a {type(private).__name__}", "a dict from each node to its input")
+def _index_inputs_by_agent(private_inputs: object, nodes: Mapping[str, Hashable]) -> dict[str, Any]:
+    if not isinstance(private_inputs, Mapping):
+        raise invalid(
+            "private", f"got a {type(private_inputs).__name__}", "a dict from each node to its input"
+        )
     ids = {node: agent for agent, node in nodes.items()}
-    return {ids.get(node, str(node)): value for node, value in private.items()}
+    return {ids.get(node, str(node)): value for node, value in private_inputs.items()}
 
 
 def _describe_utility_objects(utilities: Mapping[Hashable, Any]) -> dict[Hashable, dict[str, Any]]:
