@@ -61,14 +61,17 @@ def network_grants(
     """
     reports = tuple(MemberTopics(network, member).fallback for member in neighbours)
     grants = [access.Grant(OPERATOR, access.new_password(), (), reports)]
-    for member, near in neighbours.items():
-        own, agent = MemberTopics(network, member), access.agent_grant(network, member, near, near)
+    for member, adjacent in neighbours.items():
+        topics, agent_grant = (
+            MemberTopics(network, member),
+            access.agent_grant(network, member, adjacent, adjacent),
+        )
         grants += [
             replace(
-                agent,
-                publish=(*agent.publish, *own.to_owner, own.fallback),
-                subscribe=(*agent.subscribe, *own.from_owner, own.availability),
+                agent_grant,
+                publish=(*agent_grant.publish, *topics.to_owner, topics.fallback),
+                subscribe=(*agent_grant.subscribe, *topics.from_owner, topics.availability),
             ),
-            access.Grant(owner_user(member), access.new_password(), own.from_owner, own.to_owner),
+            access.Grant(owner_user(member), access.new_password(), topics.from_owner, topics.to_owner),
         ]
     return [replace(grant, password=passwords.get(grant.user, grant.password)) for grant in grants]

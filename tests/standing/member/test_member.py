@@ -96,7 +96,7 @@ def test_invalid_input_leaves_the_last_one_in_force(street, update):
 
 
 def test_error_in_an_owners_code_affects_only_that_member(street):
-    street.sites["a"].pool.create_mechanism_run = lambda checked, occasion: 1 / 0
+    street.sites["a"].mechanism.create_mechanism_run = lambda checked, occasion: 1 / 0
     street.run_until(1001)
     assert street.statuses(101) == WITHOUT_A
     assert "ZeroDivisionError" in street.entry("a", 101).reason

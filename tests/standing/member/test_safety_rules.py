@@ -57,19 +57,19 @@ def clocks_differ_by_more_than_the_guard(street):
     street.set_input("c", {"weight": 33})
 
 
-@needs(DecisionProtocol._prepare, "elementwise_minimum(share, held)", "held")
+@needs(DecisionProtocol._prepare, "elementwise_minimum(share, fallback)", "fallback")
 @needs(Participation.abandon, "if self._may_be_confirmed_elsewhere", "if False")
 def seller_misses_the_outcome(street):
     street.withhold_outcome("a")
 
 
-@needs(DecisionProtocol._prepare, "elementwise_minimum(share, held)", "share")
+@needs(DecisionProtocol._prepare, "elementwise_minimum(share, fallback)", "share")
 def buyer_misses_a_rejection(street):
     street.set_input("b", {"extra": 1})
     street.withhold_outcome("c")
 
 
-@needs(DecisionProtocol._vote, "self._exceeds_capacity(votes.sums, roll.pool)", "False")
+@needs(DecisionProtocol._vote, "self._exceeds_capacity(votes.sums, roll_call.pool)", "False")
 def mechanism_hands_out_too_much_of_one_resource(street):
     street.set_input("b", {"extra": 1})
 
@@ -84,7 +84,7 @@ def only_the_buyer_learns_the_outcome(street):
         assert street.entry(name, 101).status == "unconfirmed"
 
 
-@needs(Participation._vote_when_ready, " and self._account.sender.acknowledged", "")
+@needs(Participation._vote_when_ready, " and self._keeper.sender.acknowledged", "")
 @needs(DecisionProtocol._vote, "self.veto is veto", "False")
 def sellers_device_misses_its_schedule(street):
     street.run_until(999)
@@ -107,7 +107,7 @@ def acknowledgement_from_an_earlier_process_has_the_same_revision(street):
     street.restart("a")
     # Issue a schedule that reuses the old schedule's revision number. This can happen if a member loses its
     # ledger and its clock is set back.
-    sender = site.member._account.sender
+    sender = site.member._keeper.sender
     sender._issue(old.steps, old.revision - 1)
     street.call_at(1010.5, lambda: site.member.acknowledge(old.id))
 
@@ -177,7 +177,7 @@ def only_the_taker_has_the_new_file(street):
     street.reload("c", replace(CONFIG, fallback=MOVED))
 
 
-@needs(Participation.advance, "if ballot.all_prepared", "if True")
+@needs(Participation.advance, "if protocol.all_prepared", "if True")
 def givers_device_misses_the_lower_fallback_share(street):
     sellers_device_misses_its_schedule(street)
     street.reload_all(fallback=MOVED)
@@ -190,7 +190,7 @@ def newcomer_listens_to_a_member_that_does_not_know_it(street):
     street.add("d", config, ProportionalPool(3))
 
 
-@needs(DecisionProtocol._decide, "len(agent.absent)", "0")
+@needs(DecisionProtocol._decide, "len(agent_config.absent)", "0")
 def taker_gets_an_outdated_file_after_a_newcomer_took_the_share(street):
     neighbours = {**CONFIG.neighbours, "a": ("b", "c", "d"), "d": ("a",)}
     config = replace(CONFIG, neighbours=neighbours, fallback={**CONFIG.fallback, "d": (0.0, 0.0)})
@@ -202,7 +202,7 @@ def taker_gets_an_outdated_file_after_a_newcomer_took_the_share(street):
     street.reload("c", replace(CONFIG, fallback=MOVED))
 
 
-@needs(MissedOutcomeExchange._find_decision, " and decision.id == name", "", "agreement")
+@needs(MissedOutcomeExchange._find_decision, " and decision.id == decision_id", "", "agreement")
 def others_decide_again_without_a_member_that_had_prepared(street):
     for name in "bc":
         street.sites[name].write_delay = 0.5
@@ -210,7 +210,7 @@ def others_decide_again_without_a_member_that_had_prepared(street):
     street.restart("a")
 
 
-@needs(Member._try_join_decision, "account.restore_recent_limits(number)", "pass")
+@needs(Member._try_join_decision, "keeper.restore_recent_limits(number)", "pass")
 def all_clocks_are_set_back(street):
     street.run_until(1005)
     # The isolated member c keeps decision 101 in its schedule, while a and b replace it with later decisions.

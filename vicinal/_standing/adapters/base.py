@@ -196,13 +196,15 @@ class StandingAdapter:
         capacity's fifth significant digit, such as 0.001 for a capacity of 20.
         """
         capacities = self.list_capacities().values() if self.network.pooled else ()
-        finest, given = self.resolution * max(capacities, default=0.0), self.network.step
-        if given is not None:
-            if given < finest and not math.isclose(given, finest):
+        finest, stated_step = self.resolution * max(capacities, default=0.0), self.network.step
+        if stated_step is not None:
+            if stated_step < finest and not math.isclose(stated_step, finest):
                 raise invalid(
-                    "decisions.step", f"got {given:g}", f"at least {finest:g}, which a verdict can resolve"
+                    "decisions.step",
+                    f"got {stated_step:g}",
+                    f"at least {finest:g}, which a verdict can resolve",
                 )
-            return given
+            return stated_step
         smallest = min((capacity for capacity in capacities if capacity > 0.0), default=1.0)
         return float(f"1e{math.floor(math.log10(max(smallest, 1e6 * finest))) - 4}")
 
@@ -229,11 +231,11 @@ class StandingAdapter:
         """
         return update
 
-    def describe_charging(self, private: Mapping[str, Any]) -> ChargingRequest | None:
+    def describe_charging(self, private_input: Mapping[str, Any]) -> ChargingRequest | None:
         """Return the request of the car that a valid input describes, or None if it describes no car."""
         return None
 
-    def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
+    def list_input_warnings(self, private_input: PrivateInput, now: float) -> list[str]:
         """Return warnings about a valid input that is out of date at the Unix time ``now``."""
         return []
 
@@ -242,7 +244,7 @@ class StandingAdapter:
         return shares[0] if len(shares) == 1 else None
 
     def apply_metered_energy(
-        self, private: Mapping[str, Any], energy: float, now: float, *, departed: bool
+        self, private_input: Mapping[str, Any], energy: float, now: float, *, departed: bool
     ) -> Mapping[str, object]:
         """Return the input keys that change because a charger has delivered ``energy`` kWh until the Unix
         time ``now``, or because its car has ``departed``.
@@ -273,16 +275,18 @@ class StandingAdapter:
         raise NotImplementedError
 
     def create_mechanism_run(
-        self, member: str, private: PrivateInput, occasion: DecisionContext
+        self, member: str, private_input: PrivateInput, context: DecisionContext
     ) -> MechanismRun:
-        """Return the ``MechanismRun`` that runs the mechanism for one member in one decision. ``private`` is
-        the member's input as validated by ``read_input``.
+        """Return the ``MechanismRun`` that runs the mechanism for one member in one decision.
+        ``private_input`` is the member's input as validated by ``read_input``.
         """
         predictable = derive_secret(self.spec.seed, member)
-        secrets = [key for key, value in private.items() if isinstance(value, str) and value == predictable]
+        secrets = [
+            key for key, value in private_input.items() if isinstance(value, str) and value == predictable
+        ]
         names = self.allocation_entry_names(member)
         return RepeatedMechanismRun(
-            self.mechanism, self.rules, private, occasion, secrets, self.lottery_rule, names
+            self.mechanism, self.rules, private_input, context, secrets, self.lottery_rule, names
         )
 
     # Helpers for subclasses.
@@ -300,23 +304,27 @@ class StandingAdapter:
             table[key] = value
         return type(self.spec).model_validate({**data, "mechanism": self.spec.mechanism})
 
-    def build_private_inputs(self, spec: Scenario) -> dict[str, PrivateInput]:
-        """Build all members' private inputs from ``spec``, a scenario that holds placeholders for the
+    def build_private_inputs(self, scenario: Scenario) -> dict[str, PrivateInput]:
+        """Build all members' private inputs from ``scenario``, a scenario that holds placeholders for the
         inputs that are unknown.
         """
-        return self.environment.build(spec, self.network.graph, self.network.folder)
+        return self.environment.build(scenario, self.network.graph, self.network.folder)
 
-    def run_precheck(self, private: Mapping[str, PrivateInput]) -> None:
+    def run_precheck(self, private_inputs: Mapping[str, PrivateInput]) -> None:
         """Raise ``Invalid`` if ``Mechanism.precheck_game``, which checks a game before it runs, rejects this
         network. Use this method only if the forecast does not depend on the private inputs.
         """
-        found = self.mechanism.precheck_game(Game(self.rules, private, self.network.graph))
-        if found is not None and found.refuse is not None:
-            key, _, rest = found.refuse.partition(": ")
+        precheck = self.mechanism.precheck_game(Game(self.rules, private_inputs, self.network.graph))
+        if precheck is not None and precheck.refuse is not None:
+            key, _, rest = precheck.refuse.partition(": ")
             got, _, expected = rest.partition("; expected ")
             raise invalid(key, got, expected or "another value")
-        if found is not None and found.doubt and not getattr(self.spec.mechanism, "unguaranteed", False):
-            raise invalid("mechanism", found.doubt, "mechanism.unguaranteed = true to run it anyway")
+        if (
+            precheck is not None
+            and precheck.doubt
+            and not getattr(self.spec.mechanism, "unguaranteed", False)
+        ):
+            raise invalid("mechanism", precheck.doubt, "mechanism.unguaranteed = true to run it anyway")
 
 
 def check_input_keys(

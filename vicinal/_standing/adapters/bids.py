@@ -32,29 +32,29 @@ NOT_CONVERGED = "the mechanism did not converge"
 
 
 def run_mechanism(
-    config: AgentConfig, number: int, rules: Mapping[str, object], private: Mapping[str, object]
+    config: AgentConfig, number: int, rules: Mapping[str, object], private_input: Mapping[str, object]
 ) -> Protocol:
     """Run the mechanism's protocol with the other members that take part in a decision, and return this
     member's result. ``rules`` selects the protocol.
 
     Raises:
-        AgentError: if the protocol raises an exception, which ends this member's part in the decision.
+        AgentError: if the protocol raises an exception, which takes this member out of the decision.
     """
-    inner = replace(
+    mechanism_config = replace(
         config,
         run=f"{config.run}-{number}",
         contract=copy.deepcopy(rules),
-        utility=copy.deepcopy(private),
+        utility=copy.deepcopy(private_input),
         on_down="wait",
         absent=(),
     )
     with catch_user_errors():
-        return (yield from protocol_of(inner))
+        return (yield from protocol_of(mechanism_config))
 
 
 @contextmanager
 def catch_user_errors() -> Iterator[None]:
-    """Turn any exception into an ``AgentError``, which ends only this member's part in the decision."""
+    """Turn any exception into an ``AgentError``, which takes only this member out of the decision."""
     try:
         yield
     except AgentError:
@@ -65,7 +65,7 @@ def catch_user_errors() -> Iterator[None]:
 
 
 class RepeatedMechanismRun(MechanismRun):
-    """One member's part in a decision of a network that has no ``[fallback]`` table. The decision is
+    """One member's run of the mechanism in a network that has no ``[fallback]`` table. The decision is
     accepted if the mechanism converged at every member.
 
     Args:
@@ -78,27 +78,27 @@ class RepeatedMechanismRun(MechanismRun):
         self,
         mechanism: Mechanism,
         rules: Mapping[str, Any],
-        private: Mapping[str, Any],
-        occasion: DecisionContext,
+        private_input: Mapping[str, Any],
+        context: DecisionContext,
         secrets: Iterable[str] = (),
         lottery_rule: str | None = None,
         names: Sequence[str] = (),
     ) -> None:
         def derive(purpose: str) -> str:
-            return hashlib.sha256(f"{purpose}/{occasion.number}/".encode() + occasion.secret).hexdigest()
+            return hashlib.sha256(f"{purpose}/{context.number}/".encode() + context.secret).hexdigest()
 
-        self.rules, self.private = rules, {**private, **dict.fromkeys(secrets, derive("secret"))}
+        self.rules, self.private = rules, {**private_input, **dict.fromkeys(secrets, derive("secret"))}
         self._outcome = mechanism._declared_outcome
-        self._number = occasion.number
+        self._number = context.number
         self._lottery_rule = lottery_rule
         self._names = {"allocation_names": list(names)} if names else {}
         if lottery_rule is not None:
             self.terms = AggregationTerms((float(int(derive("lottery")[:10], 16)),))
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
         rules = self.rules
         if self._lottery_rule is not None:
-            rules = {**rules, self._lottery_rule: int(roll.totals.sums[0])}
+            rules = {**rules, self._lottery_rule: int(roll_call.totals.sums[0])}
         returned = yield from run_mechanism(config, self._number, rules, self.private)
         try:
             result = json.loads(
@@ -116,7 +116,7 @@ class RepeatedMechanismRun(MechanismRun):
             payment=payment, terms=AggregationTerms((payment or 0.0,), (float(failed),)), result=result
         )
 
-    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+    def verify_outcome(self, roll_call: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
         names = ("payments", "imbalance") if self.rules.get("payments") == "vcg" else ("payments",)
         return OutcomeVerdict(
             (NOT_CONVERGED,) if totals.maxima[0] else (), dict.fromkeys(names, totals.sums[0])

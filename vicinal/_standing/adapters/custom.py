@@ -31,10 +31,10 @@ class CustomAdapter(StandingAdapter):
         top, *keys = (environment.plugin_hooks.agent_table or "").split(".")
         if top != "environment":
             return
-        found: Any = section
+        table: Any = section
         for key in keys:
-            found = found.get(key) if isinstance(found, dict) else None
-        if found is not None:
+            table = table.get(key) if isinstance(table, dict) else None
+        if table is not None:
             raise invalid(str(environment.plugin_hooks.agent_table), "given", PRIVATE_KEY_MESSAGE)
         if environment.section.model_fields[keys[0]].is_required():
             section.setdefault(keys[0], {})
@@ -42,8 +42,8 @@ class CustomAdapter(StandingAdapter):
     def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         if self.environment.kind == PRIVATE_INPUTS:
             return {}
-        kind = type(self.environment)
-        return {"environment.kind": f"{kind.__module__}:{kind.__name__}"}
+        environment_class = type(self.environment)
+        return {"environment.kind": f"{environment_class.__module__}:{environment_class.__name__}"}
 
     def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
         if self.environment.plugin_hooks.agent_table is None or base.keys() == {"value"}:
@@ -63,10 +63,10 @@ class CustomAdapter(StandingAdapter):
         if table is None:
             return dict(values)
         entry = values["value"] if values.keys() == {"value"} else dict(values)
-        spec = self.scenario_with_changes({table: dict.fromkeys(self.network.graph, entry)})
-        if self.mechanism.rules(spec) != self.mechanism.rules(self.spec):
+        scenario = self.scenario_with_changes({table: dict.fromkeys(self.network.graph, entry)})
+        if self.mechanism.rules(scenario) != self.mechanism.rules(self.spec):
             raise invalid("mechanism.name", f"its rules depend on {table}", "rules made of public data only")
-        return self.build_private_inputs(spec)[member]
+        return self.build_private_inputs(scenario)[member]
 
 
 def _type_skeleton(value: object) -> object:

@@ -2,7 +2,7 @@
 
 OCPP 1.6 dates such a value from the start of its interval (``ClockAlignedDataInterval``), so it arrives one
 interval after its time. Many chargers date it from the end instead. The interval is taken from the values
-themselves, because not every charger tells the setting.
+themselves, because not every charger reports the setting.
 """
 
 from __future__ import annotations

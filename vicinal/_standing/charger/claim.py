@@ -108,16 +108,16 @@ class CarClaim:
         if request.energy > self._requested:  # the owner asks for more
             record.resting = False
         self._requested = request.energy
-        least = self._wiring.to_kilowatts(MIN_AMPERES)
-        self._report_mismatch(request.power, least, wanted=request.energy > 0)
-        keys = {"power": max(request.power, least)} if request.power else {}
+        lowest_power = self._wiring.to_kilowatts(MIN_AMPERES)
+        self._report_mismatch(request.power, lowest_power, wanted=request.energy > 0)
+        keys = {"power": max(request.power, lowest_power)} if request.power else {}
         if keys and adapter.price_cap is not None:
-            keys["min_power"] = max(request.min_power, least)
+            keys["min_power"] = max(request.min_power, lowest_power)
         interval = self._member.config.interval
         if record.resting:
             is_open = bool(keys) and request.energy > 0 and start + interval <= request.depart
             if is_open and self._is_offer_due(start):
-                power = 1.01 * keys.get("min_power", least)  # limits are rounded down
+                power = 1.01 * keys.get("min_power", lowest_power)  # limits are rounded down
                 keys |= {"power": power, "energy": power * interval / 3600, "measured": start}
                 return {**values, **keys, "depart": start + 1.5 * interval}
             keys["energy"] = 0.0
@@ -135,9 +135,11 @@ class CarClaim:
         self._offer_at = following
         return True
 
-    def _report_mismatch(self, power: float, least: float, *, wanted: bool) -> None:
-        need = f"with --phases {self._wiring.phases}, the charger pauses below a limit of {least:.3g} kW"
-        if wanted and power < least:
+    def _report_mismatch(self, power: float, lowest_power: float, *, wanted: bool) -> None:
+        need = (
+            f"with --phases {self._wiring.phases}, the charger pauses below a limit of {lowest_power:.3g} kW"
+        )
+        if wanted and power < lowest_power:
             self._on_problem(
                 f"power is {power:g}, but {need}, so the car gets only {MIN_AMPERES:g} A. Set power to the "
                 f"limit at the car's highest current, such as {self._wiring.to_kilowatts(16):.3g} for 16 A"

@@ -22,8 +22,8 @@ def _list_stages(amperes: float) -> tuple[str, ...]:
 
 
 class CommissioningTest:
-    """One attempt at the test: a single profile that offers a current, 0, that current again and then 0 for
-    good. The attempt succeeds if the meter shows all stages.
+    """One attempt at the test: a single profile that offers a current, 0, that current again and then 0
+    permanently. The attempt succeeds if the meter shows all stages.
 
     Args:
         now: the Unix time.
@@ -48,12 +48,12 @@ class CommissioningTest:
         padding = [(first - age, amperes) for age in reversed(range(period_count - len(later)))]
         self.periods: Periods = (*padding, *later)
         self.end = self._start + len(self._stages) * stage_seconds
-        self._seen: set[str] = set()
+        self._observed_stages: set[str] = set()
 
     @property
     def missing_stage(self) -> str | None:
         """What the meter has not yet shown the car to do, or None if the test has succeeded."""
-        return next((name for name in self._stages if name not in self._seen), None)
+        return next((name for name in self._stages if name not in self._observed_stages), None)
 
     def fits(self, allowed: Periods, now: float) -> bool:
         """Return whether the rest of the test stays within the member's limits."""
@@ -68,12 +68,12 @@ class CommissioningTest:
         stage = self._find_stage(time)
         expected = ("charge", "resume") if power > CHARGING_KILOWATTS else ("pause", "stop")
         if stage in expected:
-            self._seen.add(stage)
+            self._observed_stages.add(stage)
 
     def observe_minimum(self, time: float) -> None:
         """Take note that the charger kept a limit of 6 A at a Unix time. The car need not charge at it."""
         if self._find_stage(time) == "slow down":
-            self._seen.add("slow down")
+            self._observed_stages.add("slow down")
 
     def _find_stage(self, time: float) -> str | None:
         number = int((time - self._start) // self._stage_seconds)

@@ -131,11 +131,11 @@ class ChargerConnection:
             return type(error).__name__
 
     async def read_setting(self, key: str) -> str:
-        """Return the value of a configuration key, or "" if the charger does not tell."""
+        """Return the value of a configuration key, or "" if the charger does not report it."""
         try:
             request = call.GetConfiguration([key])
             answer = await self._peer.call(request, suppress=False, skip_schema_validation=True)
-            values = {str(each["key"]).lower(): each.get("value", "") for each in answer.configuration_key}
+            values = {str(entry["key"]).lower(): entry.get("value", "") for entry in answer.configuration_key}
         except (TimeoutError, OCPPError, UnknownCallErrorCodeError, RecursionError):
             return ""
         except (AttributeError, KeyError, TypeError):  # the answer has another structure

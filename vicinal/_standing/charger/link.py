@@ -187,8 +187,10 @@ class ChargerLink:
         self.monitor.follow_status(session)
         can_test = session.set_up and session.cleared and session.plugged_in
         await self._update_profile(session, can_test=can_test)
-        if session.held is not None and not (session.cleared or self.monitor.supervisor.commissioned):
-            await self._clear_other_profiles(session, session.held)
+        if session.accepted_periods is not None and not (
+            session.cleared or self.monitor.supervisor.commissioned
+        ):
+            await self._clear_other_profiles(session, session.accepted_periods)
         if self.monitor.supervisor.must_stop and self._clock() >= session.stop_at:
             self.monitor.record.stopped = True
             session.stop_at = self._clock() + self.monitor.supervisor.reaction_seconds
@@ -203,7 +205,7 @@ class ChargerLink:
         first. A charger may refuse any of the other requests; the commissioning test shows if that matters.
         """
         session.set_up = True
-        session.held = None
+        session.accepted_periods = None
         session.retry_at = -math.inf
         session.unread = []
         await session.read_unit()
@@ -263,12 +265,14 @@ class ChargerLink:
             limits = profiles.flatten_until(allowed, end)
         if not supervisor.commissioned:
             supervisor.min_power = self.monitor.read_min_power()
-        wanted = supervisor.choose_profile(limits, now, can_test=can_test and session.held is not None)
-        held = session.held
+        wanted = supervisor.choose_profile(
+            limits, now, can_test=can_test and session.accepted_periods is not None
+        )
+        accepted = session.accepted_periods
         suffices = (
-            held
-            and profiles.stays_within(held, allowed, now)
-            and profiles.agree_from(held, wanted, exact_from)
+            accepted
+            and profiles.stays_within(accepted, allowed, now)
+            and profiles.agree_from(accepted, wanted, exact_from)
         )
         if not suffices and (now < session.retry_at or not await self._send_profile(session, wanted)):
             return
@@ -304,14 +308,14 @@ class ChargerLink:
         if status is not None:
             ceiling.note_answer(status == "Accepted", self._clock())
         if status == "Accepted":
-            session.held = periods
+            session.accepted_periods = periods
             session.fault = None
             return True
         if status:
             supervisor.note_rejection()
-        if status and session.held is None and not session.unit and not supervisor.tested_periods:
+        if status and session.accepted_periods is None and not session.unit and not supervisor.tested_periods:
             self.monitor.record.in_watts = not self.monitor.record.in_watts
-        session.held = None
+        session.accepted_periods = None
         session.retry_at = self._clock() + _RETRY_SECONDS
         session.fault = (
             f"it answered SetChargingProfile with {status}; it must support absolute default profiles"

@@ -88,7 +88,7 @@ class ChargerMonitor:
         member.adjust_input = self._claim.adjust_input
 
     def begin_session(self, session: ChargerSession) -> None:
-        """Take note of a new connection. Another charger, or another wiring, must pass the test anew."""
+        """Take note of a new connection. Another charger, or another wiring, must pass the test again."""
         self.session = session
         wiring = self._settings.wiring.phases, self._settings.wiring.volts
         if session.connection.name != self.record.name:
@@ -100,7 +100,7 @@ class ChargerMonitor:
 
     def report_energy(self, *, departed: bool = False) -> None:
         """Add the metered energy to the ledger, and subtract it from what the car needs. While the meter is
-        not heard from, the plan goes on estimating the energy from the limits.
+        silent, the plan goes on estimating the energy from the limits.
         """
         now = self._clock()
         self._energy.excess = self._energy.excess or self.supervisor.excess
@@ -153,11 +153,11 @@ class ChargerMonitor:
             self.count_malformed()
         began = supervisor.excess and not excess
         if began:  # it does not hold what it has accepted
-            session.held = None
+            session.accepted_periods = None
             session.cleared = False
             session.stop_result = ""
         elif supervisor.clock_error != clock_error:
-            session.held = None
+            session.accepted_periods = None
         if supervisor.excess and supervisor.drew_at >= now:
             self._energy.excess = self._energy.excess or supervisor.excess
         # After a crash, the check resumes at the stored register, so limits unused since then hide an excess.
@@ -244,10 +244,10 @@ class ChargerMonitor:
         waited = now - self._inlet_since > 0.9 * self._sample_seconds  # a sample may come a little early
         use_inlet = waited or self.supervisor.commissioned
         volts = self._settings.wiring.volts
-        found = readings.parse_meter_values(entries, volts, now, self.record, use_inlet=use_inlet)
+        meter_readings = readings.parse_meter_values(entries, volts, now, self.record, use_inlet=use_inlet)
         if self.record.reports_inlet:
             self._inlet_since = min(self._inlet_since, now)
-        return found
+        return meter_readings
 
     @property
     def lacks_outlet_values(self) -> bool:

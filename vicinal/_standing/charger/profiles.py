@@ -61,10 +61,10 @@ def limits_between(steps: Sequence[tuple[float, float]], start: float, end: floa
     return [first, *(limit for time, limit in steps if start < time < end)]
 
 
-def agree_from(one: Periods, other: Periods, now: float) -> bool:
+def agree_from(first: Periods, second: Periods, now: float) -> bool:
     """Return whether two profiles set the same limits from ``now`` on."""
-    times = {now, *(time for time, _ in (*one, *other) if time > now)}
-    return all(limits_between(one, time, time) == limits_between(other, time, time) for time in times)
+    times = {now, *(time for time, _ in (*first, *second) if time > now)}
+    return all(limits_between(first, time, time) == limits_between(second, time, time) for time in times)
 
 
 def stays_within(periods: Periods, limits: Periods, now: float) -> bool:

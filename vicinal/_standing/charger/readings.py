@@ -1,4 +1,4 @@
-"""Parse a charger's meter values. Real chargers bend the schema, so this reader does not rely on it."""
+"""Parse a charger's meter values. Real chargers violate the schema, so this reader does not rely on it."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ class _Entry:
 
 def _split_entry(entry: Any, now: float) -> _Entry:
     time = parse_timestamp(entry.get("timestamp"))
-    found = _Entry(now if time is None else time, outlet=[], inlet=[])
+    split = _Entry(now if time is None else time, outlet=[], inlet=[])
     for values in entry["sampled_value"]:
         sample = {key: str(value).strip() for key, value in values.items() if value is not None}
         sample["measurand"] = sample.get("measurand") or REGISTER
@@ -113,8 +113,8 @@ def _split_entry(entry: Any, now: float) -> _Entry:
         if sample.get("context") == "Transaction.Begin":  # some chargers repeat it beside the present value
             continue
         is_inlet = sample.get("location", "").lower() == "inlet"
-        (found.inlet if is_inlet else found.outlet).append(sample)
-    return found
+        (split.inlet if is_inlet else split.outlet).append(sample)
+    return split
 
 
 def _note_locations(entry: _Entry, volts: float, record: ChargerRecord) -> None:
@@ -158,5 +158,5 @@ def _read_phases(samples: Sequence[_Sample], measurand: str) -> dict[str, float]
 
 
 def _total(by_phase: dict[str, float]) -> float | None:
-    parts = [by_phase[phase] for phase in _PHASES if phase in by_phase]
-    return by_phase.get("", sum(parts) if parts else None)
+    phase_values = [by_phase[phase] for phase in _PHASES if phase in by_phase]
+    return by_phase.get("", sum(phase_values) if phase_values else None)

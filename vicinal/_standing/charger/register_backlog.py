@@ -96,7 +96,7 @@ class Backlog:
         return stood_still and kwh > 1.5 * self._record.resolution_kwh
 
     def settle(self, step: RegisterStep) -> None:
-        """Begin anew if the register has moved."""
+        """Reset the backlog if the register has moved."""
         if step.kwh or step.jump:
             self._clear()
         elif self.seconds:
@@ -110,9 +110,9 @@ class Backlog:
         have left unused.
         """
         if self._record.register_is_slow:
-            most = self._ceiling.allowed_energy(now - SLOW_REFRESH_SECONDS, now)
+            max_kwh = self._ceiling.allowed_energy(now - SLOW_REFRESH_SECONDS, now)
         elif self._is_prompt or power <= CHARGING_KILOWATTS:
-            most = 0.0
+            max_kwh = 0.0
         else:
-            most = power * SLOW_REFRESH_SECONDS / 3600
-        self._kwh = max(self._kwh, min(unused_kwh, most))
+            max_kwh = power * SLOW_REFRESH_SECONDS / 3600
+        self._kwh = max(self._kwh, min(unused_kwh, max_kwh))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 # The register may differ from the reported power by this many kWh, in addition to its resolution.
 _NOISE_KWH = 0.005
-# The register may differ from the reported power by this fraction. They are compared anew after each kWh.
+# The register may differ from the reported power by this fraction. They are compared again after each kWh.
 _POWER_TOLERANCE, _COMPARED_KWH = 0.25, 1.0
 # A meter that reports the power of one phase is off by a factor of 3. A register that outruns the power by
 # more than this factor, and at more kW than 63 A give, has a wrong unit and says nothing about the limits.
@@ -34,16 +34,16 @@ class _Sums:
     """The kWh of a series of readings: by the register, and at least and at most by the power."""
 
     counted: float = 0.0
-    least: float = 0.0
-    most: float = 0.0
+    min_kwh: float = 0.0
+    max_kwh: float = 0.0
     peak_power: float = 0.0
 
     def carry_over_gap(self, counted: float) -> _Sums:
         """Return a new series after a gap in which the register counted these kWh. The power in the gap is
         unknown, so only what the register still owes is kept.
         """
-        owed = max(0.0, self.least - (self.counted + counted) / (1 - _POWER_TOLERANCE))
-        return _Sums(least=owed, most=owed)
+        owed = max(0.0, self.min_kwh - (self.counted + counted) / (1 - _POWER_TOLERANCE))
+        return _Sums(min_kwh=owed, max_kwh=owed)
 
 
 class PowerComparison:
@@ -56,8 +56,8 @@ class PowerComparison:
     def add_power(self, step: PowerStep) -> None:
         """Add the energy that the live power has shown."""
         sums = self._sums
-        sums.least += step.low * step.seconds / 3600
-        sums.most += step.high * step.seconds / 3600
+        sums.min_kwh += step.low * step.seconds / 3600
+        sums.max_kwh += step.high * step.seconds / 3600
         sums.peak_power = max(sums.peak_power, step.high)
 
     def add_register(self, step: RegisterStep, still_seconds: float, sample: float) -> None:
@@ -77,9 +77,9 @@ class PowerComparison:
 
     def _check_unit(self, counted: float, seconds: float) -> None:
         record, sums = self._record, self._sums
-        if counted and sums.most and sums.peak_power > CHARGING_KILOWATTS:
+        if counted and sums.max_kwh and sums.peak_power > CHARGING_KILOWATTS:
             impossible = record.register_too_fast or 3600 * counted > _WRONG_UNIT_KILOWATTS * seconds
-            record.register_too_fast = impossible and sums.counted > _WRONG_UNIT_FACTOR * sums.most
+            record.register_too_fast = impossible and sums.counted > _WRONG_UNIT_FACTOR * sums.max_kwh
 
     def _check_sums(self, counted: float, sample: float) -> None:
         record, sums = self._record, self._sums
@@ -87,9 +87,9 @@ class PowerComparison:
         if not agrees:
             record.register_fault = record.register_fault or (
                 f"the register counted {sums.counted:.3g} kWh while the reported power "
-                f"amounted to {(sums.least + sums.most) / 2:.3g} kWh"
+                f"amounted to {(sums.min_kwh + sums.max_kwh) / 2:.3g} kWh"
             )
-        if counted and sums.most >= _COMPARED_KWH:
+        if counted and sums.max_kwh >= _COMPARED_KWH:
             record.register_fault = None if agrees else record.register_fault
             self._sums = _Sums()
 
@@ -99,8 +99,8 @@ class PowerComparison:
         refresh = SLOW_REFRESH_SECONDS if record.register_is_slow else REFRESH_SECONDS
         behind = sums.peak_power * refresh / 3600
         lag = 2 * sample * sums.peak_power / 3600 if counted else behind
-        low = (1 - _POWER_TOLERANCE) * sums.least - lag
-        high = (1 + _POWER_TOLERANCE) * sums.most + behind
+        low = (1 - _POWER_TOLERANCE) * sums.min_kwh - lag
+        high = (1 + _POWER_TOLERANCE) * sums.max_kwh + behind
         unseen = 0.0 if sums.peak_power else _COMPARED_KWH
         return low - noise <= sums.counted <= high + noise + unseen
 

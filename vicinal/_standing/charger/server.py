@@ -41,7 +41,7 @@ async def start_server(
     Args:
         connected_name: returns the identity of the charger that is connected, if any.
         handle: serves a connection, given the charger's identity.
-        on_refused: is told why a connection was refused.
+        on_refused: is called with the reason why a connection was refused.
     Raises:
         UserError: if the address cannot be used.
     """
@@ -108,7 +108,7 @@ def _has_password(request: Request, password: str) -> bool:
     try:
         (header,) = request.headers.get_all("Authorization")
         scheme, encoded = header.split()
-        given = base64.b64decode(encoded, validate=True).partition(b":")[2]
+        received = base64.b64decode(encoded, validate=True).partition(b":")[2]
     except ValueError:
         return False
-    return scheme.lower() == "basic" and any(hmac.compare_digest(given, form) for form in forms)
+    return scheme.lower() == "basic" and any(hmac.compare_digest(received, form) for form in forms)

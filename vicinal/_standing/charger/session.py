@@ -38,14 +38,14 @@ class ChargerSession:
         wake: is set when the charger or the member has news.
         set_up: whether the charger has been configured since it connected or booted.
         unit: "A" or "W", if the charger has announced in which it takes limits.
-        held: the periods that it has accepted since then, or None if that is in doubt.
+        accepted_periods: the periods that it has accepted since then, or None if that is in doubt.
         fault: why it does not hold the profile that it should.
         retry_at: the Unix time before which no profile is sent after a failure.
         status: the status of its connector.
         status_since: the Unix time at which that status arrived.
         connector_metered: whether it sends meter values for its connector, and not only for itself.
         cleared: whether other controllers' profiles have been removed since it connected or misbehaved.
-        unread: the settings that it has not told.
+        unread: the settings that it has not reported.
         highest_connector: the highest connector for which it has sent a status.
         stop_at: the Unix time before which it is not asked again to stop its transaction.
         stop_result: what came of the latest such request.
@@ -56,7 +56,7 @@ class ChargerSession:
     booted: bool = False
     set_up: bool = False
     unit: str | None = None
-    held: Periods | None = None
+    accepted_periods: Periods | None = None
     fault: str | None = None
     retry_at: float = -math.inf
     status: str | None = None
@@ -109,7 +109,7 @@ class ChargerSession:
         self.unread += [] if self.unit else [key]
 
     async def read_count(self, key: str) -> int:
-        """Return the value of a numeric setting, or 0 if the charger does not tell."""
+        """Return the value of a numeric setting, or 0 if the charger does not report it."""
         text = await self.connection.read_setting(key)
         if text.isascii() and text.isdigit() and len(text) < 10:
             return int(text)
@@ -148,9 +148,9 @@ class ChargerSession:
 
     async def check_alive(self, now: float) -> None:
         """Drop the connection if the charger has been quiet for long, and does not answer a request."""
-        if now - (heard := self.connection.heard_at) > _QUIET_SECONDS:
+        if now - (heard_at := self.connection.heard_at) > _QUIET_SECONDS:
             await self.connection.read_setting("HeartbeatInterval")
-            if self.connection.heard_at == heard:
+            if self.connection.heard_at == heard_at:
                 self.connection.abort()
 
     async def stop_transaction(self, transaction: int | None) -> None:

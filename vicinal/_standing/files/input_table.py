@@ -85,14 +85,14 @@ class InputTable:
     """A validated table of the members' private inputs over time.
 
     Attributes:
-        pools: each member's mechanism, with its first row as the base input.
+        mechanisms: each member's mechanism, with its first row as the base input.
         changes: all rows, in order of time.
         until: the Unix time at which the user wants the study to end, or None.
         deadline: the latest departure in the table, or minus infinity.
         zone: the time zone in which to show times; None is the local one.
     """
 
-    pools: Mapping[str, MechanismWithInput]
+    mechanisms: Mapping[str, MechanismWithInput]
     changes: Sequence[InputChange]
     until: float | None
     deadline: float
@@ -125,10 +125,10 @@ def load_input_table(
 
 
 def _read_input_table(
-    network: NetworkFile, table: TableFile, timing: TimeOptions, notes: list[str]
+    network: NetworkFile, table: TableFile, time_options: TimeOptions, notes: list[str]
 ) -> InputTable:
     header, records, separator = read_cells(table, Path(), INPUTS_KEY, notes)
-    time_columns = find_time_columns(header, timing)
+    time_columns = find_time_columns(header, time_options)
     names = {name: member for member in network.graph for name in _list_member_names(network, member)}
     column = _find_agent_column([name for name in header if name not in time_columns], table)
     rows = build_agent_rows(records, column, set(map(normalise_name, names)), INPUTS_KEY, notes)
@@ -138,7 +138,7 @@ def _read_input_table(
     check_price_headings(header, network.adapter.price_keys, notes)
     headings = _find_time_headings(network.adapter, table, header)
     zone = _read_network_zone(network)
-    timeline = TableTimeline(timing, time_columns[-1], rows, written, members, notes, headings, zone)
+    timeline = TableTimeline(time_options, time_columns[-1], rows, written, members, notes, headings, zone)
     # Remove the metadata and time cells before parsing numbers, so that a tag or a date such as 1.5.2027 is
     # not read as a number.
     keys = (*_METADATA_COLUMNS, *network.adapter.time_keys)
@@ -202,12 +202,13 @@ def _assemble_input_table(
     timeline: TableTimeline,
     until: float | None,
 ) -> InputTable:
-    pools = {
-        member: history.pool or _create_empty_pool(network, member) for member, history in histories.items()
+    mechanisms = {
+        member: history.mechanism or _create_empty_pool(network, member)
+        for member, history in histories.items()
     }
     changes = [change for history in histories.values() for change in history.changes]
     changes.sort(key=lambda change: change.time)
-    return InputTable(pools, changes, until, timeline.deadline, timeline.zone)
+    return InputTable(mechanisms, changes, until, timeline.deadline, timeline.zone)
 
 
 def _list_member_names(network: NetworkFile, member: str) -> tuple[str, str]:
@@ -218,16 +219,16 @@ def _list_member_names(network: NetworkFile, member: str) -> tuple[str, str]:
 def _find_agent_column(header: Sequence[str], table: TableFile) -> str:
     if table.agent is not None:
         return find_column(table.agent, header, f"{INPUTS_KEY}.agent")
-    found = [name for name in header if normalise_column_name(name) in ("agent", "member")] or [
+    matches = [name for name in header if normalise_column_name(name) in ("agent", "member")] or [
         name
         for name in header
         if len(name) > 1
         and (normalise_name(name) == "owner" or AGENT_COLUMN_PATTERN.fullmatch(normalise_name(name)))
     ]
-    if len(found) != 1:
+    if len(matches) != 1:
         expected = f"one column 'agent', or its name as --set {INPUTS_KEY}.agent=NAME"
         raise invalid(INPUTS_KEY, f"has the other columns {format_name_list(header)}", expected)
-    return found[0]
+    return matches[0]
 
 
 def _match_members(rows: Sequence[AgentRow], names: Mapping[str, str]) -> list[str]:
@@ -266,9 +267,9 @@ def _keep_selected_columns(
 ) -> None:
     """Reduce each row to the columns that the option ``columns`` names."""
     wanted = columns if isinstance(columns, dict) else {name: name for name in columns}
-    found = {key: find_column(name, header, f"{INPUTS_KEY}.columns") for key, name in wanted.items()}
+    headings = {key: find_column(name, header, f"{INPUTS_KEY}.columns") for key, name in wanted.items()}
     for row in rows:
-        kept = {key: row[name] for key, name in found.items() if name in row}
+        kept = {key: row[name] for key, name in headings.items() if name in row}
         row.clear()
         row.update(kept)
 
@@ -345,7 +346,7 @@ class _MemberInputHistory:
 
     network: NetworkFile
     member: str
-    pool: MechanismWithInput | None = None
+    mechanism: MechanismWithInput | None = None
     changes: list[InputChange] = field(default_factory=list)
     _first: dict[str, Any] = field(default_factory=dict)
     _cells: dict[str, Any] = field(default_factory=dict)
@@ -362,7 +363,7 @@ class _MemberInputHistory:
             got = f"{self.member} has another row for the same time, on {self._previous[0]}"
             raise invalid(place, got, "one row, or times with dates if these are different days")
         self._previous = place, cells
-        own = {key: cells[key] for key in ("tag", "expires") if key in cells}
+        metadata = {key: cells[key] for key in ("tag", "expires") if key in cells}
         online = (
             _BOOLEAN_WORDS.get(normalise_name(cells["online"]))
             if "online" in cells
@@ -377,20 +378,20 @@ class _MemberInputHistory:
                 {key: x for key, x in cells.items() if key not in _METADATA_COLUMNS}, time
             )
             min_power = self._remove_unplanned_minimum(values)
-            if self.pool is None:
-                self.pool, self._first = self.network.pool(self.member, values), self._cells
+            if self.mechanism is None:
+                self.mechanism, self._first = self.network.pool(self.member, values), self._cells
             if (text := json.dumps(values, sort_keys=True)) not in self._valid:
-                self.pool.check_input(values)
+                self.mechanism.check_input(values)
                 self._valid.add(text)
-            self._expires = InputUpdate.parse(own).expires or math.inf
-        self.changes.append(InputChange(time, self.member, values | own, online, min_power))
+            self._expires = InputUpdate.parse(metadata).expires or math.inf
+        self.changes.append(InputChange(time, self.member, values | metadata, online, min_power))
 
     def _remove_unplanned_minimum(self, values: dict[str, object]) -> float | None:
         if "min_power" not in values or not _has_unplanned_minimum(self.network.adapter):
             return None
-        if not isinstance(least := values.pop("min_power"), int | float) or not 0 <= least < math.inf:
-            raise invalid("min_power", f"got {format_for_error(least)}", "a finite number >= 0")
-        return float(least)
+        if not isinstance(min_power := values.pop("min_power"), int | float) or not 0 <= min_power < math.inf:
+            raise invalid("min_power", f"got {format_for_error(min_power)}", "a finite number >= 0")
+        return float(min_power)
 
     def _merge_row(self, cells: Mapping[str, object], time: float) -> dict[str, object]:
         """Merge a row into the values from the member's earlier rows, and return the resulting private

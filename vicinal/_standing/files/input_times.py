@@ -88,10 +88,12 @@ def read_time_options(path: str | Path, options: Mapping[str, object]) -> tuple[
     check_input_keys(options, (), [key for key in fields if key != "file"], within=INPUTS_KEY)
     # Convert the options back to strings, because the command line parses a value such as 2027-01-05 as a
     # date and 2027 as a number.
-    given = {key: x if key in ("columns", "day_first") else str(x) for key, x in options.items()}
-    timing = {key: given.pop(key) for key in TimeOptions.model_fields if key in given}
+    values = {key: x if key in ("columns", "day_first") else str(x) for key, x in options.items()}
+    time_values = {key: values.pop(key) for key in TimeOptions.model_fields if key in values}
     try:
-        return TableFile.model_validate({**given, "file": str(path)}), TimeOptions.model_validate(timing)
+        return TableFile.model_validate({**values, "file": str(path)}), TimeOptions.model_validate(
+            time_values
+        )
     except ValidationError as error:
         key = str(error.errors()[0]["loc"][0])
         raise invalid(
@@ -104,13 +106,13 @@ def read_time_options(path: str | Path, options: Mapping[str, object]) -> tuple[
 def find_time_columns(header: Sequence[str], options: TimeOptions) -> list[str]:
     """Return the column of times, preceded by a column of dates if the table has both."""
     dates = [name for name in header if normalise_column_name(name) == "date"][:1]
-    found = [] if options.time is None else [find_column(options.time, header, f"{INPUTS_KEY}.time")]
+    matches = [] if options.time is None else [find_column(options.time, header, f"{INPUTS_KEY}.time")]
     for names in _TIME_COLUMNS:
-        found = found or [name for name in header if normalise_column_name(name) in names]
-    if len(found or dates) != 1:
+        matches = matches or [name for name in header if normalise_column_name(name) in names]
+    if len(matches or dates) != 1:
         expected = f"one column 'time', or its name as --set {INPUTS_KEY}.time=NAME"
         raise invalid(INPUTS_KEY, f"has the columns {format_name_list(header)}", expected)
-    return list(dict.fromkeys([*dates, *found]))
+    return list(dict.fromkeys([*dates, *matches]))
 
 
 def _reject_unknown_zones(headings: Sequence[str]) -> None:
@@ -157,15 +159,15 @@ class TableTimeline:
         cells = itertools.chain(texts, *(row.said.values() for row in rows))
         self._day_first = detect_day_first(cells) if options.day_first is None else options.day_first
         unit = seconds_per_unit(bracketed_text(column) or normalise_name(column))
-        given_zone = read_zone(f"{INPUTS_KEY}.timezone", options.timezone) or default_zone
-        if given_zone is None:
+        stated_zone = read_zone(f"{INPUTS_KEY}.timezone", options.timezone) or default_zone
+        if stated_zone is None:
             _reject_unknown_zones([column, *self._headings.values()])
         written = [
             self._parse_row(place, text, unit) for place, text in zip(self._places, texts, strict=True)
         ]
 
         column_zone = zone_in_heading(column)
-        self.zone = given_zone or column_zone
+        self.zone = stated_zone or column_zone
         self._offsets: dict[int, tzinfo] = {}
         if self.zone is None:
             self._take_zone_from_offsets(written, texts)
@@ -176,10 +178,10 @@ class TableTimeline:
             if not unit:
                 written = self._cross_midnight(written, members, notes)
         self.times = []
-        for place, each in zip(self._places, written, strict=True):
+        for place, time in zip(self._places, written, strict=True):
             with locate_time_errors(place):
-                self.times.append(each.to_unix_time(day, column_zone or self.zone))
-        if options.timezone is None and self.zone is None and any(each.zone is None for each in written):
+                self.times.append(time.to_unix_time(day, column_zone or self.zone))
+        if options.timezone is None and self.zone is None and any(time.zone is None for time in written):
             notes.append(_describe_local_zone(min(self.times)))
 
     def _take_zone_from_offsets(self, written: Sequence[WrittenTime], texts: Sequence[str]) -> None:
@@ -189,22 +191,22 @@ class TableTimeline:
         must then have its own.
         """
         offsets = {
-            k: each.zone
-            for k, (each, text) in enumerate(zip(written, texts, strict=True))
-            if each.zone and not possible_decimal_marks(text)
+            k: time.zone
+            for k, (time, text) in enumerate(zip(written, texts, strict=True))
+            if time.zone and not possible_decimal_marks(text)
         }
         self.zone = next(iter(offsets.values()), None)
         if len(set(offsets.values())) <= 1:
             return
         self._offsets = offsets
-        for k, each in enumerate(written):
-            if each.zone is None:
+        for k, time in enumerate(written):
+            if time.zone is None:
                 got = f"{format_for_error(texts[k])} has no UTC offset, and those of the other rows differ"
                 raise invalid(self._places[k], got, _EXPECTED_ZONE_OPTION)
 
     def _has_only_clock_times(self, written: Sequence[WrittenTime], texts: Sequence[str]) -> bool:
         """Return whether the rows lack dates. Raise ``Invalid`` if only some do."""
-        undated = [k for k, each in enumerate(written) if each.day is None]
+        undated = [k for k, time in enumerate(written) if time.day is None]
         if 0 < len(undated) < len(written):
             got = f"{format_for_error(texts[undated[0]])} has no date, but other rows have one"
             raise invalid(self._places[undated[0]], got, "a date in every row or in none")
@@ -220,15 +222,15 @@ class TableTimeline:
         A bare clock time is its next occurrence after the row's time. The exceptions are ``measured``, which
         precedes the row, and ``arrive``, which precedes the row's ``depart``.
         """
-        found: dict[str, Any] = {key: cells[key] for key in cells.keys() & {"tag", "online"}}
-        for key in sorted(cells.keys() - found.keys(), key=lambda key: key == "arrive"):
-            after, days = anchor_clock_time(key, self.times[row], found.get("depart"))
+        converted: dict[str, Any] = {key: cells[key] for key in cells.keys() & {"tag", "online"}}
+        for key in sorted(cells.keys() - converted.keys(), key=lambda key: key == "arrive"):
+            after, days = anchor_clock_time(key, self.times[row], converted.get("depart"))
             with locate_time_errors(f"{self._places[row]}, column {key!r}"):
                 written = parse_time(cells[key], day_first=self._day_first)
                 zone = written.zone or zone_in_heading(self._headings.get(key, ""))
-                found[key] = self._to_unix_time(replace(written, zone=zone), after, days)
-        self.deadline = max(self.deadline, found.get("depart", -math.inf))
-        return found
+                converted[key] = self._to_unix_time(replace(written, zone=zone), after, days)
+        self.deadline = max(self.deadline, converted.get("depart", -math.inf))
+        return converted
 
     def read_end_time(self) -> float | None:
         """Return the Unix time of the option ``until``. A clock time without a date means its first
@@ -309,10 +311,10 @@ class TableTimeline:
 
         def find_disorder(times: list[WrittenTime]) -> int | None:
             latest: dict[str, float] = {}
-            for k, (member, each) in enumerate(zip(members, times, strict=True)):
-                if each.seconds < latest.get(member, 0.0):
+            for k, (member, time) in enumerate(zip(members, times, strict=True)):
+                if time.seconds < latest.get(member, 0.0):
                     return k
-                latest[member] = each.seconds
+                latest[member] = time.seconds
             return None
 
         if self._options.day_start is not None:
@@ -324,7 +326,7 @@ class TableTimeline:
                     )
             return shift(start.seconds)
         overnight = shift(written[0].seconds)
-        moved = next((k for k, each in enumerate(written) if each != overnight[k]), None)
+        moved = next((k for k, time in enumerate(written) if time != overnight[k]), None)
         disorder = find_disorder(written)
         overnight_fits = moved is not None and find_disorder(overnight) is None
         if disorder is None and not overnight_fits:

@@ -37,13 +37,13 @@ def read_public_keys(table: object, members: Sequence[str]) -> dict[str, str]:
         raise invalid(format_key_path(("keys", error.owner)), str(error), _EXPECTED_KEY) from None
 
 
-def check_masked_network(spec: Scenario, *, has_keys: bool) -> None:
+def check_masked_network(scenario: Scenario, *, has_keys: bool) -> None:
     """Raise ``Invalid`` if a network file asks for masked sums without the settings that they need."""
-    if spec.privacy is None or not is_masked(spec):
+    if scenario.privacy is None or not is_masked(scenario):
         return
     if not has_keys:
         raise masking_conflict("keys", "missing", "every member's key from vicinal network key")
-    if spec.privacy.min_participants is None:
+    if scenario.privacy.min_participants is None:
         reason = (
             "with fewer than all, an absence reveals that member's input; with all, it stops every decision"
         )

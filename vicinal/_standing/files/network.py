@@ -101,7 +101,7 @@ class NetworkFile:
     """A validated network file.
 
     Attributes:
-        config: the public terms that a member needs.
+        config: the configuration that a member needs.
         revision: the file's ``revision``, which counts edits.
     """
 
@@ -128,12 +128,12 @@ class NetworkFile:
         return self.spec.broker.model_copy(update={key: str(folder / path) for key, path in paths.items()})
 
     def pool(self, member: str, source: object = None) -> MechanismWithInput:
-        """Return an ``MechanismWithInput``, which combines the network's mechanism with one member's private
+        """Return a ``MechanismWithInput``, which combines the network's mechanism with one member's private
         input.
 
         Args:
             source: the owner's input: the path of a TOML or JSON file, a mapping, a utility object, or None
-                for an empty input. An earlier pool passes on its input without reading it again.
+                for an empty input. An earlier result passes on its input without reading it again.
         Raises:
             ScenarioError: if the member is unknown or the input is invalid.
         """
@@ -156,9 +156,11 @@ def load_network(source: str | Path, overrides: Overrides = ()) -> NetworkFile:
 def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides = ()) -> NetworkFile:
     """Validate the parsed contents of a network file. Raises the same errors as ``load_network``."""
     data = copy.deepcopy(dict(tables))
-    origin = apply_overrides(data, overrides)
-    with scenario.as_scenario_errors(path, data, origin):
-        if isinstance(named := data.get("mechanism"), dict) and plugins.names_async_agents(named.get("name")):
+    origins = apply_overrides(data, overrides)
+    with scenario.as_scenario_errors(path, data, origins):
+        if isinstance(mechanism_table := data.get("mechanism"), dict) and plugins.names_async_agents(
+            mechanism_table.get("name")
+        ):
             expected = "a mechanism, because async agents make no repeated decision; use vicinal compose"
             raise invalid("mechanism.name", 'got "async"', expected)
         for key, expected in _REFUSED_KEYS.items():
@@ -169,16 +171,16 @@ def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides
             (),
             [key for key in (*Scenario.model_fields, *_NETWORK_ONLY_KEYS) if key not in _REFUSED_KEYS],
         )
-        timing = _read_decisions(data.pop("decisions", {}))
+        decisions = _read_decisions(data.pop("decisions", {}))
         shares, revision = data.pop("fallback", None), data.pop("revision", 0)
         key_table = data.pop("keys", None)
         if type(revision) is not int or not 0 <= revision <= 2**53:  # a roll call compares them as floats
             raise invalid("revision", f"got {format_for_error(revision)}", "a whole number >= 0, up to 2^53")
         turns_table, series = data.pop("turns", None), read_series(data.pop("series", None))
-        adapter = _create_adapter(path, data, timing, pooled=shares is not None)
+        adapter = _create_adapter(path, data, decisions, pooled=shares is not None)
         capacities = {} if shares is None else adapter.list_capacities()
         fallback = None if shares is None else _read_fallback_shares(shares, adapter)
-        turns = {} if turns_table is None else read_turns(turns_table, fallback, timing.interval)
+        turns = {} if turns_table is None else read_turns(turns_table, fallback, decisions.interval)
         for member in turns:
             try:
                 adapter.check_fallback(member, (0.0,) * len(capacities))
@@ -186,23 +188,23 @@ def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides
                 got = f"has {member}, whose floor needs a share at all times"
                 raise invalid("turns.groups", got, "members that can do with 0 between turns") from None
         graph = adapter.network.graph
-        terms = adapter.public_settings()
+        settings = adapter.public_settings()
         step = adapter.step
         keys = None if key_table is None else read_public_keys(key_table, [*graph])
         check_masked_network(adapter.spec, has_keys=keys is not None)
     try:
         config = NetworkConfig(
             name=str(adapter.spec.name),
-            rules={**adapter.rules, "environment": terms},
+            rules={**adapter.rules, "environment": settings},
             neighbours={member: tuple(sorted(graph[member])) for member in graph},
             fallback=fallback,
             capacity=tuple(capacities.values()),
-            interval=timing.interval,
+            interval=decisions.interval,
             guard=adapter.network.guard,
-            grace=timing.grace or timing.interval / 10,
+            grace=decisions.grace or decisions.interval / 10,
             step=step,
             resources=tuple(capacities),
-            first_decision=timing.first_decision,
+            first_decision=decisions.first_decision,
             keys=keys,
             turns=turns,
             revision=revision,
@@ -225,7 +227,7 @@ def _read_decisions(table: object) -> _DecisionsSection:
 
 
 def _create_adapter(
-    path: Path, data: dict[str, Any], timing: _DecisionsSection, *, pooled: bool
+    path: Path, data: dict[str, Any], decisions: _DecisionsSection, *, pooled: bool
 ) -> StandingAdapter:
     """Validate the scenario sections of a network file, and return the ``StandingAdapter`` for its
     environment. Missing settings are added to ``data`` in place.
@@ -242,22 +244,34 @@ def _create_adapter(
         Scenario.model_validate(data)  # reports the malformed table or the unknown name
         raise
     name = mechanism.standing_adapter_path or environment.standing_adapter_path
-    kind: type[StandingAdapter] = import_object(name) if name else CustomAdapter
-    for key in kind.private_keys:
+    adapter_class: type[StandingAdapter] = import_object(name) if name else CustomAdapter
+    for key in adapter_class.private_keys:
         if key in section:
             raise invalid(f"environment.{key}", "given", PRIVATE_KEY_MESSAGE)
     written = copy.deepcopy(section)
-    kind.fill_required_keys(section, environment, pooled=pooled)
-    spec, graph, directed = scenario.resolve_public(data, path.parent)
-    if spec.synchrony.mode != "rounds":
+    adapter_class.fill_required_keys(section, environment, pooled=pooled)
+    public_scenario, graph, directed = scenario.resolve_public(data, path.parent)
+    if public_scenario.synchrony.mode != "rounds":
         raise invalid(
-            "synchrony.mode", f"got {format_for_error(spec.synchrony.mode)}", '"rounds" in a standing network'
+            "synchrony.mode",
+            f"got {format_for_error(public_scenario.synchrony.mode)}",
+            '"rounds" in a standing network',
         )
     if directed:
         raise invalid("topology", "is directed", "an undirected graph, because votes travel both ways")
-    guard = timing.guard or timing.interval / 6
-    adapter = kind(
-        PublicNetwork(written, data, spec, graph, path.parent, timing.interval, guard, timing.step, pooled)
+    guard = decisions.guard or decisions.interval / 6
+    adapter = adapter_class(
+        PublicNetwork(
+            written,
+            data,
+            public_scenario,
+            graph,
+            path.parent,
+            decisions.interval,
+            guard,
+            decisions.step,
+            pooled,
+        )
     )
     adapter.check_public_settings()
     return adapter
@@ -273,24 +287,24 @@ def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, 
             "fallback", f"got {format_for_error(table)}", "a table: member = its share without a decision"
         )
     shares: dict[str, Vector] = dict.fromkeys(graph, (0.0,) * len(capacities))
-    for member, given in table.items():
+    for member, amounts in table.items():
         key = format_key_path(("fallback", member))
         _require_member(key, member, graph)
-        if isinstance(given, list):
-            if len(given) != len(capacities):
+        if isinstance(amounts, list):
+            if len(amounts) != len(capacities):
                 raise invalid(
-                    key, f"got {len(given)} numbers", f"one for each of {format_name_list([*capacities])}"
+                    key, f"got {len(amounts)} numbers", f"one for each of {format_name_list([*capacities])}"
                 )
-            given = dict(zip(capacities, given, strict=True))
-        elif not isinstance(given, dict):
-            given = dict.fromkeys(adapter.list_resources(member), given)
-        for name, share in given.items():
+            amounts = dict(zip(capacities, amounts, strict=True))
+        elif not isinstance(amounts, dict):
+            amounts = dict.fromkeys(adapter.list_resources(member), amounts)
+        for name, share in amounts.items():
             if name not in capacities:
                 expected = f"one of {format_name_list([*capacities])}{did_you_mean(name, capacities)}"
                 raise invalid(key, f"no shared resource {format_for_error(name)}", expected)
             if type(share) not in (int, float) or not 0 <= share < math.inf:
                 raise invalid(key, f"got {format_for_error(share)}", "a finite number >= 0")
-        shares[member] = tuple(float(given.get(name, 0.0)) for name in capacities)
+        shares[member] = tuple(float(amounts.get(name, 0.0)) for name in capacities)
     for member, share in shares.items():
         adapter.check_fallback(member, share)
     return shares

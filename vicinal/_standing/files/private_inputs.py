@@ -113,8 +113,8 @@ class MechanismWithInput(MemberMechanism):
             zone = self._adapter.network.written.get("timezone")
             usual[USUAL_REQUEST_KEY] = read_usual_request(values.pop(USUAL_REQUEST_KEY), zone)
         checked = {**self._adapter.read_input(self._member, values, self._fallback), **usual}
-        if is_masked(spec := self._adapter.spec):
-            load_masking_support(spec).check_inputs(spec, {self._member: checked})
+        if is_masked(public_scenario := self._adapter.spec):
+            load_masking_support(public_scenario).check_inputs(public_scenario, {self._member: checked})
         if self._takes_turns:
             try:
                 self._adapter.read_input(self._member, values, (0.0,) * len(self._fallback))
@@ -135,9 +135,9 @@ class MechanismWithInput(MemberMechanism):
     def list_input_warnings(self, checked: Mapping[str, Any], now: float) -> list[str]:
         return self._adapter.list_input_warnings(dict(checked), now)
 
-    def create_mechanism_run(self, checked: Mapping[str, object], occasion: DecisionContext) -> MechanismRun:
+    def create_mechanism_run(self, checked: Mapping[str, object], context: DecisionContext) -> MechanismRun:
         try:
-            return self._adapter.create_mechanism_run(self._member, dict(checked), occasion)
+            return self._adapter.create_mechanism_run(self._member, dict(checked), context)
         except (Invalid, ValueError, ArithmeticError, utilities.UtilityError) as error:
             raise NoDecision(f"the input cannot be used: {error}") from error
 
@@ -202,8 +202,8 @@ def _input_to_parameters(member: str, source: object) -> Mapping[str, object]:
         bounds = {"floor": source.low, "ceiling": source.high}
         finite = {key: bound for key, bound in bounds.items() if (abs(bound) <= _MAX_MAGNITUDE).any()}
         return {**_input_to_parameters(member, source.inner), **finite}
-    for kind, family in _FAMILIES.items():
-        if isinstance(source, kind) and is_bundled(source):
+    for utility_class, family in _FAMILIES.items():
+        if isinstance(source, utility_class) and is_bundled(source):
             return {"family": family, **{key: getattr(source, key) for key in utilities.FAMILIES[family]}}
     if not hasattr(source, "gradient"):
         raise invalid("input", f"got {format_for_error(source)}", "a path, a dict or a utility object")

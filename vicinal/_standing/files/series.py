@@ -37,8 +37,8 @@ def apply_series(config: NetworkConfig, series: tuple[int, int] | None) -> Netwo
 
 def has_only_grown(old: NetworkConfig, new: NetworkConfig) -> bool:
     """Return whether every member holds at least as much as before, in every interval."""
-    held = {member: old.holding_of(member) for member in old.neighbours}
-    return all(before.capped_by(new.holding_of(member)) == before for member, before in held.items())
+    holdings = {member: old.holding_of(member) for member in old.neighbours}
+    return all(before.capped_by(new.holding_of(member)) == before for member, before in holdings.items())
 
 
 def choose_series(old: NetworkConfig, new: NetworkConfig, *, had_key: bool) -> str | None:

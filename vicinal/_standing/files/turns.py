@@ -48,8 +48,8 @@ def read_turns(table: object, shares: Mapping[str, Vector] | None, interval: flo
             if member in turns:
                 raise invalid("turns.groups", f"has {member} twice", "each member at most once")
             if shares[member] != shares[group[0]]:
-                first, own = (", ".join(f"{x:.12g}" for x in shares[name]) for name in (group[0], member))
-                got = f"{group[0]} has the fallback share {first}, but {member} has {own}"
+                first, other = (", ".join(f"{x:.12g}" for x in shares[name]) for name in (group[0], member))
+                got = f"{group[0]} has the fallback share {first}, but {member} has {other}"
                 raise invalid("turns.groups", got, "equal shares in a group")
             turns[member] = Turn(position, len(group), length)
     return turns

@@ -41,8 +41,8 @@ class MissedOutcomeExchange:
 
     def find_answers(self, queries: Sequence[tuple[int, str]]) -> list[Decision]:
         """Return the queried decisions whose outcome this member knows."""
-        found = (self._find_decision(number, name) for number, name in queries)
-        return [decision for decision in found if decision and decision.status != "unconfirmed"]
+        decisions = (self._find_decision(number, decision_id) for number, decision_id in queries)
+        return [decision for decision in decisions if decision and decision.status != "unconfirmed"]
 
     def apply_reported_outcome(self, outcome: VoteOutcome, neighbour: str) -> Decision | None:
         """Apply a neighbour's report of a vote's outcome to the matching unconfirmed decision. Return that
@@ -56,8 +56,8 @@ class MissedOutcomeExchange:
         reason = f"neighbour {neighbour} reports that the vote failed"
         return replace(decision, status="fallback", reason=reason, verdict=outcome.verdict)
 
-    def _find_decision(self, number: int, name: str) -> Decision | None:
-        # The number alone does not identify a decision, because each part of a partitioned network makes its
-        # own decision under the same number. So compare the id too.
+    def _find_decision(self, number: int, decision_id: str) -> Decision | None:
+        # The number alone does not identify a decision, because each component of a partitioned network makes
+        # its own decision under the same number. So compare the id too.
         decision = self._ledger.get(number)
-        return decision if decision is not None and decision.id == name else None
+        return decision if decision is not None and decision.id == decision_id else None

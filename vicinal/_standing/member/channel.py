@@ -51,7 +51,7 @@ class DecisionChannel:
         on_change: is given the ``change`` of each neighbour's announcement, even an incompatible one's.
     Attributes:
         rejected: the number of dropped messages, by reason.
-        failure: the error that ended the member's part in the current decision, or None.
+        failure: the error that took the member out of the current decision, or None.
     """
 
     def __init__(
@@ -94,9 +94,9 @@ class DecisionChannel:
             self._ahead.clear()  # the new keys have not authenticated these announcements
 
     def start_decision(
-        self, config: NetworkConfig, number: int, ballot: DecisionProtocol | None, change: tuple[int, int]
+        self, config: NetworkConfig, number: int, protocol: DecisionProtocol | None, change: tuple[int, int]
     ) -> None:
-        """Start the protocol driver for a decision. If ``ballot`` is None, the member does not take part,
+        """Start the protocol driver for a decision. If ``protocol`` is None, the member does not take part,
         and tells its neighbours not to wait for it. ``change`` goes into the member's announcements.
         """
         self._change = change
@@ -110,7 +110,7 @@ class DecisionChannel:
         self._early.clear()
         for removed in sorted(self._mismatches.keys() - set(neighbours)):
             self._set_mismatch(removed, None)
-        agent = AgentConfig(
+        agent_config = AgentConfig(
             *(self._member, config.name, neighbours, neighbours, {}, {}),
             record_every=0,
             on_down="continue",
@@ -118,10 +118,10 @@ class DecisionChannel:
             seal=f"{message_formats.WIRE_VERSION}.{self._digest}.{number}",
             keyring=self._keyring,
         )
-        self.driver = DecisionDriver(agent, ballot, self._send, self._monotonic, self._nonce)
+        self.driver = DecisionDriver(agent_config, protocol, self._send, self._monotonic, self._nonce)
         self.driver.rejected = self.rejected
-        self._dispatcher = Dispatcher(agent.voice, [self.driver])
-        if ballot is None:
+        self._dispatcher = Dispatcher(agent_config.voice, [self.driver])
+        if protocol is None:
             self.driver.leave_permanently()
         else:
             self.driver.announce_ready()
@@ -143,8 +143,8 @@ class DecisionChannel:
         self._publish(topic, payload)
 
     def _publish(self, topic: str, payload: bytes) -> None:
-        for each in self._links.encrypt(topic, payload) if self._links else (payload,):
-            self._to_broker(topic, each)
+        for envelope in self._links.encrypt(topic, payload) if self._links else (payload,):
+            self._to_broker(topic, envelope)
 
     def deliver(self, topic: str, payload: bytes) -> None:
         """Handle a message from the broker. Malformed and forged messages are counted and dropped."""
@@ -230,24 +230,28 @@ class DecisionChannel:
         """Return whether this neighbour was excluded and the vote has already begun. Readmitting the
         neighbour would then abort the vote.
         """
-        ballot = self.driver.ballot
-        return ballot is not None and ballot.voted and neighbour in self.driver.neighbours.absent
+        protocol = self.driver.decision_protocol
+        return protocol is not None and protocol.voted and neighbour in self.driver.neighbours.absent
 
     def explain_failure(self) -> str:
         """Return why the current decision has no outcome, naming any incompatible neighbours."""
-        ballot = self.driver.ballot
+        protocol = self.driver.decision_protocol
         awaited = (
             ", ".join(self.driver.waiting_for()) if self.driver.status_publisher.echoed else "the broker"
         )
         timeout = f"out of time while waiting for {awaited}" if awaited else "out of time"
-        cause = self.failure or (ballot.failure if ballot else None) or timeout
+        cause = self.failure or (protocol.failure if protocol else None) or timeout
         return "; ".join([cause, *self._mismatches.values()])
 
     @property
     def deadline(self) -> float:
         """The monotonic time at which ``tick`` is due. A member that has finished voting needs no timer."""
         driver = self.driver
-        return math.inf if driver.state is GONE and driver.ballot and driver.ballot.voted else driver.deadline
+        return (
+            math.inf
+            if driver.state is GONE and driver.decision_protocol and driver.decision_protocol.voted
+            else driver.deadline
+        )
 
     def tick(self) -> None:
         """Run the driver's timers if they are due."""

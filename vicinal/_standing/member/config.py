@@ -1,6 +1,4 @@
-"""The configuration that all members of a standing (long-running) network share. It is also called the
-network's public terms.
-"""
+"""The configuration that all members of a standing (long-running) network share."""
 
 from __future__ import annotations
 
@@ -43,7 +41,7 @@ class NetworkConfig:
         grace: seconds to wait for a silent neighbour.
         step: shares are multiples of this amount.
         resources: the names of the pooled resources.
-        first_decision: the number of the first decision to which these terms apply.
+        first_decision: the number of the first decision to which this configuration applies.
         keys: each member's public key; None if messages are not encrypted.
         turns: the turn of each member that holds the sum of its group's fallback shares in rotation.
         revision: the number of edits that the operator has made to the file.
@@ -137,9 +135,9 @@ class NetworkConfig:
 
     def hash_holding(self, member: str) -> int:
         """Return a 40-bit hash of a member's name, fallback share and turn, or 0 if it has no share."""
-        held = self.holding_of(member)
-        digest = hashlib.sha256(json.dumps([member, held.amount, held.turn]).encode()).digest()
-        return 1 + int.from_bytes(digest[:5]) if any(held.amount) else 0
+        holding = self.holding_of(member)
+        digest = hashlib.sha256(json.dumps([member, holding.amount, holding.turn]).encode()).digest()
+        return 1 + int.from_bytes(digest[:5]) if any(holding.amount) else 0
 
     def hash_holdings(self) -> int:
         """Return a number that identifies all fallback shares and turns: the sum of the members' hashes."""
@@ -186,5 +184,7 @@ class NetworkConfig:
         """Return all 64 digits of the digest. Owners compare these, since 12 are few enough to forge."""
         numbers = [float(value) for value in (self.interval, self.guard, self.step, *self.capacity)]
         keys = [] if self.keys is None else [self.keys]
-        terms = json.dumps([self.rules, numbers, self.resource_count, self.resources, *keys], sort_keys=True)
-        return hashlib.sha256(terms.encode()).hexdigest()
+        settings = json.dumps(
+            [self.rules, numbers, self.resource_count, self.resources, *keys], sort_keys=True
+        )
+        return hashlib.sha256(settings.encode()).hexdigest()

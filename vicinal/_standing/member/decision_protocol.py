@@ -2,8 +2,8 @@
 pause to store its result, and vote on that result. The vote uses the spanning tree that the roll call has
 elected, which is valid because any change of the participants restarts the protocol.
 
-With masked sums, the roll call and the vote aggregate only public numbers. Each is followed by a masked wave
-for the private ones.
+With masked sums, the roll call and the vote aggregate only public numbers. Each is followed by a masked
+aggregation of the private ones.
 
 The protocol has no side effects. It leaves its results in attributes, on which the member acts.
 """
@@ -72,15 +72,15 @@ class DecisionProtocol:
     ``run`` again whenever the participants change.
 
     Args:
-        config: the public terms.
+        config: the network's configuration.
         blank: the decision that applies if there is no result.
-        bid: the member's input to the mechanism.
+        mechanism_run: the member's input to the mechanism.
         token: a random integer below 2^48, for the decision's id.
         renewal: the last confirmed result, or None.
         clock: returns Unix time.
         history: what the member knows about changes of fallback shares.
-        claim: if the member waits for its fallback share, the ``blank`` and ``bid`` that apply once the roll
-            call has shown room for it.
+        claim: if the member waits for its fallback share, the ``blank`` and ``mechanism_run`` that apply once
+            the roll call has shown room for it.
     Attributes:
         prepared: the unconfirmed decision that must be stored and scheduled before the vote.
         paused: whether the protocol is waiting for ``proceed_to_vote``.
@@ -101,7 +101,7 @@ class DecisionProtocol:
         self,
         config: NetworkConfig,
         blank: Decision,
-        bid: MechanismRun,
+        mechanism_run: MechanismRun,
         token: int,
         renewal: ReusableResult | None,
         clock: Callable[[], float],
@@ -110,13 +110,15 @@ class DecisionProtocol:
     ) -> None:
         self._config = config
         self._blank = blank
-        self._bid = bid
+        self._mechanism_run = mechanism_run
         self._token = token
         self._clock = clock
         self._history = history
-        self._held = (blank, bid)
+        self._without_claim = (blank, mechanism_run)
         self._claim = claim
-        reusable = renewal and not claim and bid.fingerprint is not None and renewal.inputs == self._inputs
+        reusable = (
+            renewal and not claim and mechanism_run.fingerprint is not None and renewal.inputs == self._inputs
+        )
         self.renewal = renewal if reusable else None
         self.prepared: Decision | None = None
         self.outcome: Decision | None = None
@@ -128,7 +130,7 @@ class DecisionProtocol:
 
     @property
     def _inputs(self) -> object:
-        return self._bid.fingerprint, self._blank.fallback, self._config.digest()
+        return self._mechanism_run.fingerprint, self._blank.fallback, self._config.digest()
 
     @property
     def _masked(self) -> bool:
@@ -137,7 +139,7 @@ class DecisionProtocol:
     @property
     def _unmasked_terms(self) -> AggregationTerms:
         """The mechanism's terms that the roll call may show to the neighbours."""
-        return AggregationTerms() if self._masked else self._bid.terms
+        return AggregationTerms() if self._masked else self._mechanism_run.terms
 
     def proceed_to_vote(self, veto: VetoReason | None) -> None:
         """Let the paused protocol proceed to the vote. The member votes in favour of the decision, unless
@@ -165,19 +167,19 @@ class DecisionProtocol:
         finally:
             phases.close()
 
-    def _decide(self, agent: AgentConfig) -> Protocol:
-        self._blank, self._bid = self._held
+    def _decide(self, agent_config: AgentConfig) -> Protocol:
+        self._blank, self._mechanism_run = self._without_claim
         config = self._config
         renewal = self.renewal
         fallback = self._blank.fallback
         previous = renewal.token if renewal and not self._masked else -1.0
         tree, (terms, pool, claims, census) = yield from elect_tree_and_aggregate(
-            agent.agent,
+            agent_config.agent,
             self._unmasked_terms,
             AggregationTerms(fallback),
-            self._history.contribute(config, agent.agent),
+            self._history.contribute(config, agent_config.agent),
             AggregationTerms(
-                (hash_name(agent.agent),), (self._token, len(agent.absent), previous, -previous)
+                (hash_name(agent_config.agent),), (self._token, len(agent_config.absent), previous, -previous)
             ),
         )
         # Measure clock skew with two readings: one from ``diameter`` rounds ago and one from now. Every
@@ -187,40 +189,45 @@ class DecisionProtocol:
             maxima=(self._readings[-min(tree.diameter, len(self._readings))], -self._clock())
         )
         token, absent, highest, negated_lowest = census.maxima
-        roll = RollCall(tree.agents, pool.sums, terms, tree=tree)
+        roll_call = RollCall(tree.agents, pool.sums, terms, tree=tree)
         # Even if the participants are exactly the members listed in the local network file, there may be a
         # new member that the file does not list yet. So also require that no participant has an absent
         # neighbour.
         everybody = not absent and census.sums[0] == sum(map(hash_name, config.neighbours))
-        self.census = assess_roll_call(config, claims, roll.members, absent=bool(absent), everybody=everybody)
-        self.excess, self.saw_everybody = config.describe_excess(roll.pool), not absent
-        self._check_participants(roll, complete=everybody)
+        self.census = assess_roll_call(
+            config, claims, roll_call.members, absent=bool(absent), everybody=everybody
+        )
+        self.excess, self.saw_everybody = config.describe_excess(roll_call.pool), not absent
+        self._check_participants(roll_call, complete=everybody)
         if self.census.anyone_waiting:
             # A waiting member that has found room adds its share to this very decision, so sum again.
             if self._claim is not None and self.census.has_room:
-                self._blank, self._bid = self._claim
+                self._blank, self._mechanism_run = self._claim
             terms, pool = yield from aggregate_on_tree(
                 tree, self._unmasked_terms, AggregationTerms(self._blank.fallback)
             )
-            roll = replace(roll, pool=pool.sums, totals=terms)
+            roll_call = replace(roll_call, pool=pool.sums, totals=terms)
 
         unchanged = highest == -negated_lowest
         if self._masked:
-            roll, unchanged = yield from self._sum_private_terms(agent, roll)
-        if renewal and unchanged and roll.members == renewal.members:
+            roll_call, unchanged = yield from self._sum_private_terms(agent_config, roll_call)
+        if renewal and unchanged and roll_call.members == renewal.members:
             proposal, method = renewal.proposal, "renewed"
         else:
-            proposal, method = (yield from self._bid.run_protocol(agent, roll)), "computed"
-        name = f"{self._blank.number}.{agent.epoch}.{tree.root}.{int(token):012x}"
+            proposal, method = (
+                (yield from self._mechanism_run.run_protocol(agent_config, roll_call)),
+                "computed",
+            )
+        decision_id = f"{self._blank.number}.{agent_config.epoch}.{tree.root}.{int(token):012x}"
         self.prepared = prepared = self._prepare(
-            proposal, id=name, members=roll.members, method=method, roster=int(census.sums[0])
+            proposal, id=decision_id, members=roll_call.members, method=method, roster=int(census.sums[0])
         )
         self.paused = True
         yield Say(kind="prepare")
 
         self.voted = True
-        faults, verdict = yield from self._vote(roll, proposal, clocks)
-        self.renewal = None if faults else ReusableResult(token, roll.members, self._inputs, proposal)
+        faults, verdict = yield from self._vote(roll_call, proposal, clocks)
+        self.renewal = None if faults else ReusableResult(token, roll_call.members, self._inputs, proposal)
         self.outcome = replace(
             prepared,
             status="fallback" if faults else "confirmed",
@@ -229,18 +236,20 @@ class DecisionProtocol:
         )
 
     def _sum_private_terms(
-        self, agent: AgentConfig, roll: RollCall
+        self, agent_config: AgentConfig, roll_call: RollCall
     ) -> Generator[Say, Heard, tuple[RollCall, bool]]:
-        """Complete the roll call with a masked wave. Also return whether all participants can renew the same
+        """Complete the roll call with a masked sum. Also return whether all participants can renew the same
         result. A token in the clear would show the neighbours when this member's input has changed.
         """
-        tree = yield from elect_masked_tree(replace(agent, contract=self._config.rules))
+        tree = yield from elect_masked_tree(replace(agent_config, contract=self._config.rules))
         token = self.renewal.token if self.renewal else 0.0
-        terms, tokens = yield from aggregate_masked(tree, self._bid.terms, AggregationTerms((token,)))
-        return replace(roll, totals=terms, masked_tree=tree), tokens.sums[0] == tree.agents * token
+        terms, tokens = yield from aggregate_masked(
+            tree, self._mechanism_run.terms, AggregationTerms((token,))
+        )
+        return replace(roll_call, totals=terms, masked_tree=tree), tokens.sums[0] == tree.agents * token
 
-    def _check_participants(self, roll: RollCall, *, complete: bool) -> None:
-        if roll.members < 2:
+    def _check_participants(self, roll_call: RollCall, *, complete: bool) -> None:
+        if roll_call.members < 2:
             raise NoDecision("no neighbour takes part")
         if self._config.fallback is None and not complete:
             raise NoDecision("a network without fallback shares needs every member and edge")
@@ -252,13 +261,13 @@ class DecisionProtocol:
             raise AgentError(f"the mechanism returned an invalid share of {proposal.steps} steps")
         share = tuple(map(self._config.steps_to_amount, proposal.steps))
         # A claimed share counts only once the vote has shown that the other devices have lowered theirs.
-        held = self._held[0].fallback
+        fallback = self._without_claim[0].fallback
         return replace(
             self._blank,
             status="unconfirmed",
             reason="the outcome of the vote is unknown",
             share=share,
-            limit=elementwise_minimum(share, held),
+            limit=elementwise_minimum(share, fallback),
             price=tuple(map(float, proposal.price)),
             payment=proposal.payment,
             result=_json_round_trip(proposal.result),
@@ -266,33 +275,33 @@ class DecisionProtocol:
         )
 
     def _vote(
-        self, roll: RollCall, proposal: Proposal, clocks: AggregationTerms
+        self, roll_call: RollCall, proposal: Proposal, clocks: AggregationTerms
     ) -> Generator[Say, Heard, tuple[list[str], dict[str, Any]]]:
         """Run the vote, and return any reasons to reject the decision together with the supporting
         measurements. All participants get the same result.
         """
         config = self._config
         vetoes = tuple(self.veto is veto for veto in VetoReason)
-        assert roll.tree is not None
-        if roll.masked_tree is None:
+        assert roll_call.tree is not None
+        if roll_call.masked_tree is None:
             terms, votes, clocks = yield from aggregate_on_tree(
-                roll.tree, proposal.terms, AggregationTerms(proposal.steps, vetoes), clocks
+                roll_call.tree, proposal.terms, AggregationTerms(proposal.steps, vetoes), clocks
             )
         else:
-            (clocks,) = yield from aggregate_on_tree(roll.tree, clocks)
+            (clocks,) = yield from aggregate_on_tree(roll_call.tree, clocks)
             try:
                 terms, votes = yield from aggregate_masked(
-                    roll.masked_tree, proposal.terms, AggregationTerms(proposal.steps, vetoes)
+                    roll_call.masked_tree, proposal.terms, AggregationTerms(proposal.steps, vetoes)
                 )
             except NoDecision as error:
                 return [str(error)], {}
-        verdict = self._bid.verify_outcome(roll, terms)
+        verdict = self._mechanism_run.verify_outcome(roll_call, terms)
         faults = [veto.value for veto, cast in zip(VetoReason, votes.maxima, strict=True) if cast]
         skew = max(0.0, sum(clocks.maxima))
         figures = {**verdict.figures, "clock_skew": skew}
         if config.resource_count:
             figures |= {
-                "pool": roll.pool,
+                "pool": roll_call.pool,
                 "allocated": [config.steps_to_amount(steps) for steps in votes.sums],
             }
             if skew > config.guard / 2:
@@ -300,7 +309,7 @@ class DecisionProtocol:
                     f"the members' clocks differ by at least {skew:.3g} s, over half the guard time"
                 )
             self.all_prepared = not faults
-            if self._exceeds_capacity(votes.sums, roll.pool):
+            if self._exceeds_capacity(votes.sums, roll_call.pool):
                 faults.append("the shares exceed the sum of the participants' fallback shares")
         return [*faults, *verdict.faults], _json_round_trip(figures)
 

@@ -25,8 +25,8 @@ class _PausingSynchroniser(RoundSynchroniser):
     agent: DecisionDriver
 
     def _validate_round_messages(self) -> bool:
-        ballot = self.agent.ballot
-        return not (ballot and ballot.paused) and super()._validate_round_messages()
+        protocol = self.agent.decision_protocol
+        return not (protocol and protocol.paused) and super()._validate_round_messages()
 
     def buffered(self) -> list[Message]:
         """Return the messages received for the current round."""
@@ -34,7 +34,7 @@ class _PausingSynchroniser(RoundSynchroniser):
 
 
 class DecisionDriver(AgentDriver):
-    """A driver that runs the protocol of one decision (a ``DecisionProtocol``). If ``ballot`` is None, it
+    """A driver that runs the protocol of one decision (a ``DecisionProtocol``). If ``protocol`` is None, it
     only announces that the member does not take part.
     """
 
@@ -43,13 +43,13 @@ class DecisionDriver(AgentDriver):
     def __init__(
         self,
         config: AgentConfig,
-        ballot: DecisionProtocol | None,
+        protocol: DecisionProtocol | None,
         publish: Publish,
         clock: Callable[[], float],
         nonce: str,
     ) -> None:
-        self.ballot = ballot
-        super().__init__(config, ballot.run if ballot else _abstain, publish, clock, nonce)
+        self.decision_protocol = protocol
+        super().__init__(config, protocol.run if protocol else _abstain, publish, clock, nonce)
 
     def create_synchroniser(self) -> _PausingSynchroniser:
         """Create a synchroniser that waits while the protocol is paused before the vote."""

@@ -41,7 +41,7 @@ class LimitKeeper:
     schedules for the member's device.
 
     Args:
-        config: the public terms.
+        config: the network's configuration.
         ledger: the member's ledger.
         submit: runs a write and then reports its error or None; see ``Member``.
         now: the Unix time.
@@ -66,11 +66,11 @@ class LimitKeeper:
         self._config = config
         self._ledger = ledger
         self._submit = submit
-        self._number, share = config.decision_number_at(now), config.holding_of(ledger.member)
+        self._number, holding = config.decision_number_at(now), config.holding_of(ledger.member)
         stored = DurableState.load(ledger)
         self.is_new = stored is None or stored.from_backup
         history = ShareHistory(series=config.series)
-        self.state = stored or DurableState(UsageLimits([(0, share)]), share.amount, history=history)
+        self.state = stored or DurableState(UsageLimits([(0, holding)]), holding.amount, history=history)
         self._limits = self.state.limits
         self._stored_fallback = self._limits.fallbacks[-1]
         self._concluding: set[int] = set()  # the decisions whose final status is being written
@@ -145,9 +145,9 @@ class LimitKeeper:
         """Reduce the capacity reserved for this member to its current fallback share. Do nothing while the
         member's device or a decision may still be using an earlier, larger share.
         """
-        first, share = change = self._limits.fallbacks[-1]
+        first, holding = change = self._limits.fallbacks[-1]
         if number > first and self.sender.acknowledged and change == self._stored_fallback:
-            self.state.reserved = share.amount
+            self.state.reserved = holding.amount
 
     def record_agreement(self, census: ShareCensus, number: int) -> None:
         """Act on a vote that has completed without a veto: take the file's share if there is room for it."""
@@ -159,9 +159,9 @@ class LimitKeeper:
 
     def _adopt_fallback_share(self, first: int) -> None:
         """Adopt the fallback share of the network file from decision number ``first`` on."""
-        share = self._config.holding_of(self._ledger.member)
-        self._limits.set_fallback(first, share)
-        self.state.reserved = elementwise_maximum(self.state.reserved, share.amount)
+        holding = self._config.holding_of(self._ledger.member)
+        self._limits.set_fallback(first, holding)
+        self.state.reserved = elementwise_maximum(self.state.reserved, holding.amount)
 
     def limit_in_interval(self, number: int) -> Vector:
         """Return the member's usage limit in any past or current interval."""
@@ -179,12 +179,12 @@ class LimitKeeper:
         """Store a decision's outcome, then add its usage limit to the device's schedule and call
         ``report``.
         """
-        final, held = decision, self._limits.fallback_at(decision.number)
+        final, fallback = decision, self._limits.fallback_at(decision.number)
         if decision.status == "confirmed":
             final = replace(decision, limit=decision.share)
         elif decision.status == "fallback":
-            limit = elementwise_minimum(decision.limit, held) if decision.id is None else held
-            final = replace(decision, limit=limit, fallback=held)
+            limit = elementwise_minimum(decision.limit, fallback) if decision.id is None else fallback
+            final = replace(decision, limit=limit, fallback=fallback)
 
         def finish(error: BaseException | None) -> None:
             if error is not None and decision.status == "confirmed":

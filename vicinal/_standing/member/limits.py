@@ -56,7 +56,7 @@ class UsageLimits:
     def holding_at(self, number: int) -> Holding:
         """Return the holding that is in force in an interval."""
         return next(
-            (share for first, share in reversed(self.fallbacks) if first <= number), self.fallbacks[0][1]
+            (holding for first, holding in reversed(self.fallbacks) if first <= number), self.fallbacks[0][1]
         )
 
     def fallback_at(self, number: int) -> Vector:
@@ -75,15 +75,15 @@ class UsageLimits:
             del self.decided[next(iter(self.decided))]
             self.blocked.clear()
 
-    def set_fallback(self, first: int, share: Holding) -> None:
+    def set_fallback(self, first: int, holding: Holding) -> None:
         """Set the fallback share for all intervals from number ``first`` on."""
         earlier = [change for change in self.fallbacks if change[0] < first]
-        unchanged = earlier and earlier[-1][1] == share
-        self.fallbacks = earlier if unchanged else [*earlier[-KEPT_INTERVALS:], (first, share)]
+        unchanged = earlier and earlier[-1][1] == holding
+        self.fallbacks = earlier if unchanged else [*earlier[-KEPT_INTERVALS:], (first, holding)]
 
-    def cap_fallback(self, first: int, share: Holding) -> None:
-        """Lower the fallback share to at most ``share`` from interval ``first`` on."""
-        self.set_fallback(first, self.holding_at(first).capped_by(self.fallbacks[-1][1]).capped_by(share))
+    def cap_fallback(self, first: int, holding: Holding) -> None:
+        """Lower the fallback share to at most ``holding`` from interval ``first`` on."""
+        self.set_fallback(first, self.holding_at(first).capped_by(self.fallbacks[-1][1]).capped_by(holding))
 
     def build_schedule_steps(self, interval: float, guard: float, current: int) -> Steps:
         """Return a schedule in which limits fall at the start of an interval and rise ``guard`` s later.
@@ -92,17 +92,17 @@ class UsageLimits:
         explicit = {*self.decided, *self.blocked, *self.recalled}
         numbers = explicit | {number + 1 for number in explicit} | {first for first, _ in self.fallbacks[1:]}
         listed = {
-            held.turn: _select_scheduled_intervals(held.turn, interval, current)
-            for _, held in self.fallbacks
-            if held.turn
+            holding.turn: _select_scheduled_intervals(holding.turn, interval, current)
+            for _, holding in self.fallbacks
+            if holding.turn
         }
         for turn, span in listed.items():
             numbers |= {span.start, span.stop, *turn.list_changes(span)}
 
         def scheduled_limit(number: int) -> Vector:
-            held = self.holding_at(number)
-            unlisted = held.turn and number not in listed[held.turn] and number not in explicit
-            return held.zero().amount if unlisted else self.limit_in_interval(number)
+            holding = self.holding_at(number)
+            unlisted = holding.turn and number not in listed[holding.turn] and number not in explicit
+            return holding.zero().amount if unlisted else self.limit_in_interval(number)
 
         oldest = self.fallbacks[0][1]
         steps = [(0.0, (oldest.zero() if oldest.turn else oldest).amount)]

@@ -34,7 +34,7 @@ def build_keyring(config: NetworkConfig, member: str, key: SecretKey) -> Keyring
 def aggregate_masked(
     tree: MaskedTree, *groups: AggregationTerms
 ) -> Generator[Say, Heard, list[AggregationTerms]]:
-    """Return each group's totals, from one masked wave. All maxima must be flags, 0 or 1.
+    """Return each group's totals, from one masked tree aggregation. All maxima must be flags, 0 or 1.
 
     Raises:
         NoDecision: at all members in the same round, if a number is out of range.
@@ -42,9 +42,11 @@ def aggregate_masked(
     flags = [x for group in groups for x in group.maxima]
     if not set(flags) <= {0, 1}:
         raise ValueError("masked sums can maximise only flags")
-    wave = TreeAggregation([np.array(group.sums, dtype=np.float64) for group in groups], flags, threshold=0.0)
+    aggregation = TreeAggregation(
+        [np.array(group.sums, dtype=np.float64) for group in groups], flags, threshold=0.0
+    )
     try:
-        sums, maxima = yield from aggregate_over_tree(tree, wave)
+        sums, maxima = yield from aggregate_over_tree(tree, aggregation)
     except FloatingPointError as error:
         raise NoDecision(str(error)) from None
     raised = (float(x > 0.0) for x in maxima)

@@ -3,11 +3,11 @@
 The member runs the roll call and the vote, keeps the ledger and checks the capacity. Its ``MemberMechanism``
 supplies everything that depends on the mechanism. One decision uses it as follows::
 
-    bid = pool.create_mechanism_run(pool.check_input(update), context)
-    # roll call: aggregate bid.terms and the fallback shares
-    proposal = yield from bid.run_protocol(config, RollCall(members, pooled, totals))
+    mechanism_run = mechanism.create_mechanism_run(mechanism.check_input(update), context)
+    # roll call: aggregate mechanism_run.terms and the fallback shares
+    proposal = yield from mechanism_run.run_protocol(config, RollCall(members, pooled, totals))
     # vote: aggregate proposal.terms and proposal.steps
-    verdict = bid.verify_outcome(roll, totals)
+    verdict = mechanism_run.verify_outcome(roll_call, totals)
 
 Vectors have one entry for each pooled resource. They are empty if the network has no fallback shares.
 """
@@ -143,7 +143,7 @@ class MechanismRun(ABC):
     memory: Mapping[str, Any] | None = None
 
     @abstractmethod
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
         """Run the mechanism. All participants return in the same round.
 
         It is called again if the participants change during the interval.
@@ -156,7 +156,7 @@ class MechanismRun(ABC):
         """
 
     @abstractmethod
-    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+    def verify_outcome(self, roll_call: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
         """Check the mechanism's outcome. ``totals`` holds the sums and maxima of the numbers that the
         participants contributed in ``Proposal.terms``.
         """
@@ -194,7 +194,7 @@ class MemberMechanism(ABC):
         return []
 
     @abstractmethod
-    def create_mechanism_run(self, checked: Mapping[str, object], occasion: DecisionContext) -> MechanismRun:
+    def create_mechanism_run(self, checked: Mapping[str, object], context: DecisionContext) -> MechanismRun:
         """Return the object (a ``MechanismRun``) that runs the mechanism for one decision. ``checked`` is the
         member's input, as returned by ``check_input``.
 

@@ -65,9 +65,9 @@ class Member:
     constructor calls none of them.
 
     Args:
-        config: the public terms.
+        config: the network's configuration.
         name: this member's name.
-        pool: the mechanism, with the owner's base input.
+        mechanism: the mechanism, with the owner's base input.
         ledger: this member's ledger, which the caller closes.
         publish: sends (topic, payload) to the broker without blocking.
         clock: returns Unix time, which numbers the decisions.
@@ -79,11 +79,11 @@ class Member:
         submit: is given (job, done) for each ledger write. It must run the jobs in order, in any thread, and
             after each call ``done`` with the exception or None in the member's thread.
         random_bytes: returns the given number of secret random bytes.
-        key: the member's secret key, which is required if the terms have public keys.
+        key: the member's secret key, which is required if the configuration has public keys.
         founder: whether the caller knows that all members start with new ledgers and this network file, as
             a simulation can. The member then takes its fallback share without waiting for a roll call.
     Attributes:
-        config: the terms in force.
+        config: the configuration in force.
         problems: subject -> description of each current problem.
         rejected: the number of dropped messages, by reason.
         adjust_input: is given the input's overrides and the start of a decision, and returns the overrides to
@@ -96,7 +96,7 @@ class Member:
         self,
         config: NetworkConfig,
         name: str,
-        pool: MemberMechanism,
+        mechanism: MemberMechanism,
         ledger: Ledger,
         *,
         publish: Callable[[str, bytes], object],
@@ -116,12 +116,12 @@ class Member:
         ledger.check_owner(config, name)
         _check_key(config, name, key)
         self._key = key
-        pool.check_input({})
+        mechanism.check_input({})
         self.input_warnings: list[str] = []  # about the latest update of the input
         self.config = config
         self.name = name
         self.ledger = ledger
-        self._pool = pool
+        self._mechanism = mechanism
         self.problems: dict[str, str] = {}
         self.adjust_input: Callable[[Mapping[str, object], float], Mapping[str, object]] = lambda x, _: x
         self._on_schedule = on_schedule
@@ -132,7 +132,7 @@ class Member:
         # the start time, so that is the process that started later.
         nonce = f"{max(0, int(clock())):09x}{random_bytes(6).hex()}"
         self._clock = IntervalClock(clock, monotonic)
-        self._account = LimitKeeper(
+        self._keeper = LimitKeeper(
             config, ledger, self._write, clock(), nonce, device=device, founder=founder
         )
         self._channel = DecisionChannel(
@@ -143,7 +143,7 @@ class Member:
         self._catch_up = MissedOutcomeExchange(ledger)
         self._backoff = VetoBackoff()
         self._participation: Participation | None = None
-        self._pending_terms: list[tuple[NetworkConfig, MemberMechanism]] = []
+        self._pending_configs: list[tuple[NetworkConfig, MemberMechanism]] = []
         self._events: deque[Callable[[], object]] = deque()
         self._busy = self._closed = False
 
@@ -152,19 +152,19 @@ class Member:
         """The newest schedule of usage limits for the member's device. The limits are empty tuples if the
         members share no resource.
         """
-        return self._account.sender.schedule
+        return self._keeper.sender.schedule
 
     @property
     def reserved(self) -> Vector:
         """The capacity reserved for this member. It is the largest of the member's current and earlier
         fallback shares that its device or a decision may still be using.
         """
-        return self._account.state.reserved
+        return self._keeper.state.reserved
 
     @property
     def input_update(self) -> InputUpdate:
         """The latest update of the private input."""
-        return self._account.state.update
+        return self._keeper.state.update
 
     @property
     def deadline(self) -> float:
@@ -175,13 +175,13 @@ class Member:
         due = min(
             now + self._clock.seconds_remaining(self.config),
             self._channel.deadline,
-            self._account.sender.deadline,
+            self._keeper.sender.deadline,
         )
         return max(now, min(due, self._participation.deadline) if self._participation else due)
 
     def subscriptions(self) -> list[str]:
         """Return the topics to subscribe to. A call to ``reload`` can change them."""
-        configs = [self.config, *(config for config, _ in self._pending_terms)]
+        configs = [self.config, *(config for config, _ in self._pending_configs)]
         neighbours = {j for config in configs for j in config.neighbours.get(self.name, ())}
         return list(map_topics_to_publishers(self.config.name, self.name, sorted(neighbours)))
 
@@ -195,7 +195,7 @@ class Member:
 
     def reconnected(self) -> None:
         """Send the schedule and the latest messages again, after a new connection to the broker."""
-        self._account.sender.deadline = self._clock.monotonic()
+        self._keeper.sender.deadline = self._clock.monotonic()
         self._process_event(lambda: self._channel.driver.handle_reconnection())
 
     def acknowledge(self, schedule_id: str) -> None:
@@ -204,7 +204,7 @@ class Member:
         """
 
         def record() -> None:
-            if reason := self._account.sender.acknowledge(schedule_id):
+            if reason := self._keeper.sender.acknowledge(schedule_id):
                 self.rejected[reason] += 1
             else:
                 self._set_problem("device", None)
@@ -213,7 +213,7 @@ class Member:
 
     def withdraw_acknowledgement(self) -> None:
         """Stop relying on the device until it acknowledges a schedule again, even if no limit changes."""
-        self._process_event(self._account.sender.reissue)
+        self._process_event(self._keeper.sender.reissue)
 
     def set_input(
         self,
@@ -236,21 +236,23 @@ class Member:
         """
         parsed = InputUpdate.parse(update)
         first = self.config.decision_number_at(self._clock.wall()) + 1
-        pools = [
-            self._pool,
-            *(pool for config, pool in self._pending_terms if config.first_decision <= first),
+        mechanisms = [
+            self._mechanism,
+            *(mechanism for config, mechanism in self._pending_configs if config.first_decision <= first),
         ]
-        values = pools[-1].resolve_clock_times(parsed.values, self._clock.wall())
+        values = mechanisms[-1].resolve_clock_times(parsed.values, self._clock.wall())
         original = self.input_update.values if may_repeat else {}
-        parsed = replace(parsed, values=pools[-1].timestamp_reading(values, self._clock.wall(), original))
-        checked = pools[-1].check_input(parsed.values)
-        self.input_warnings = pools[-1].list_input_warnings(checked, self._clock.wall())
-        self._process_event(partial(self._account.store_input, parsed, on_stored))
+        parsed = replace(
+            parsed, values=mechanisms[-1].timestamp_reading(values, self._clock.wall(), original)
+        )
+        checked = mechanisms[-1].check_input(parsed.values)
+        self.input_warnings = mechanisms[-1].list_input_warnings(checked, self._clock.wall())
+        self._process_event(partial(self._keeper.store_input, parsed, on_stored))
         return first
 
     def check_input(self, values: Mapping[str, object]) -> Mapping[str, object]:
         """Return the validated private input with these keys overridden, or raise ``InputError``."""
-        return self._pool.check_input(values)
+        return self._mechanism.check_input(values)
 
     def record_energy(
         self,
@@ -268,29 +270,31 @@ class Member:
         self._process_event(partial(self._write, job, on_stored or (lambda error: None)))
 
     def reload(
-        self, config: NetworkConfig, pool: MemberMechanism | None = None, key: SecretKey | None = None
+        self, config: NetworkConfig, mechanism: MemberMechanism | None = None, key: SecretKey | None = None
     ) -> None:
-        """Use a new network configuration (the terms) from the next decision on, or from
+        """Use a new network configuration from the next decision on, or from
         ``config.first_decision`` if that is later.
 
-        A member that the new terms omit stops taking part and lowers its fallback share to zero.
+        A member that the new configuration omits stops taking part and lowers its fallback share to zero.
 
         Args:
-            config: the new terms. They replace pending terms that would apply at the same time or later.
-            pool: the mechanism under the new terms; None keeps the current one.
+            config: the new configuration. It replaces pending ones that apply at the same time or later.
+            mechanism: the mechanism under the new configuration; None keeps the current one.
             key: the secret key, if the member has had none. Replacing a key needs a restart.
         Raises:
             ValueError: if the name, interval or resources differ, the base input is no longer valid, or the
-                terms list another key for this member.
+                configuration lists another key for this member.
         """
         self.ledger.check_owner(config, self.name)
         _check_key(config, self.name, self._key or key)
-        if pool is not None:
-            pool.check_input({})
+        if mechanism is not None:
+            mechanism.check_input({})
         self._key = self._key or key
         self.ledger.remember_terms(config)
-        earlier = [terms for terms in self._pending_terms if terms[0].first_decision < config.first_decision]
-        self._pending_terms = [*earlier, (config, pool or self._pool)]
+        earlier = [
+            pending for pending in self._pending_configs if pending[0].first_decision < config.first_decision
+        ]
+        self._pending_configs = [*earlier, (config, mechanism or self._mechanism)]
 
     def close(self) -> None:
         """Leave the current decision and stop. Let the submitted writes finish before closing the ledger."""
@@ -300,7 +304,7 @@ class Member:
             self._channel.driver.leave_permanently()
             if self._participation:
                 self._participation.abandon("the agent was stopped")
-            self._account.close()
+            self._keeper.close()
 
         if self._clock.number is None:
             self._closed = True
@@ -327,10 +331,10 @@ class Member:
                     self._begin_decision(number)
                 self._events.popleft()()
                 if self._participation:
-                    self._check_excess(self._participation.ballot)
+                    self._check_excess(self._participation.decision_protocol)
                     self._participation.advance()
                 self._send_schedule()
-                self._account.release_reserve(number)
+                self._keeper.release_reserve(number)
         finally:
             self._busy = False
 
@@ -342,7 +346,7 @@ class Member:
         self._submit(job, lambda error: self._process_event(partial(finish, error), after_close=True))
 
     def _send_schedule(self) -> None:
-        sender, now = self._account.sender, self._clock.monotonic()
+        sender, now = self._keeper.sender, self._clock.monotonic()
         if now >= sender.deadline:
             timeout = acknowledgement_timeout(self.config)
             sender.mark_sent(now, timeout)
@@ -367,26 +371,26 @@ class Member:
 
     def _begin_decision(self, number: int) -> None:
         """Conclude the previous decision, and take part in this one if that is safe."""
-        account, clock = self._account, self._clock
+        keeper, clock = self._keeper, self._clock
         if self._participation:
             self._participation.abandon()
             self._channel.driver.protocol_instance.close()
-        self._backoff.record(self._participation.ballot if self._participation else None)
-        while self._pending_terms and self._pending_terms[0][0].first_decision <= number:
-            self.config, self._pool = self._pending_terms.pop(0)
+        self._backoff.record(self._participation.decision_protocol if self._participation else None)
+        while self._pending_configs and self._pending_configs[0][0].first_decision <= number:
+            self.config, self._mechanism = self._pending_configs.pop(0)
             self._derive_link_keys()
         irregularity = clock.advance(number, self.config)
-        if irregularity and account.is_new and clock.began - clock.created < 3 * self.config.interval:
+        if irregularity and keeper.is_new and clock.began - clock.created < 3 * self.config.interval:
             # The clock may have been wrong when the ledger was created, so the usage limits may have been set
             # to zero for the wrong intervals. Set them to zero for the current ones too.
-            account.zero_recent_limits(number)
-        account.apply_config(self.config, number)
+            keeper.zero_recent_limits(number)
+        keeper.apply_config(self.config, number)
         self._participation = self._try_join_decision(number, irregularity)
         self._channel.start_decision(
             self.config,
             number,
-            self._participation.ballot if self._participation else None,
-            (account.state.history.completed_change, account.state.history.revision),
+            self._participation.decision_protocol if self._participation else None,
+            (keeper.state.history.completed_change, keeper.state.history.revision),
         )
         self._send_queries()
 
@@ -402,23 +406,23 @@ class Member:
     def _try_join_decision(self, number: int, irregularity: str | None) -> Participation | None:
         """Return the member's participation in a decision, or record why it stays out and return None."""
         config = self.config
-        account = self._account
-        limits = self._account.state.limits
+        keeper = self._keeper
+        limits = self._keeper.state.limits
         try:
             existing = self.ledger.get(number)
-            account.restore_recent_limits(number)
+            keeper.restore_recent_limits(number)
         except LedgerError as error:
             self._set_problem("ledger", str(error))
             return None
         if self._clock.repeated or (existing and existing.id is not None):
             if not irregularity:
                 self._set_problem("clock", "the clock was set back; intervals are not decided a second time")
-            account.store_state(None)
+            keeper.store_state(None)
             return None
         self._set_problem("clock", None)
         start, fallback = float(number * config.interval), limits.fallback_at(number)
         self._report_missing_share(number)
-        update = account.state.update if account.state.update.applies_at(start) else InputUpdate()
+        update = keeper.state.update if keeper.state.update.applies_at(start) else InputUpdate()
         blank = Decision(
             number,
             start,
@@ -438,7 +442,7 @@ class Member:
                     f"the input could not be evaluated: {type(error).__name__}: "
                     f"{error}{format_user_error_location(error)}"
                 )
-        account.store_outcome(replace(blank, reason=reason), self._report)
+        keeper.store_outcome(replace(blank, reason=reason), self._report)
         return None
 
     def _why_cannot_vote(self, number: int) -> str | None:
@@ -449,46 +453,46 @@ class Member:
             return "this member has been removed from the network file"
         if number < self.config.first_decision:
             return f"the network file applies from decision {self.config.first_decision}"
-        if self.config.resource_count and number in self._account.state.limits.blocked:
-            state = "new" if self._account.state.history.doubt in (None, "new") else "out of date"
+        if self.config.resource_count and number in self._keeper.state.limits.blocked:
+            state = "new" if self._keeper.state.history.doubt in (None, "new") else "out of date"
             return f"the ledger is {state}, so the limit is 0 until any earlier vote has expired"
         return self.problems.get("ledger") or self.problems.get("device") or self._backoff.reason_to_skip
 
     def _participate(self, blank: Decision, update: InputUpdate) -> Participation:
-        account, clock = self._account, self._clock
+        keeper, clock = self._keeper, self._clock
         try:
-            checked = self._pool.check_input(self.adjust_input(update.values, blank.start))
+            checked = self._mechanism.check_input(self.adjust_input(update.values, blank.start))
             self._set_problem("input", None)
         except InputError as error:
             self._set_problem(
                 "input", f"the last update is no longer valid, so the base input applies: {error}"
             )
-            checked, blank = self._pool.check_input({}), replace(blank, tag=None)
+            checked, blank = self._mechanism.check_input({}), replace(blank, tag=None)
         secret, token = self._random_bytes(32), int.from_bytes(self._random_bytes(6))
 
-        def create_bid(held: Holding) -> MechanismRun:
-            number, memory = blank.number, account.state.memory
-            occasion = DecisionContext(
-                number, held.amount_in(number), secret, memory, account.limit_in_interval, held.average
+        def create_bid(holding: Holding) -> MechanismRun:
+            number, memory = blank.number, keeper.state.memory
+            context = DecisionContext(
+                number, holding.amount_in(number), secret, memory, keeper.limit_in_interval, holding.average
             )
-            return self._pool.create_mechanism_run(checked, occasion)
+            return self._mechanism.create_mechanism_run(checked, context)
 
-        bid, claim = create_bid(account.state.limits.holding_at(blank.number)), None
-        if account.state.history.is_waiting(self.config, self.name):
+        mechanism_run, claim = create_bid(keeper.state.limits.holding_at(blank.number)), None
+        if keeper.state.history.is_waiting(self.config, self.name):
             claimed = self.config.holding_of(self.name)
             claim = replace(blank, fallback=claimed.amount_in(blank.number)), create_bid(claimed)
-        if bid.memory is not None:
-            account.state.memory = bid.memory
-        renewal = self._participation.ballot.renewal if self._participation else None
-        ballot = DecisionProtocol(
-            self.config, blank, bid, token, renewal, clock.wall, account.state.history, claim
+        if mechanism_run.memory is not None:
+            keeper.state.memory = mechanism_run.memory
+        renewal = self._participation.decision_protocol.renewal if self._participation else None
+        protocol = DecisionProtocol(
+            self.config, blank, mechanism_run, token, renewal, clock.wall, keeper.state.history, claim
         )
-        return Participation(self.config, blank, ballot, account, self._channel, clock, self._report)
+        return Participation(self.config, blank, protocol, keeper, self._channel, clock, self._report)
 
     # Ledgers and network files that are out of date
 
     def _report_missing_share(self, number: int) -> None:
-        config, state = self.config, self._account.state
+        config, state = self.config, self._keeper.state
         missing = state.limits.holding_at(number) != config.holding_of(self.name)
         # A new ledger is no problem before the member's first roll call has failed to find room.
         starting = (
@@ -499,28 +503,28 @@ class Member:
 
     def _hear_of_change(self, number: int, revision: int) -> None:
         # Every member votes on a change. So if this ledger has missed one, it is an unmarked backup.
-        if self._account.state.history.hear_of_change(number, revision) and self._account.give_up_share():
+        if self._keeper.state.history.hear_of_change(number, revision) and self._keeper.give_up_share():
             self._withdraw()
 
     def _withdraw(self) -> None:
         """Leave the current decision, to whose pool the member has added a share that it no longer holds."""
-        reason = explain_missing_share(self._account.state.history, self.config)
+        reason = explain_missing_share(self._keeper.state.history, self.config)
         self._set_problem("fallback", reason)
         if self._participation and not self._participation.concluded:
             self._channel.driver.leave_permanently()
-            self._participation.abandon(None if self._participation.ballot.excess else reason)
+            self._participation.abandon(None if self._participation.decision_protocol.excess else reason)
 
-    def _check_excess(self, ballot: DecisionProtocol) -> None:
+    def _check_excess(self, protocol: DecisionProtocol) -> None:
         """Report a roll call whose pool exceeds the capacity, and give way to members with a newer file."""
-        if ballot.excess is not None:
+        if protocol.excess is not None:
             advice = "give every owner the current network file"
-            self._set_problem("capacity", f"without a decision, {ballot.excess}; {advice}")
-            if self.config.revision < ballot.census.revision:
-                history = self._account.state.history
-                history.revision = max(history.revision, ballot.census.revision)
-                if self._account.give_up_share():
+            self._set_problem("capacity", f"without a decision, {protocol.excess}; {advice}")
+            if self.config.revision < protocol.census.revision:
+                history = self._keeper.state.history
+                history.revision = max(history.revision, protocol.census.revision)
+                if self._keeper.give_up_share():
                     self._withdraw()
-        elif ballot.saw_everybody:
+        elif protocol.saw_everybody:
             self._set_problem("capacity", None)
 
     # Exchanging the outcomes of unconfirmed decisions with the neighbours
@@ -545,6 +549,10 @@ class Member:
         current = self._participation
         for decision in filter(None, resolved):
             if current is None or current.decision.number != decision.number:
-                self._account.store_late_outcome(decision, self._report)
-            elif current.ballot.voted and current.decision.id == decision.id and not current.concluded:
+                self._keeper.store_late_outcome(decision, self._report)
+            elif (
+                current.decision_protocol.voted
+                and current.decision.id == decision.id
+                and not current.concluded
+            ):
                 current.conclude(decision)

@@ -53,7 +53,7 @@ class MemberAnnouncement:
 
     Attributes:
         number: the decision that the sender is making.
-        digest: the hash of its public terms.
+        digest: the hash of its network configuration.
         links: its neighbours according to its own network file.
         status: the encoded status of its driver.
         change: the number of the latest change of fallback shares that it knows to have completed, and the

@@ -44,16 +44,16 @@ class VetoBackoff:
         self._remaining = self._next_pause = 0
         self._cause = ""
 
-    def record(self, ballot: DecisionProtocol | None) -> None:
-        """Update the back-off after a decision has ended. ``ballot`` is None if the member did not take
+    def record(self, protocol: DecisionProtocol | None) -> None:
+        """Update the back-off after a decision has ended. ``protocol`` is None if the member did not take
         part in it.
         """
-        if ballot is None:
+        if protocol is None:
             self._remaining = max(0, self._remaining - 1)
-        elif ballot.veto is not None:
-            self._remaining, self._cause = self._next_pause, ballot.veto.name.lower()
+        elif protocol.veto is not None:
+            self._remaining, self._cause = self._next_pause, protocol.veto.name.lower()
             self._next_pause = min(max(1, 2 * self._next_pause), _MAX_SKIPPED_DECISIONS)
-        elif ballot.voted:
+        elif protocol.voted:
             self._next_pause = 0
 
     @property
@@ -69,10 +69,10 @@ class Participation:
     device to acknowledge the new schedule, votes, and records the outcome.
 
     Args:
-        config: the public terms.
+        config: the network's configuration.
         blank: the decision that applies if there is no result.
-        ballot: the protocol.
-        account, channel, clock: the member's components.
+        decision_protocol: the protocol of this decision.
+        keeper, channel, clock: the member's components.
         report: is called once, with the decision.
     Attributes:
         concluded: whether the decision has been passed to the ledger for reporting.
@@ -82,16 +82,16 @@ class Participation:
         self,
         config: NetworkConfig,
         blank: Decision,
-        ballot: DecisionProtocol,
-        account: LimitKeeper,
+        protocol: DecisionProtocol,
+        keeper: LimitKeeper,
         channel: DecisionChannel,
         clock: IntervalClock,
         report: Callable[[Decision], object],
     ) -> None:
         self._config = config
         self.decision = blank
-        self.ballot = ballot
-        self._account = account
+        self.decision_protocol = protocol
+        self._keeper = keeper
         self._channel = channel
         self._clock = clock
         self._report = report
@@ -102,21 +102,21 @@ class Participation:
     @property
     def deadline(self) -> float:
         """The monotonic time at which the member stops waiting and votes against the decision."""
-        return self._veto_at if self.ballot.paused and not self.concluded else math.inf
+        return self._veto_at if self.decision_protocol.paused and not self.concluded else math.inf
 
     def advance(self) -> None:
         """Take the next step of the decision, if the protocol, the ledger and the device are ready for it."""
-        ballot, channel = self.ballot, self._channel
+        protocol, channel = self.decision_protocol, self._channel
         if self.concluded:
             return
-        if ballot.prepared is not None and ballot.prepared is not self.decision:
-            self._prepare(ballot.prepared)
-        if ballot.paused:
+        if protocol.prepared is not None and protocol.prepared is not self.decision:
+            self._prepare(protocol.prepared)
+        if protocol.paused:
             self._vote_when_ready()
-        if ballot.outcome is not None:
-            if ballot.all_prepared:
-                self._account.record_agreement(ballot.census, ballot.outcome.number)
-            self.conclude(ballot.outcome)
+        if protocol.outcome is not None:
+            if protocol.all_prepared:
+                self._keeper.record_agreement(protocol.census, protocol.outcome.number)
+            self.conclude(protocol.outcome)
         elif channel.failure is not None and not self._may_be_confirmed_elsewhere:
             self.abandon()
         elif channel.failure is not None and not self._queried:
@@ -135,7 +135,9 @@ class Participation:
             acknowledgement_timeout(self._config), 0.75 * self._clock.seconds_remaining(self._config)
         )
         self._veto_at = self._clock.monotonic() + timeout
-        self._account.store_proposed_limit(decision, self.ballot.census, partial(self._note_write, decision))
+        self._keeper.store_proposed_limit(
+            decision, self.decision_protocol.census, partial(self._note_write, decision)
+        )
 
     def _note_write(self, decision: Decision, error: BaseException | None) -> None:
         # Ignore an outdated write. A write becomes outdated if the participants change while it is in
@@ -144,10 +146,10 @@ class Participation:
             self._stored, self._write_error = error is None, error
 
     def _vote_when_ready(self) -> None:
-        if self._stored and self._account.sender.acknowledged:
-            self.ballot.proceed_to_vote(None)
+        if self._stored and self._keeper.sender.acknowledged:
+            self.decision_protocol.proceed_to_vote(None)
         elif self._write_error is not None or self._clock.monotonic() >= self._veto_at:
-            self.ballot.proceed_to_vote(VetoReason.DEVICE if self._stored else VetoReason.LEDGER)
+            self.decision_protocol.proceed_to_vote(VetoReason.DEVICE if self._stored else VetoReason.LEDGER)
         else:
             return
         self._channel.resume()
@@ -155,7 +157,7 @@ class Participation:
     @property
     def _may_be_confirmed_elsewhere(self) -> bool:
         """Whether another participant may have confirmed the decision."""
-        return self.ballot.voted and self.ballot.veto is None
+        return self.decision_protocol.voted and self.decision_protocol.veto is None
 
     def abandon(self, reason: str | None = None) -> None:
         """End the decision without knowing how the vote turned out. Do nothing if the decision has already
@@ -171,11 +173,11 @@ class Participation:
         """Record and report the decision."""
         self.concluded = True
         driver = self._channel.driver
-        if self.ballot.veto is VetoReason.DEVICE:
+        if self.decision_protocol.veto is VetoReason.DEVICE:
             decision = replace(decision, reason=DEVICE_SILENT)
-        elif self.ballot.veto is VetoReason.LEDGER:
+        elif self.decision_protocol.veto is VetoReason.LEDGER:
             decision = replace(decision, reason=str(self._write_error or "writing the ledger took too long"))
         seconds = round(self._clock.monotonic() - self._clock.began, 6)
-        self._account.store_outcome(
+        self._keeper.store_outcome(
             replace(decision, rounds=driver.protocol_instance.rounds_sent, seconds=seconds), self._report
         )

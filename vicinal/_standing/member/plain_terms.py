@@ -28,8 +28,8 @@ def elect_tree_and_aggregate(
     member: str, *groups: AggregationTerms
 ) -> Generator[Say, Heard, tuple[ConvergecastResult, list[AggregationTerms]]]:
     """Elect a spanning tree. Return the member's position in it, and each group's totals."""
-    own = _join(groups)
-    tree = yield from convergecast(member, own.sums, own.maxima)
+    terms = _join(groups)
+    tree = yield from convergecast(member, terms.sums, terms.maxima)
     return tree, _split(tree.total, tree.maxima, groups)
 
 
@@ -44,11 +44,11 @@ def aggregate_on_tree(
     Raises:
         AgentError: if one of this member's terms is too large or not finite.
     """
-    own = _join(groups)
-    if not all(abs(x) <= MAX_INPUT_MAGNITUDE for x in (*own.sums, *own.maxima)):
+    terms = _join(groups)
+    if not all(abs(x) <= MAX_INPUT_MAGNITUDE for x in (*terms.sums, *terms.maxima)):
         raise AgentError("a term of the decision is not finite or exceeds 2^1000")
-    sums: ExactPartialSums = tuple((float(x),) if x else () for x in own.sums)
-    maxima = tuple(float(x) + 0.0 for x in own.maxima)  # adding 0.0 avoids a negative zero
+    sums: ExactPartialSums = tuple((float(x),) if x else () for x in terms.sums)
+    maxima = tuple(float(x) + 0.0 for x in terms.maxima)  # adding 0.0 avoids a negative zero
     shape = shapes.row(partial_sums_shape(len(sums)), shapes.reals(len(maxima)))
 
     def accepts(senders: tuple[str, ...], body: object, src: str) -> bool:
@@ -58,10 +58,8 @@ def aggregate_on_tree(
     parent = () if tree.parent is None else (tree.parent,)
     for now in range(2 * tree.depth):
         senders = tree.children if now == up - 1 else parent if now == down - 1 else ()
-        speaks = (now == up and parent) or (now == down and tree.children)
-        heard = yield Say(
-            (sums, maxima) if speaks else None, kind="totals", accepts=partial(accepts, senders)
-        )
+        sends = (now == up and parent) or (now == down and tree.children)
+        heard = yield Say((sums, maxima) if sends else None, kind="totals", accepts=partial(accepts, senders))
         for their_sums, their_maxima in (heard.messages[sender] for sender in senders):
             if now < up:
                 sums = tuple(map(add_exactly, sums, their_sums))

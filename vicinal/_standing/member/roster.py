@@ -27,5 +27,5 @@ def find_members(roster: int, count: int, candidates: frozenset[str]) -> frozens
     names = {hash_name(name): name for name in candidates}
     for hashes in itertools.combinations(names, count):
         if sum(hashes) == roster:
-            return frozenset(names[each] for each in hashes)
+            return frozenset(names[name_hash] for name_hash in hashes)
     return None

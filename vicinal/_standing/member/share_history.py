@@ -150,25 +150,25 @@ def assess_roll_call(
         absent: whether a participant misses a neighbour.
         everybody: whether none does, and the participants are exactly the members of ``config``.
     """
-    (table, *claims), found = totals.sums, _Maxima(*totals.maxima)
-    one_series = found.series == -found.negated_series
+    (table, *claims), maxima = totals.sums, _Maxima(*totals.maxima)
+    one_series = maxima.series == -maxima.negated_series
     # A witness that has missed a change runs on a backup that was copied by hand.
     witnessed = (
-        found.witness_series == -found.negated_witness_series
-        and -found.negated_witness_change >= found.completed_change
+        maxima.witness_series == -maxima.negated_witness_series
+        and -maxima.negated_witness_change >= maxima.completed_change
     )
-    all_vouched_for = witnessed and (one_series or table == found.witness_table)
+    all_vouched_for = witnessed and (one_series or table == maxima.witness_table)
     is_change = not absent and not all_vouched_for
-    is_first_start = one_series and not found.established and members > found.listed_members / 2
+    is_first_start = one_series and not maxima.established and members > maxima.listed_members / 2
     # A file from before the last change may lack a member that has received a share since.
-    all_voting = is_change and everybody and config.revision >= found.required_revision
+    all_voting = is_change and everybody and config.revision >= maxima.required_revision
     same_shares = all_voting and table == config.hash_holdings()
     trusted = (
         is_first_start
         or (all_voting and one_series)
         # Two series can begin with the same shares and then grow apart, so only the newest may be trusted.
-        or (same_shares and config.revision == found.revision)
-        or (not is_change and witnessed and found.witness_series == config.series)
+        or (same_shares and config.revision == maxima.revision)
+        or (not is_change and witnessed and maxima.witness_series == config.series)
     )
     # No participant holds more than its own file gives it in any turn, so the claims bound what all hold.
     claims_fit = config.describe_excess(tuple(claims)) is None
@@ -178,9 +178,9 @@ def assess_roll_call(
         is_change=is_change,
         is_first_start=is_first_start,
         is_complete=all_voting or is_first_start,
-        anyone_waiting=bool(found.waiting),
-        revision=int(found.revision),
-        last_change=int(found.last_change),
+        anyone_waiting=bool(maxima.waiting),
+        revision=int(maxima.revision),
+        last_change=int(maxima.last_change),
     )
 
 

@@ -43,8 +43,8 @@ class DurableState:
     def as_dict(self) -> dict[str, object]:
         """Return a snapshot as JSON data, which another thread can write while the state changes."""
         return {
-            "fallbacks": [(first, held.amount) for first, held in self.limits.fallbacks],
-            "turns": [held.turn for _, held in self.limits.fallbacks],
+            "fallbacks": [(first, holding.amount) for first, holding in self.limits.fallbacks],
+            "turns": [holding.turn for _, holding in self.limits.fallbacks],
             "decided": list(self.limits.decided),
             "blocked": list(self.limits.blocked),
             "reserved": self.reserved,

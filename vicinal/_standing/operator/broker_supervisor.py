@@ -25,9 +25,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-# The text that each broker program logs when it is ready for connections (_READY), and when it has received a
-# new configuration (_RELOADED).
+# The text that each broker program logs when it is ready for connections.
 _READY_LOG_LINE = {"nats": "Server is ready", "mosquitto": " running"}
+# The text that it logs when it has received a new configuration.
 _RELOADED_LOG_LINE = {"nats": "Reloaded server configuration", "mosquitto": "Reloading config"}
 # Polling intervals in seconds: _POLL_FOLDER for changes to the network's members, and _POLL_LOG for an
 # awaited line in the server's log.

@@ -120,5 +120,5 @@ def _load_or_generate_tls_files(
         tls.context(replace(address, cert=str(cert), key=str(key)))
     except BadCertificate as error:
         raise UserError(str(error)) from None
-    given = {CA_FILE: address.ca, CERTIFICATE_FILE: cert, KEY_FILE: key}
-    return {target: Path(path).read_bytes() for target, path in given.items() if path is not None}
+    sources = {CA_FILE: address.ca, CERTIFICATE_FILE: cert, KEY_FILE: key}
+    return {target: Path(path).read_bytes() for target, path in sources.items() if path is not None}

@@ -119,16 +119,16 @@ def _add_public_key(config: NetworkConfig, data: dict[str, Any], member: str, ke
 
 def set_public_keys(config: NetworkConfig, data: dict[str, Any], assignments: list[str]) -> None:
     """Add or replace public keys, given as ``NAME=KEY``. They are validated with the rest of the file."""
-    given: dict[str, str] = {}
+    keys: dict[str, str] = {}
     for position, assignment in enumerate(assignments, 1):
         member, equals, key = assignment.partition("=")
         if not equals or not LEVEL.match(member):  # do not quote the argument, which could be a secret
             raise UserError(f"key number {position}: expected NAME=KEY, without spaces")
         _require_members(config, [member])
-        if member in given:
+        if member in keys:
             raise UserError(f"{member} is named twice; expected one key for each member")
-        given[member] = key
-    data["keys"] = {**data.get("keys", {}), **given}
+        keys[member] = key
+    data["keys"] = {**data.get("keys", {}), **keys}
 
 
 def set_fallback_shares(config: NetworkConfig, data: dict[str, Any], assignments: list[str]) -> None:
@@ -233,14 +233,14 @@ def _require_fallback_report(
 
 
 async def _fetch_fallback_report(folder: NetworkFolder, member: str, since: int, zero: bool) -> bool:
-    found = asyncio.Event()
+    reported = asyncio.Event()
 
     def receive(topic: str, payload: bytes) -> None:
         # Ignore a malformed report, as if the agent had not reported.
         with contextlib.suppress(ValueError, KeyError, TypeError):
             report = json.loads(payload)
             if report["revision"] >= since and not (zero and any(report["fallback"])):
-                found.set()
+                reported.set()
 
     address = replace(folder.address, user=OPERATOR, password=folder.passwords[OPERATOR])
     transport = make_transport("gmqtt", address, secrets.token_hex(9), receive)
@@ -251,10 +251,10 @@ async def _fetch_fallback_report(folder: NetworkFolder, member: str, since: int,
         )
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_REPORT_TIMEOUT):
-                await found.wait()
+                await reported.wait()
     finally:
         await transport.close()
-    return found.is_set()
+    return reported.is_set()
 
 
 def describe_change(folder: NetworkFolder, old: NetworkConfig) -> list[str]:
@@ -276,7 +276,11 @@ def describe_change(folder: NetworkFolder, old: NetworkConfig) -> list[str]:
 
 def _find_relinked_members(old: NetworkConfig, new: NetworkConfig) -> list[str]:
     """Return the members whose neighbours have changed, including new members."""
-    return [name for name, near in new.neighbours.items() if set(near) != set(old.neighbours.get(name, ()))]
+    return [
+        name
+        for name, neighbours in new.neighbours.items()
+        if set(neighbours) != set(old.neighbours.get(name, ()))
+    ]
 
 
 def _find_changed_holdings(old: NetworkConfig, new: NetworkConfig) -> list[str]:

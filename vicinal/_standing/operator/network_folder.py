@@ -219,7 +219,7 @@ def read_editable_network(path: Path) -> tuple[NetworkFile, dict[str, Any]]:
     config = network.config
     data = {"name": config.name, "revision": network.revision, **data}
     if "topology" in data:
-        edges = [[a, b] for a, near in config.neighbours.items() for b in near if a < b]
+        edges = [[a, b] for a, neighbours in config.neighbours.items() for b in neighbours if a < b]
         data["topology"] = {"nodes": list(config.neighbours), "edges": edges}
     return network, data
 
@@ -235,9 +235,9 @@ def validate_edited_network(path: Path, data: Mapping[str, object], hint: str = 
     except ScenarioError as error:
         raise UserError(f"{error}\nNothing was changed. {hint}".rstrip()) from None
     # Reject member names that differ only in case. On macOS, their login files would overwrite each other.
-    seen: dict[str, str] = {}
+    by_lowercase: dict[str, str] = {}
     for member in network.config.neighbours:
-        if (other := seen.setdefault(member.lower(), member)) != member:
+        if (other := by_lowercase.setdefault(member.lower(), member)) != member:
             raise UserError(f"the names {other} and {member} differ only in case; rename one of them")
     return network
 
@@ -286,12 +286,12 @@ def replace_file_atomically(path: Path, content: bytes, mode: int = 0o600) -> No
 def _copy_owner(source: Path, target: Path | int, name: Path) -> None:
     """Give ``target`` the group and owner of ``source``, or warn about the file ``name`` if that fails."""
     follow = isinstance(target, int)  # root must not hand over a file to which a link points
-    wanted, found = source.stat(), os.stat(target, follow_symlinks=follow)
+    wanted, actual = source.stat(), os.stat(target, follow_symlinks=follow)
     try:
         # Change the group first, because only root can change the owner.
-        if found.st_gid != wanted.st_gid:
+        if actual.st_gid != wanted.st_gid:
             os.chown(target, -1, wanted.st_gid, follow_symlinks=follow)
-        if found.st_uid != wanted.st_uid:
+        if actual.st_uid != wanted.st_uid:
             os.chown(target, wanted.st_uid, -1, follow_symlinks=follow)
     except OSError as error:
         remedy = f"if a broker needs it, run chown {wanted.st_uid}:{wanted.st_gid} on it as root"

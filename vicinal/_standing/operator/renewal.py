@@ -129,14 +129,14 @@ def _choose_tls_files(
         _require_accepted(replace(address, ca=str(ca) if ca else address.ca), cert, key)
     except BadCertificate as error:
         raise UserError(str(error)) from None
-    given = {CERTIFICATE_FILE: cert, KEY_FILE: key, CA_FILE: ca}
-    return {target: _read_file(source) for target, source in given.items() if source is not None}
+    sources = {CERTIFICATE_FILE: cert, KEY_FILE: key, CA_FILE: ca}
+    return {target: _read_file(source) for target, source in sources.items() if source is not None}
 
 
 def _has_generated_authority(address: Address, network: str) -> bool:
     subject = ((("commonName", authority_name(network)),),)
     return address.ca is not None and any(
-        each["subject"] == subject for each in tls.context(address).get_ca_certs()
+        certificate["subject"] == subject for certificate in tls.context(address).get_ca_certs()
     )
 
 

@@ -94,7 +94,7 @@ class AgentService:
         self,
         network: NetworkFile,
         settings: OwnerSettings,
-        pool: MemberMechanism,
+        mechanism: MemberMechanism,
         ledger: Ledger,
         on_decision: Callable[[Decision], None],
     ) -> None:
@@ -105,7 +105,7 @@ class AgentService:
         self._network = network
         self._settings = settings
         self._on_decision = on_decision
-        self._pool, self.reload_requested = pool, False
+        self._mechanism, self.reload_requested = mechanism, False
         self._topics = MemberTopics(network.config.name, settings.member)
         self._tasks: list[asyncio.Task[None]] = []
         self._timer: asyncio.TimerHandle | None = None
@@ -127,7 +127,7 @@ class AgentService:
         self.member: Member = Member(
             network.config,
             settings.member,
-            pool,
+            mechanism,
             ledger,
             publish=self._links[0].publish,
             device=self._devices.attached,
@@ -152,7 +152,7 @@ class AgentService:
         for link in self._links:
             work += [link.stay_connected(), link.stay_subscribed()]
         work += [self._charger.run()] if self._charger else []
-        self._tasks = [asyncio.create_task(each) for each in (*work, self._wait_for_brokers())]
+        self._tasks = [asyncio.create_task(coroutine) for coroutine in (*work, self._wait_for_brokers())]
         for task in self._tasks:
             task.add_done_callback(self._check_task)
         self._owner.publish_problems(self.problems)
@@ -208,7 +208,7 @@ class AgentService:
         client = self._network.spec.broker.client
         login = self._settings.login
         home = self._settings.home
-        shared = BrokerLink(
+        network_link = BrokerLink(
             client,
             replace(network_broker_address(self._network), user=login.user, password=login.password),
             lambda: [*self.member.subscriptions(), *(() if home else self._owner.subscriptions)],
@@ -217,8 +217,8 @@ class AgentService:
             partial(self._set_problem, "broker"),
         )
         if home is None:
-            return [shared]
-        private = BrokerLink(
+            return [network_link]
+        home_link = BrokerLink(
             client,
             home,
             lambda: self._owner.subscriptions,
@@ -226,7 +226,7 @@ class AgentService:
             lambda: self._owner.publish_all(),
             partial(self._set_problem, "home broker"),
         )
-        return [shared, private]
+        return [network_link, home_link]
 
     async def _wait_for_brokers(self) -> None:
         for link in self._links:
@@ -370,9 +370,9 @@ class AgentService:
                     _log.info("%s: loaded %s", name, path)
         if files.input is not None and name in self._network.config.neighbours:
             with self._report_invalid("input file"):
-                pool = await asyncio.to_thread(self._network.pool, name, files.input)
-                self.member.reload(self._network.config, pool)
-                self._pool = pool
+                mechanism = await asyncio.to_thread(self._network.pool, name, files.input)
+                self.member.reload(self._network.config, mechanism)
+                self._mechanism = mechanism
                 _log.info("%s: loaded %s", name, files.input)
 
     async def _reload(self) -> None:
@@ -382,8 +382,8 @@ class AgentService:
             raise UserError(f"{new.path}: revision {new.revision} is older than {old.revision}")
         if network_broker_address(new) != network_broker_address(old):
             raise UserError(f"{new.path}: [broker] has changed, which needs a restart of the agent")
-        pool = new.pool(name, self._pool) if name in new.config.neighbours else None
-        self.member.reload(new.config, pool, load_member_key(new, name, self._settings.state))
+        mechanism = new.pool(name, self._mechanism) if name in new.config.neighbours else None
+        self.member.reload(new.config, mechanism, load_member_key(new, name, self._settings.state))
         self._network = new
         self._links[0].update_subscriptions(self.member.subscriptions())
         self._set_timer()

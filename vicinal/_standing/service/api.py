@@ -198,15 +198,15 @@ async def join(
     async with contextlib.AsyncExitStack() as stack:
         try:
             loaded = load_network(Path(network))
-            pool = loaded.pool(login.member, input)
+            mechanism = loaded.pool(login.member, input)
             if loaded.config.fallback is None and (device or on_schedule or charger):
                 raise UserError(f"{network}: has no [fallback], so there are no schedules for a device")
-            if charger is None and USUAL_REQUEST_KEY in pool.check_input({}):
+            if charger is None and USUAL_REQUEST_KEY in mechanism.check_input({}):
                 raise UserError(f"{USUAL_REQUEST_KEY} needs --ocpp, because only a charger reports a car")
             stack.enter_context(lock_folder(Path(state), "another agent is using this state folder"))
             ledger = Ledger.open(Path(state) / LEDGER_FILE, loaded.config, login.member)
             stack.callback(ledger.close)
-            agent = StandingAgent(loaded, settings, pool, ledger)
+            agent = StandingAgent(loaded, settings, mechanism, ledger)
         except (ScenarioError, LedgerError) as error:
             raise UserError(str(error)) from None
         stack.push_async_callback(agent._service.close)

@@ -63,7 +63,7 @@ class BrokerLink(ReconnectingConnection):
         # Use a random client id. Any broker user who knew the id could connect with it, and the broker would
         # then close this connection.
         super().__init__(client, address, secrets.token_hex(9), self._receive)
-        self._deliver, self._heard = on_message, False
+        self._deliver, self._has_received = on_message, False
         self.attempted = asyncio.Event()
         self._topics = topics
         self._on_ready = on_ready
@@ -147,7 +147,7 @@ class BrokerLink(ReconnectingConnection):
         )
         try:
             while await self._broker_responds():
-                self._heard = False
+                self._has_received = False
                 await asyncio.wait({keeping}, timeout=_SILENCE_SECONDS)
                 if keeping.done():
                     return keeping.result()
@@ -168,15 +168,15 @@ class BrokerLink(ReconnectingConnection):
         """
         losses = self.losses
         try:
-            if not self._heard:
+            if not self._has_received:
                 with contextlib.suppress(NotPermitted):  # a refusal is an answer too
                     await self.subscribe(self._topics()[-1:], _SILENCE_SECONDS)
         except BrokerUnreachable:
-            return self._heard or losses != self.losses
+            return self._has_received or losses != self.losses
         return True
 
     def _receive(self, topic: str, payload: bytes) -> None:
-        self._heard = True
+        self._has_received = True
         self._deliver(topic, payload)
 
     async def _subscribe_missing(self) -> str | None:

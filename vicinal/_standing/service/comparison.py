@@ -122,22 +122,28 @@ class LedgerComparison:
 
     def add_interval(self, entries: Mapping[str, Decision]) -> None:
         """Compare the members' ledger entries for one time interval. Entries are grouped by decision id,
-        because each part of a partitioned network makes its own decision.
+        because each component of a partitioned network makes its own decision.
         """
-        used = [math.fsum(column) for column in zip(*(each.limit for each in entries.values()), strict=True)]
+        used = [
+            math.fsum(column) for column in zip(*(entry.limit for entry in entries.values()), strict=True)
+        ]
         self.peak = tuple(map(max, used, self.peak or used))
-        for each in entries.values():
-            if each.reason and each.reason.startswith(EXCESS_REASON):
-                excess = each.reason.removeprefix(EXCESS_REASON).partition(";")[0]
-                self.excesses.append(f"decision {each.number}, where {excess}")
+        for entry in entries.values():
+            if entry.reason and entry.reason.startswith(EXCESS_REASON):
+                excess = entry.reason.removeprefix(EXCESS_REASON).partition(";")[0]
+                self.excesses.append(f"decision {entry.number}, where {excess}")
                 break
-        for member, each in entries.items():
-            if each.energy is not None:
-                self.bills[member].energy = (self.bills[member].energy or 0.0) + each.energy
-        for name in dict.fromkeys(each.id for each in entries.values() if each.status == "confirmed"):
-            voters = {member: each for member, each in entries.items() if each.id == name}
+        for member, entry in entries.items():
+            if entry.energy is not None:
+                self.bills[member].energy = (self.bills[member].energy or 0.0) + entry.energy
+        for decision_id in dict.fromkeys(
+            entry.id for entry in entries.values() if entry.status == "confirmed"
+        ):
+            voters = {member: entry for member, entry in entries.items() if entry.id == decision_id}
             self.shared += len(voters) > 1
-            self.conflicts += [f"decision {name}: {text}" for text in self._add_decision(voters, entries)]
+            self.conflicts += [
+                f"decision {decision_id}: {text}" for text in self._add_decision(voters, entries)
+            ]
 
     def finish(self) -> None:
         """Attribute the missing rows of decisions without a roster, as far as that is possible.
@@ -190,62 +196,62 @@ class LedgerComparison:
         """Bill one confirmed decision, and yield its contradictions. ``voters`` holds the entries with its
         id, and ``entries`` all those of its interval.
         """
-        held = {member: each for member, each in voters.items() if each.status != "fallback"}
-        agreed = _majority_entry(held)
+        billed = {member: entry for member, entry in voters.items() if entry.status != "fallback"}
+        agreed = _majority_entry(billed)
         self._most_participants = max(self._most_participants, agreed.members)
-        for member, each in held.items():
-            self.bills[member].due += each.payment or 0.0
-            if each.status == "unconfirmed":
-                self.bills[member].confirmed_by_others += each.payment or 0.0
+        for member, entry in billed.items():
+            self.bills[member].due += entry.payment or 0.0
+            if entry.status == "unconfirmed":
+                self.bills[member].confirmed_by_others += entry.payment or 0.0
         # Without pooled resources, as in an auction, the payments go to somebody outside the network.
         self.imbalance += agreed.imbalance if agreed.limit else _counted_payments(agreed)
         yield from _find_disagreements(voters, agreed)
-        if len(held) < agreed.members:
-            self._rebuild(held, voters, entries, agreed)
+        if len(billed) < agreed.members:
+            self._rebuild(billed, voters, entries, agreed)
             return
         self.complete += 1
-        self.balance += math.fsum(each.payment or 0.0 for each in held.values())
-        if held.keys() == self.given:
+        self.balance += math.fsum(entry.payment or 0.0 for entry in billed.values())
+        if billed.keys() == self.given:
             self._span_of_given = (self._span_of_given or (agreed.number,))[0], agreed.number
-        yield from self._check_sums(held, agreed)
+        yield from self._check_sums(billed, agreed)
 
-    def _check_sums(self, held: Mapping[str, Decision], agreed: Decision) -> Iterator[str]:
+    def _check_sums(self, billed: Mapping[str, Decision], agreed: Decision) -> Iterator[str]:
         """Yield the contradictions in a decision of which every row is present."""
-        if len(held) > agreed.members or agreed.roster not in (None, sum(map(hash_name, held))):
-            yield f"{', '.join(held)} recorded it, but its roster has other members"
-        elif len(held) == 1:
-            yield f"{', '.join(held)} confirmed it alone, but a decision needs two members"
-        payments = [each.payment or 0.0 for each in held.values()]
+        if len(billed) > agreed.members or agreed.roster not in (None, sum(map(hash_name, billed))):
+            yield f"{', '.join(billed)} recorded it, but its roster has other members"
+        elif len(billed) == 1:
+            yield f"{', '.join(billed)} confirmed it alone, but a decision needs two members"
+        payments = [entry.payment or 0.0 for entry in billed.values()]
         paid, noise = math.fsum(payments), _SUM_TOLERANCE * math.fsum(map(abs, payments))
         counted = (agreed.verdict or {}).get("payments")
         if counted is not None and abs(paid - counted) > noise:
             yield f"the payments sum to {paid:g}, but the vote counted {counted:g}"
         elif self.step is not None and agreed.limit and agreed.roster is not None:
-            prices = map(max, zip(*(each.price for each in held.values()), strict=False))
+            prices = map(max, zip(*(entry.price for entry in billed.values()), strict=False))
             if abs(paid - agreed.imbalance) > noise + agreed.members * self.step * math.fsum(prices):
                 yield f"the payments sum to {paid:g} instead of {agreed.imbalance:g}"
         for k in range(len(agreed.fallback)):
-            shares = math.fsum(each.share[k] for each in held.values() if each.share)
-            pool = math.fsum(each.fallback[k] for each in held.values())
+            shares = math.fsum(entry.share[k] for entry in billed.values() if entry.share)
+            pool = math.fsum(entry.fallback[k] for entry in billed.values())
             if shares > pool * (1 + _SUM_TOLERANCE):
                 yield f"the shares sum to {shares:.12g}, but the fallback shares to {pool:.12g}"
 
     def _rebuild(
         self,
-        held: Mapping[str, Decision],
+        billed: Mapping[str, Decision],
         voters: Mapping[str, Decision],
         entries: Mapping[str, Decision],
         agreed: Decision,
     ) -> None:
-        """Rebuild the rows of a decision that are not among ``held``."""
-        rejecting = frozenset(voters.keys() - held.keys())
-        absent = self._identify_absent_members(held, rejecting, agreed)
-        lacking = self.given.difference(held) if absent is None else absent
+        """Rebuild the rows of a decision that are not among ``billed``."""
+        rejecting = frozenset(voters.keys() - billed.keys())
+        absent = self._identify_absent_members(billed, rejecting, agreed)
+        lacking = self.given.difference(billed) if absent is None else absent
         if not self.needs_everyone and not rejecting and not lacking & self.given:
             self.unchecked += 1
             return
         denied_by = _find_denials(entries, lacking)
-        rows = _build_missing_rows(held, agreed, members=tuple(sorted(absent or ())), denied_by=denied_by)
+        rows = _build_missing_rows(billed, agreed, members=tuple(sorted(absent or ())), denied_by=denied_by)
         if absent is not None:
             self._add_rebuilt(rows)
         elif agreed.roster is None and not rejecting:
@@ -256,16 +262,16 @@ class LedgerComparison:
             self.unchecked += 1
 
     def _identify_absent_members(
-        self, held: Mapping[str, Decision], rejecting: frozenset[str], agreed: Decision
+        self, billed: Mapping[str, Decision], rejecting: frozenset[str], agreed: Decision
     ) -> frozenset[str] | None:
-        """Return the participants whose rows are not among ``held``, or None if that is not known.
+        """Return the participants whose rows are not among ``billed``, or None if that is not known.
 
         The roster shows them. Failing that, they are those who rejected the decision, if their number fits.
         """
-        count = agreed.members - len(held)
+        count = agreed.members - len(billed)
         if agreed.roster is not None:
-            remainder = agreed.roster - sum(map(hash_name, held))
-            if members := find_members(remainder, count, (self.given | self.known).difference(held)):
+            remainder = agreed.roster - sum(map(hash_name, billed))
+            if members := find_members(remainder, count, (self.given | self.known).difference(billed)):
                 return members
         return rejecting if len(rejecting) == count else None
 
@@ -283,23 +289,23 @@ def _find_denials(entries: Mapping[str, Decision], lacking: frozenset[str]) -> t
 
     A new ledger fills the interval in which it starts with an empty row, which denies nothing.
     """
-    recorded = {member for member, each in entries.items() if each.id is not None or any(each.limit)}
+    recorded = {member for member, entry in entries.items() if entry.id is not None or any(entry.limit)}
     return tuple(sorted(lacking & recorded))
 
 
 def _build_missing_rows(
-    held: Mapping[str, Decision], agreed: Decision, *, members: tuple[str, ...], denied_by: tuple[str, ...]
+    billed: Mapping[str, Decision], agreed: Decision, *, members: tuple[str, ...], denied_by: tuple[str, ...]
 ) -> RebuiltRows:
-    """Return the rows that complete ``held``. They pay what the vote counted beyond the known payments."""
+    """Return the rows that complete ``billed``. They pay what the vote counted beyond the known payments."""
     return RebuiltRows(
         agreed.number,
         agreed.start,
         str(agreed.id),
-        agreed.members - len(held),
+        agreed.members - len(billed),
         members=members,
         denied_by=denied_by,
-        confirmed_by=tuple(sorted(member for member, each in held.items() if each.status == "confirmed")),
-        payment=_counted_payments(agreed) - math.fsum(each.payment or 0.0 for each in held.values()),
+        confirmed_by=tuple(sorted(member for member, entry in billed.items() if entry.status == "confirmed")),
+        payment=_counted_payments(agreed) - math.fsum(entry.payment or 0.0 for entry in billed.values()),
     )
 
 
@@ -308,24 +314,24 @@ def _counted_payments(decision: Decision) -> float:
     return float((decision.verdict or {}).get("payments", decision.imbalance))
 
 
-def _majority_entry(held: Mapping[str, Decision]) -> Decision:
+def _majority_entry(billed: Mapping[str, Decision]) -> Decision:
     """Return a confirmed entry whose public figures are the most common, so that one altered entry does not
     decide the others' bills.
     """
-    confirmed = [each for each in held.values() if each.status == "confirmed"]
-    figures = [(each.members, _counted_payments(each), each.imbalance) for each in confirmed]
-    entry = confirmed[figures.index(Counter(figures).most_common(1)[0][0])]
-    rosters = [each.roster for each in held.values() if each.roster is not None]
+    confirmed = [entry for entry in billed.values() if entry.status == "confirmed"]
+    figures = [(entry.members, _counted_payments(entry), entry.imbalance) for entry in confirmed]
+    majority = confirmed[figures.index(Counter(figures).most_common(1)[0][0])]
+    rosters = [entry.roster for entry in billed.values() if entry.roster is not None]
     roster = statistics.mode(rosters) if rosters else None
-    return entry if roster == entry.roster else replace(entry, roster=roster)
+    return majority if roster == majority.roster else replace(majority, roster=roster)
 
 
 def _find_disagreements(voters: Mapping[str, Decision], agreed: Decision) -> Iterator[str]:
-    verdicts = [each.verdict for each in voters.values() if each.verdict]
+    verdicts = [entry.verdict for entry in voters.values() if entry.verdict]
     if any(verdict != verdicts[0] for verdict in verdicts):
         yield f"the verdicts of {', '.join(voters)} differ"
-    for member, each in voters.items():
-        if each.members != agreed.members or each.roster not in (None, agreed.roster):
+    for member, entry in voters.items():
+        if entry.members != agreed.members or entry.roster not in (None, agreed.roster):
             yield f"{member} recorded other participants than the rest"
-        elif each.status == "fallback" and len(voters) > agreed.members:
+        elif entry.status == "fallback" and len(voters) > agreed.members:
             yield f"it is confirmed, but {member} rejected it"

@@ -28,7 +28,7 @@ def describe_bills(comparison: LedgerComparison) -> list[str]:
     """Return a line for each member's bill and each joint amount, and one for their sum."""
     rebuilt = Counter(rows.members for rows in comparison.rebuilt)
     lines = [
-        _describe_bill(member, bill, rebuilt[member,], given=member in comparison.given)
+        _describe_bill(member, bill, rebuilt[member,], has_records=member in comparison.given)
         for member, bill in comparison.bills.items()
     ]
     lines += [
@@ -41,7 +41,7 @@ def describe_bills(comparison: LedgerComparison) -> list[str]:
 
 def describe_findings(findings: Sequence[MeterFinding], zone: tzinfo | None) -> list[str]:
     """Return a line for each member's excesses, and one for its doubtful readings. None is the local zone."""
-    counts = Counter((each.member, each.kind) for each in findings)
+    counts = Counter((finding.member, finding.kind) for finding in findings)
     return [
         f"{member}: {_FINDING_TITLES[kind]} in {_count(counts[member, kind], 'interval')}, first on "
         f"{datetime.fromtimestamp(first.start, UTC).astimezone(zone):%Y-%m-%d %H:%M:%S}: {first.text:.200}"
@@ -63,9 +63,9 @@ def describe_total(comparison: LedgerComparison) -> str:
     return f"The bills sum to {total:.3g}"
 
 
-def _describe_bill(member: str, bill: MemberBill, rebuilt_rows: int, *, given: bool) -> str:
+def _describe_bill(member: str, bill: MemberBill, rebuilt_rows: int, *, has_records: bool) -> str:
     notes = (
-        not given and "no records given",
+        not has_records and "no records given",
         rebuilt_rows and f"includes {bill.rebuilt:.8g} from {_count(rebuilt_rows, 'rebuilt row')}",
         bill.confirmed_by_others and f"includes {bill.confirmed_by_others:.8g} that only others confirmed",
         bill.energy is not None and f"{bill.energy:.8g} kWh metered",

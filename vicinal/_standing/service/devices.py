@@ -41,13 +41,13 @@ class AttachedDevices:
         self._acknowledge, self._on_problem = acknowledge, on_problem
         attached = {"callback": callback is not None, "mqtt": over_mqtt, "ocpp": over_ocpp}
         # The id of the schedule that each attached device acknowledged last.
-        self._held: dict[str, str | None] = {device: None for device in attached if attached[device]}
+        self._latest_ids: dict[str, str | None] = {device: None for device in attached if attached[device]}
         self._waiting: asyncio.Queue[Schedule] = asyncio.Queue(1)
 
     @property
     def attached(self) -> bool:
         """Whether any device is attached, in which case the agent must wait for its acknowledgements."""
-        return bool(self._held)
+        return bool(self._latest_ids)
 
     def queue_schedule(self, schedule: Schedule) -> None:
         """Queue a schedule for the callback, replacing one that is still waiting."""
@@ -58,31 +58,33 @@ class AttachedDevices:
     def receive_acknowledgement(self, payload: bytes) -> None:
         """Handle an acknowledgement that arrived over MQTT."""
         try:
-            if "mqtt" not in self._held:
+            if "mqtt" not in self._latest_ids:
                 raise ValueError("a device acknowledges schedules, but none was declared; use --device")
-            name = parse_acknowledgement(payload)
+            schedule_id = parse_acknowledgement(payload)
         except ValueError as error:
             self._on_problem("schedule/ack", str(error))
         else:
             self._on_problem("schedule/ack", None)
-            self._record_acknowledgement("mqtt", name)
+            self._record_acknowledgement("mqtt", schedule_id)
 
-    def acknowledge_charger(self, name: str) -> None:
+    def acknowledge_charger(self, schedule_id: str) -> None:
         """Record that the charger holds the schedule with this id."""
-        self._record_acknowledgement("ocpp", name)
+        self._record_acknowledgement("ocpp", schedule_id)
 
     async def deliver_schedules(self) -> None:
         """Pass queued schedules to the callback, one at a time, until cancelled."""
         while self._callback is not None:
             schedule = await self._waiting.get()
-            if schedule.id == self._held["callback"] or await self._invoke_callback(self._callback, schedule):
+            if schedule.id == self._latest_ids["callback"] or await self._invoke_callback(
+                self._callback, schedule
+            ):
                 self._record_acknowledgement("callback", schedule.id)
 
     async def _invoke_callback(self, callback: Callable[[Schedule], object], schedule: Schedule) -> bool:
         """Pass a schedule to the owner's callback, and return whether the call succeeded. After a failure,
         the member offers the schedule again.
         """
-        self._held["callback"] = problem = None
+        self._latest_ids["callback"] = problem = None
         limit = asyncio.timeout(self._timeout)
         try:
             async with limit:
@@ -93,7 +95,7 @@ class AttachedDevices:
         self._on_problem("on_schedule", problem)
         return problem is None
 
-    def _record_acknowledgement(self, device: str, name: str) -> None:
-        self._held[device] = name
-        if all(held == name for held in self._held.values()):
-            self._acknowledge(name)
+    def _record_acknowledgement(self, device: str, schedule_id: str) -> None:
+        self._latest_ids[device] = schedule_id
+        if all(latest_id == schedule_id for latest_id in self._latest_ids.values()):
+            self._acknowledge(schedule_id)

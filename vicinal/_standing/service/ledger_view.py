@@ -44,8 +44,8 @@ class _RunningTotals:
 
     def update(self, ledger: Ledger, newest: int) -> LedgerTotals:
         """Return the totals of all ledger entries. ``newest`` is the agent's latest decision number."""
-        # Two kinds of ledger entry are not final yet: the latest KEPT entries, which the agent may replace
-        # after a restart, and unconfirmed entries, which may change at any time.
+        # Two kinds of ledger entry are not final yet: the latest KEPT_INTERVALS entries, which the agent may
+        # replace after a restart, and unconfirmed entries, which may change at any time.
         settled, recent = newest - KEPT_INTERVALS, []
         # Decision numbers went backwards because the clock was set back, so recompute the totals.
         if self._next is not None and self._next > settled + 1:
@@ -96,12 +96,12 @@ class _CachedComparison:
                 has_older = any(decision.start < since for decision in oldest)
         except UserError as error:
             return {"error": str(error)}
-        found = statement.comparison
+        comparison = statement.comparison
         return {
             "since": since if has_older else None,
-            "bills": describe_bills(found) if statement.resources or found.imbalance else [],
-            "conflict_count": len(found.conflicts),
-            "conflicts": found.conflicts[:_LISTED_CONFLICTS],
+            "bills": describe_bills(comparison) if statement.resources or comparison.imbalance else [],
+            "conflict_count": len(comparison.conflicts),
+            "conflicts": comparison.conflicts[:_LISTED_CONFLICTS],
         }
 
 
@@ -137,24 +137,24 @@ class LedgerView:
         file, intervals = files[name], min(max(intervals, 1), MAX_INTERVALS)
         try:
             with self._lock, Ledger.read(file) as ledger:
-                found = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
+                summary = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
                 if len(files) > 1:
-                    newest = max((each["number"] for each in found["latest"]), default=0)
+                    newest = max((decision["number"] for decision in summary["latest"]), default=0)
                     since = (newest - MAX_INTERVALS + 1) * ledger.interval
-                    found["comparison"] = self._comparison.update(list(files.values()), since)
+                    summary["comparison"] = self._comparison.update(list(files.values()), since)
                 # The version is a hash that tells the browser whether the data has changed. It can omit older
                 # ledger entries: they change only when a decision's outcome arrives late, and that also
                 # changes the totals, which the hash includes.
-                version = hash_json_data(found, intervals)
+                version = hash_json_data(summary, intervals)
                 if version == known:
                     return None
-                last = found["last"]
+                last = summary["last"]
                 decisions = [
-                    _describe_decision(each) for each in ledger.decisions(last - intervals + 1, last)
+                    _describe_decision(decision) for decision in ledger.decisions(last - intervals + 1, last)
                 ]
         except LedgerError as error:
             raise UserError(str(error)) from None
-        return {**found, "version": version, "decisions": decisions}
+        return {**summary, "version": version, "decisions": decisions}
 
     def _summarise(self, ledger: Ledger, file: Path, until: int | None) -> dict[str, Any]:
         latest = ledger.latest(KEPT_INTERVALS)
@@ -182,7 +182,7 @@ class LedgerView:
             "totals": asdict(self._totals[file][1].update(ledger, newest)),
             "oldest": oldest and oldest.number,
             "last": newest if until is None else min(until, newest),
-            "latest": [_describe_decision(each) for each in latest],
+            "latest": [_describe_decision(decision) for decision in latest],
         }
 
 

@@ -22,7 +22,7 @@ def extract_outcome(decision: Decision) -> dict[str, float]:
     if decision.status != "confirmed":
         return {}
     result = decision.result or {}
-    found: dict[str, float] = {}
+    outcome: dict[str, float] = {}
     labels = list(map(str, result.get("allocation_names") or ()))
     for key in ("allocation" if "allocation" in result else "value", PRICE):
         value = result.get(key)
@@ -31,7 +31,7 @@ def extract_outcome(decision: Decision) -> dict[str, float]:
             names = [f"{PRICE} of {label}" if key == PRICE else label for label in labels]
         else:
             names = [key] if len(entries) == 1 else [f"{key}.{k}" for k in range(_MAX_UNNAMED_ENTRIES)]
-        found |= {
+        outcome |= {
             name: float(x) for name, x in zip(names, entries, strict=False) if isinstance(x, int | float)
         }
-    return found if decision.payment is None else found | {PAYMENT: decision.payment}
+    return outcome if decision.payment is None else outcome | {PAYMENT: decision.payment}

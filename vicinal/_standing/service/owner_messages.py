@@ -76,10 +76,10 @@ def parse_acknowledgement(payload: bytes) -> str:
     """
     if len(payload) <= MAX_OWNER_MESSAGE_BYTES and not payload.lstrip().startswith(b"{"):
         return decode_text(payload).strip().strip('"')
-    name = parse_input(payload).get("id")
-    if not isinstance(name, str):
+    schedule_id = parse_input(payload).get("id")
+    if not isinstance(schedule_id, str):
         raise ValueError('expected the id of a schedule, or {"id": "..."}')
-    return name
+    return schedule_id
 
 
 def reject_duplicate_keys(pairs: list[tuple[str, object]]) -> dict[str, object]:

@@ -133,16 +133,18 @@ class LedgerStatement:
         """Read an interval again if a confirmed decision seems to lack a row. A running agent may have
         written it after its ledger was read. Every participant writes its row before anybody can confirm.
         """
-        ids = Counter(each.id for _, each in rows)
+        ids = Counter(decision.id for _, decision in rows)
         if all(
-            ids[each.id] >= min(each.members, len(self._ledgers))
-            for _, each in rows
-            if each.status == "confirmed"
+            ids[decision.id] >= min(decision.members, len(self._ledgers))
+            for _, decision in rows
+            if decision.status == "confirmed"
         ):
             return rows
         number = rows[0][1].number
         return [
-            (ledger.member, each) for ledger in self._ledgers for each in ledger.decisions(number, number)
+            (ledger.member, decision)
+            for ledger in self._ledgers
+            for decision in ledger.decisions(number, number)
         ]
 
     def _merge_entries(self, rows: Iterable[tuple[str, Decision]]) -> dict[str, Decision]:
@@ -159,7 +161,9 @@ class LedgerStatement:
                 self.merge_conflicts.append(
                     f"decision {best.id}: the records of {member} contradict each other"
                 )
-            energy = max((each.energy for each in (best, worst) if each.energy is not None), default=None)
+            energy = max(
+                (decision.energy for decision in (best, worst) if decision.energy is not None), default=None
+            )
             excess, doubt = best.excess or worst.excess, best.doubt or worst.doubt
             entries[member] = replace(best, energy=energy, excess=excess, doubt=doubt)
         return entries
@@ -173,8 +177,8 @@ def first_number_from(time: float, interval: float) -> int:
 def require_same_network(source: DecisionSource, first: DecisionSource) -> None:
     """Raise ``UserError`` unless two ledgers or statements can be compared."""
     for key in ("network", "interval", "resources"):
-        if (own := getattr(source, key)) != (expected := getattr(first, key)):
-            raise UserError(f"{source.path}: has {key} {own!r}, but {first.path} has {expected!r}")
+        if (actual := getattr(source, key)) != (expected := getattr(first, key)):
+            raise UserError(f"{source.path}: has {key} {actual!r}, but {first.path} has {expected!r}")
 
 
 def find_ledgers(path: Path) -> list[Path]:

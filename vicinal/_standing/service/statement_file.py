@@ -70,23 +70,23 @@ def write_statement(ledgers: Sequence[Ledger], since: datetime, until: datetime,
     Raises:
         UserError: if the ledgers belong to several members, or contradict each other.
     """
-    merged = LedgerStatement(ledgers, since.timestamp(), until.timestamp())
-    if len(merged.totals) > 1:
-        raise UserError(f"--statement: got ledgers of {', '.join(merged.totals)}; expected one member's")
-    rows = [json.dumps(_decision_to_row(decision)) for _, decision in merged.read()]
-    if merged.merge_conflicts:
-        raise UserError(f"{merged.merge_conflicts[0]}; write a statement for each ledger")
+    statement = LedgerStatement(ledgers, since.timestamp(), until.timestamp())
+    if len(statement.totals) > 1:
+        raise UserError(f"--statement: got ledgers of {', '.join(statement.totals)}; expected one member's")
+    rows = [json.dumps(_decision_to_row(decision)) for _, decision in statement.read()]
+    if statement.merge_conflicts:
+        raise UserError(f"{statement.merge_conflicts[0]}; write a statement for each ledger")
     head = {
         "format": FORMAT,
         "kind": _KIND,
-        "network": merged.network,
+        "network": statement.network,
         "member": ledgers[0].member,
         "since": since.isoformat(),
         "until": until.isoformat(),
         "interval": ledgers[0].interval,
-        "resources": merged.resources,
-        "step": merged.comparison.step,
-        "known_members": sorted(merged.comparison.known),
+        "resources": statement.resources,
+        "step": statement.comparison.step,
+        "known_members": sorted(statement.comparison.known),
     }
     out.write(f'{json.dumps(head)[:-1]}, "decisions": [\n' + ",\n".join(rows) + "\n]}\n")
     return len(rows)
@@ -192,10 +192,10 @@ def read_statements(paths: Sequence[Path]) -> list[StatementFile]:
         require_same_network(statement, statements[0])
         by_member.setdefault(statement.member, []).append(statement)
     first, *others = by_member.values()
-    for own in others:
-        if _covered_numbers(own) != _covered_numbers(first):
+    for peer in others:
+        if _covered_numbers(peer) != _covered_numbers(first):
             raise UserError(
-                f"{_describe_coverage(own)}, but {_describe_coverage(first)}; expected the same period from "
+                f"{_describe_coverage(peer)}, but {_describe_coverage(first)}; expected the same period from "
                 "every member. Write the statements for the same months, and with the same --timezone"
             )
     return statements
@@ -204,7 +204,7 @@ def read_statements(paths: Sequence[Path]) -> list[StatementFile]:
 def covered_periods(statements: Sequence[StatementFile]) -> list[tuple[datetime, datetime]]:
     """Return the union of the statements' periods as (since, until) pairs."""
     periods: list[tuple[datetime, datetime]] = []
-    for since, until in sorted((each.since, each.until) for each in statements):
+    for since, until in sorted((statement.since, statement.until) for statement in statements):
         if periods and since <= periods[-1][1]:
             periods[-1] = periods[-1][0], max(until, periods[-1][1])
         else:
@@ -220,16 +220,21 @@ def describe_periods(statements: Sequence[StatementFile]) -> str:
     )
 
 
-def _covered_numbers(own: Sequence[StatementFile]) -> list[range]:
-    return [_numbers_in_period(since, until, own[0].interval) for since, until in covered_periods(own)]
+def _covered_numbers(statements: Sequence[StatementFile]) -> list[range]:
+    return [
+        _numbers_in_period(since, until, statements[0].interval)
+        for since, until in covered_periods(statements)
+    ]
 
 
 def _numbers_in_period(since: datetime, until: datetime, interval: float) -> range:
     return range(*(first_number_from(time.timestamp(), interval) for time in (since, until)))
 
 
-def _describe_coverage(own: Sequence[StatementFile]) -> str:
-    return f"{own[0].member} ({', '.join(str(each.path) for each in own)}) covers {describe_periods(own)}"
+def _describe_coverage(files: Sequence[StatementFile]) -> str:
+    return (
+        f"{files[0].member} ({', '.join(str(file.path) for file in files)}) covers {describe_periods(files)}"
+    )
 
 
 def _read_contents(path: Path) -> _Contents:

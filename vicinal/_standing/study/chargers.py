@@ -54,32 +54,32 @@ def simulate_charger(study: StudyResult, member: str, confirmed: Sequence[bool])
     """Return the record of a member's charger, or None if it has none. ``confirmed`` says which of the
     study's decisions the member confirmed.
     """
-    requests = sorted(_list_requests(study, member), key=lambda each: each.first_decision)
-    if all(each.request is _NO_CAR for each in requests):
+    requests = sorted(_list_requests(study, member), key=lambda timed: timed.first_decision)
+    if all(timed.request is _NO_CAR for timed in requests):
         return None
     adapter, interval = study.network.adapter, study.network.config.interval
     limits = [
         (time, adapter.power_limit(member, limit) or 0.0) for time, limit in study.limit_changes[member]
     ]
     record = _charge(requests, limits, study.numbers.start * interval, study.numbers.stop * interval)
-    firsts, column = [each.first_decision for each in requests], study.members.index(member)
+    firsts, column = [timed.first_decision for timed in requests], study.members.index(member)
     for k in itertools.compress(range(len(confirmed)), confirmed):
-        least = requests[bisect_right(firsts, study.numbers[k]) - 1].request.min_power
+        min_power = requests[bisect_right(firsts, study.numbers[k]) - 1].request.min_power
         limit = adapter.power_limit(member, tuple(study.limits[k, column].tolist())) or 0.0
-        if limit > 0.0 and not reaches_min_power(limit, least):
-            record.undrawable.append((k, limit, least))
+        if limit > 0.0 and not reaches_min_power(limit, min_power):
+            record.undrawable.append((k, limit, min_power))
     return record
 
 
 def _list_requests(study: StudyResult, member: str) -> Iterator[_TimedRequest]:
     """Yield the request of each of a member's rows, and that of its base input whenever a row expires."""
-    config, pool = study.network.config, study.table.pools[member]
+    config, mechanism = study.network.config, study.table.mechanisms[member]
     rows = [change for change in study.table.changes if change.member == member]
 
     def read(update: InputUpdate, min_power: float | None) -> ChargingRequest:
         if min_power is not None:
             return ChargingRequest(min_power=min_power)
-        return study.network.adapter.describe_charging(pool.check_input(update.values)) or _NO_CAR
+        return study.network.adapter.describe_charging(mechanism.check_input(update.values)) or _NO_CAR
 
     for row, following in itertools.zip_longest(rows, rows[1:]):
         update = InputUpdate.parse(row.update)
@@ -96,13 +96,13 @@ def _date_from_readings(requests: Sequence[_TimedRequest]) -> list[_TimedRequest
     time at which it was taken, which may precede its row.
     """
     timeline = [_TimedRequest(-math.inf, -math.inf, _NO_CAR)]
-    for each in requests:
+    for timed in requests:
         last = timeline[-1]
-        measured = each.request.measured
-        time = each.time
+        measured = timed.request.measured
+        time = timed.time
         if measured is not None and measured != last.request.measured:
             time = min(time, measured)
-        timeline.append(replace(each, time=max(time, last.time)))
+        timeline.append(replace(timed, time=max(time, last.time)))
     return timeline
 
 
@@ -111,9 +111,9 @@ def _charge(
 ) -> ChargingRecord:
     """Charge from ``start`` to ``end``. ``limits`` holds the (time, power) of each change of the limit."""
     timeline = _date_from_readings(requests)
-    request_times = [each.time for each in timeline]
+    request_times = [timed.time for timed in timeline]
     limit_times = [time for time, _ in limits]
-    stays = [time for each in timeline for time in (each.request.arrive, each.request.depart)]
+    stays = [time for timed in timeline for time in (timed.request.arrive, timed.request.depart)]
     edges = sorted({start, end, *(t for t in (*request_times, *limit_times, *stays) if start < t < end)})
 
     record = ChargingRecord()

@@ -103,19 +103,19 @@ def _check_progress(study: StudyResult, history: StudyHistory) -> StudyCheck:
 
 
 def _check_chargers(study: StudyResult, history: StudyHistory) -> StudyCheck:
-    found = sorted(
-        (k, member, limit, least)
+    faults = sorted(
+        (k, member, limit, min_power)
         for member, record in history.chargers.items()
-        for k, limit, least in record.undrawable
+        for k, limit, min_power in record.undrawable
     )
-    if not found:
+    if not faults:
         return StudyCheck("chargers", True, "every confirmed limit is 0 or at least the charger's min_power")
-    k, member, limit, least = found[0]
+    k, member, limit, min_power = faults[0]
     return StudyCheck(
         "chargers",
         False,
-        f"{len(found):,} confirmed limits cannot be drawn, first {_format_start(study, k)}: {member} has "
-        f'{limit:.6g} and pauses below {least:.6g}; only "clearing" with a price_cap plans for min_power',
+        f"{len(faults):,} confirmed limits cannot be drawn, first {_format_start(study, k)}: {member} has "
+        f'{limit:.6g} and pauses below {min_power:.6g}; only "clearing" with a price_cap plans for min_power',
     )
 
 
@@ -123,9 +123,9 @@ def _check_demands(study: StudyResult, history: StudyHistory) -> StudyCheck:
     config, faults = study.network.config, []
     # Shares of the resource are rounded to multiples of `config.step`. Ignore a shortfall of up to the energy
     # that a share of this size delivers in one interval.
-    least = config.step * config.interval / 3600
+    tolerance = config.step * config.interval / 3600
     if short := [
-        f"{member} by {energy:.6g}" for member, energy in history.shortfalls.items() if energy > least
+        f"{member} by {energy:.6g}" for member, energy in history.shortfalls.items() if energy > tolerance
     ]:
         faults.append(f"cars fall short of their energy: {format_name_list(short)}")
     if (failed := np.flatnonzero(history.infeasible)).size:

@@ -29,8 +29,8 @@ class StudyHistory:
     Attributes:
         statement: the totals and the comparison of the ledgers.
         confirmed: whether each member confirmed each decision.
-        prices: each resource's price. If the network was split, it is the highest price of any part. It is
-            missing if the participants held none of the resource.
+        prices: each resource's price. If the network was split, it is the highest price of any component.
+            It is missing if the participants held none of the resource.
         outcomes: without fallback shares, each member's value of each named outcome.
         reasons: the reasons why a member did not confirm a decision, by interval.
         errors: the largest error bound of any verdict, relative to members x step.
@@ -69,9 +69,9 @@ class StudyHistory:
                         self.shortfalls[member] = record.shortfall
 
     def _add_interval(self, k: int, entries: Mapping[str, Decision]) -> None:
-        parts: dict[str | None, list[Decision]] = defaultdict(list)
+        by_id: dict[str | None, list[Decision]] = defaultdict(list)
         for member, decision in entries.items():
-            parts[decision.id].append(decision)
+            by_id[decision.id].append(decision)
             self.confirmed[k, self._columns[member]] = decision.status == "confirmed"
             if decision.status != "confirmed":
                 self.reasons[k][str(decision.reason)] += 1
@@ -80,8 +80,8 @@ class StudyHistory:
                     self.outcomes[name][k, self._columns[member]] = value
             if self._pooled and (shortfall := (decision.result or {}).get("shortfall")) is not None:
                 self.shortfalls[member] = max(self.shortfalls.get(member, 0.0), shortfall)
-        for voters in parts.values():
-            if witness := next((each for each in voters if each.status == "confirmed"), None):
+        for voters in by_id.values():
+            if witness := next((decision for decision in voters if decision.status == "confirmed"), None):
                 self._add_confirmed_decision(k, witness, voters)
 
     def _add_confirmed_decision(self, k: int, witness: Decision, voters: list[Decision]) -> None:
@@ -95,12 +95,16 @@ class StudyHistory:
         if "error" in verdict:
             self.errors[k] = np.fmax(self.errors[k], verdict["error"] / allowed)
         if self._pooled:
-            price = np.max([each.price for each in voters], axis=0)
+            price = np.max([decision.price for decision in voters], axis=0)
             # If the voters pool nothing, as before the first start, the price only shows their highest bid.
-            traded = np.any([amounts for each in voters for amounts in (each.fallback, each.share)], axis=0)
+            traded = np.any(
+                [amounts for decision in voters for amounts in (decision.fallback, decision.share)], axis=0
+            )
             self.prices[k] = np.fmax(self.prices[k], np.where(traded, price, np.nan))
-            paid = abs(math.fsum(each.payment or 0.0 for each in voters) - witness.imbalance)
+            paid = abs(math.fsum(decision.payment or 0.0 for decision in voters) - witness.imbalance)
             # VCG payments are not 0 at a price of 0, so their sum also needs room for rounding.
-            rounding = 1e-12 * math.fsum(abs(each.payment or 0.0) for each in voters)
-            worth = allowed * float(price.sum()) + rounding
-            self.imbalances[k] = np.fmax(self.imbalances[k], paid / worth if worth else paid and math.inf)
+            rounding = 1e-12 * math.fsum(abs(decision.payment or 0.0) for decision in voters)
+            tolerance = allowed * float(price.sum()) + rounding
+            self.imbalances[k] = np.fmax(
+                self.imbalances[k], paid / tolerance if tolerance else paid and math.inf
+            )

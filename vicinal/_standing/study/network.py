@@ -41,7 +41,7 @@ class SimulatedSite:
     restarts of the agent's process. Change the attributes to inject faults.
 
     Attributes:
-        config, pool: the owner's copy of the network file, and the mechanism with the owner's base input.
+        config, mechanism: the owner's copy of the network file, and the mechanism with its base input.
         member, client: the running process and its connection, or None while it is down.
         skew: seconds by which the clocks of both the member and the device are ahead.
         jump: further seconds by which the member's clock alone is ahead.
@@ -52,7 +52,7 @@ class SimulatedSite:
     """
 
     config: NetworkConfig
-    pool: MemberMechanism
+    mechanism: MemberMechanism
     ledger: Ledger
     device: VirtualDevice
     member: Member | None = None
@@ -79,7 +79,7 @@ class VirtualStandingNetwork:
 
     Args:
         config: the network's public configuration.
-        pools: the mechanism and base input of each member to start.
+        mechanisms: the mechanism and base input of each member to start.
         founders: whether these members take their fallback shares at once. Real agents, and those from
             ``add``, wait for a roll call.
         start: the Unix time at which the simulation begins.
@@ -99,7 +99,7 @@ class VirtualStandingNetwork:
     def __init__(
         self,
         config: NetworkConfig,
-        pools: Mapping[str, MemberMechanism],
+        mechanisms: Mapping[str, MemberMechanism],
         *,
         start: float,
         founders: bool = True,
@@ -121,8 +121,8 @@ class VirtualStandingNetwork:
         self._start = start
         self._folder = folder
         self._rng = random.Random(f"sites {seed}")
-        for name, pool in pools.items():
-            self.add(name, config, pool, founder=founders)
+        for name, mechanism in mechanisms.items():
+            self.add(name, config, mechanism, founder=founders)
 
     def __enter__(self) -> Self:
         return self
@@ -162,7 +162,7 @@ class VirtualStandingNetwork:
         self,
         name: str,
         config: NetworkConfig,
-        pool: MemberMechanism,
+        mechanism: MemberMechanism,
         skew: float = 0.0,
         *,
         founder: bool = False,
@@ -179,7 +179,7 @@ class VirtualStandingNetwork:
         )
         ledger = Ledger.open(path, config, name)
         self.sites[name] = SimulatedSite(
-            config, pool, ledger, device, skew=skew, founding_ledger=ledger if founder else None
+            config, mechanism, ledger, device, skew=skew, founding_ledger=ledger if founder else None
         )
         self.restart(name)
 
@@ -201,7 +201,7 @@ class VirtualStandingNetwork:
         site.client = self.broker.connect(name, partial(self._deliver, name))
         config, key = self._substitute_keys(site.config, name)
         site.member = Member(
-            *(config, name, site.pool, site.ledger),
+            *(config, name, site.mechanism, site.ledger),
             publish=site.client.publish,
             clock=lambda: self.now + site.skew + site.jump,
             monotonic=self.broker.clock,
@@ -221,16 +221,16 @@ class VirtualStandingNetwork:
         first: int | None = self._call_member(self.sites[name], Member.set_input, update)
         return first
 
-    def reload(self, name: str, config: NetworkConfig, pool: MemberMechanism | None = None) -> None:
+    def reload(self, name: str, config: NetworkConfig, mechanism: MemberMechanism | None = None) -> None:
         """Give a member a new network configuration. If the member is down, it applies the configuration
         when it restarts.
         """
         site = self.sites[name]
         if site.member is not None and site.client is not None:
             substituted, key = self._substitute_keys(config, name)
-            site.member.reload(substituted, pool, key)
+            site.member.reload(substituted, mechanism, key)
             site.client.subscribe(site.member.subscriptions())
-        site.config, site.pool = config, pool or site.pool
+        site.config, site.mechanism = config, mechanism or site.mechanism
 
     def _substitute_keys(self, config: NetworkConfig, name: str) -> tuple[NetworkConfig, SecretKey | None]:
         """Return the configuration with the simulation's own public keys, and this member's secret key."""

@@ -107,33 +107,42 @@ def simulate_study(
         UserError: if a ledger cannot be stored.
     """
     config, interval = network.config, network.config.interval
-    limits = np.zeros((len(numbers), len(table.pools), config.resource_count))
+    limits = np.zeros((len(numbers), len(table.mechanisms), config.resource_count))
     complete = np.ones(len(numbers), dtype=bool)
     # A member that has just started skips the decision in progress. Start the members early, so that they
     # take part in the first decision of the simulated period.
     with VirtualStandingNetwork(
-        config, table.pools, start=(numbers.start - 1.5) * interval, founders=False, seed=seed
-    ) as world:
-        agents, meter = _InputTablePlayer(world, table), _LimitMeter(world, numbers)
+        config, table.mechanisms, start=(numbers.start - 1.5) * interval, founders=False, seed=seed
+    ) as virtual_network:
+        player, meter = _InputTablePlayer(virtual_network, table), _LimitMeter(virtual_network, numbers)
         for k, number in enumerate(range(numbers.start - 1, numbers.stop), -1):
-            world.run_until(number * interval - 1e-3 * config.guard)
-            agents.stayed = not agents.offline
-            world.run_until((number + 1) * interval - 1e-3 * config.guard)
+            virtual_network.run_until(number * interval - 1e-3 * config.guard)
+            player.stayed = not player.offline
+            virtual_network.run_until((number + 1) * interval - 1e-3 * config.guard)
             if k + 1 < len(numbers):
-                complete[k + 1] = agents.stayed
+                complete[k + 1] = player.stayed
             if k >= 0:
                 limits[k] = [
-                    site.device.limit or (0.0,) * config.resource_count for site in world.sites.values()
+                    site.device.limit or (0.0,) * config.resource_count
+                    for site in virtual_network.sites.values()
                 ]
                 advance()
-        for member, site in world.sites.items():
+        for member, site in virtual_network.sites.items():
             try:
                 (folder / member).mkdir()
                 site.ledger.export(folder / member / LEDGER_FILE, numbers)
             except (OSError, LedgerError) as error:
                 raise UserError(f"{folder}: the study cannot be stored: {error}") from None
         return StudyResult(
-            network, table, numbers, limits, meter.read(), complete, world.peak, folder, meter.changes
+            network,
+            table,
+            numbers,
+            limits,
+            meter.read(),
+            complete,
+            virtual_network.peak,
+            folder,
+            meter.changes,
         )
 
 
@@ -146,8 +155,8 @@ class _InputTablePlayer:
         stayed: is cleared whenever an agent stops.
     """
 
-    def __init__(self, world: VirtualStandingNetwork, table: InputTable) -> None:
-        self._world = world
+    def __init__(self, virtual_network: VirtualStandingNetwork, table: InputTable) -> None:
+        self._virtual_network = virtual_network
         self.offline = set[str]()
         self.stayed = True
         start = table.changes[0].time
@@ -157,7 +166,7 @@ class _InputTablePlayer:
                 late.discard(change.member)
                 self._apply(change)
             else:
-                world.call_at(change.time, partial(self._apply, change))
+                virtual_network.call_at(change.time, partial(self._apply, change))
         for member in sorted(late):
             self._stop(member)
 
@@ -166,11 +175,11 @@ class _InputTablePlayer:
             return self._stop(change.member)
         if change.member in self.offline:
             self.offline.remove(change.member)
-            self._world.restart(change.member)
-        self._world.set_input(change.member, change.update)
+            self._virtual_network.restart(change.member)
+        self._virtual_network.set_input(change.member, change.update)
 
     def _stop(self, member: str) -> None:
-        self._world.crash(member)
+        self._virtual_network.crash(member)
         self.offline.add(member)
         self.stayed = False
 
@@ -181,17 +190,19 @@ class _LimitMeter:
     for that delay.
     """
 
-    def __init__(self, world: VirtualStandingNetwork, numbers: range) -> None:
-        self._world, self._end = world, numbers.stop * world.config.interval
-        zero = np.zeros(world.config.resource_count)
-        self._hours = dict.fromkeys(world.sites, zero)
-        self._since = dict.fromkeys(world.sites, (numbers.start * world.config.interval, zero))
-        self.changes: dict[str, list[tuple[float, Vector]]] = {member: [] for member in world.sites}
-        world.on_limit = self._note_change
+    def __init__(self, virtual_network: VirtualStandingNetwork, numbers: range) -> None:
+        self._virtual_network, self._end = virtual_network, numbers.stop * virtual_network.config.interval
+        zero = np.zeros(virtual_network.config.resource_count)
+        self._hours = dict.fromkeys(virtual_network.sites, zero)
+        self._since = dict.fromkeys(
+            virtual_network.sites, (numbers.start * virtual_network.config.interval, zero)
+        )
+        self.changes: dict[str, list[tuple[float, Vector]]] = {member: [] for member in virtual_network.sites}
+        virtual_network.on_limit = self._note_change
 
     def _note_change(self, member: str, limit: Vector) -> None:
-        self.changes[member].append((self._world.now, limit))
-        self._record(member, self._world.now, limit)
+        self.changes[member].append((self._virtual_network.now, limit))
+        self._record(member, self._virtual_network.now, limit)
 
     def read(self) -> NDArray[np.float64]:
         """Return each usage limit integrated over the whole simulated period, by member and resource."""

@@ -73,9 +73,9 @@ def summarise_study(study: StudyResult, history: StudyHistory) -> StudySummary:
 def _describe_member(study: StudyResult, history: StudyHistory, column: int) -> dict[str, Any]:
     config, member = study.network.config, study.members[column]
     totals = history.statement.totals[member]
-    found: dict[str, Any] = asdict(totals)
-    found["offline"] = len(study.numbers) - totals.confirmed - totals.unconfirmed - totals.fallback
-    found["resources"] = {
+    summary: dict[str, Any] = asdict(totals)
+    summary["offline"] = len(study.numbers) - totals.confirmed - totals.unconfirmed - totals.fallback
+    summary["resources"] = {
         name: {
             "fallback": config.fallback_share_of(member)[k],
             "peak_limit": float(study.limits[:, column, k].max()),
@@ -85,12 +85,12 @@ def _describe_member(study: StudyResult, history: StudyHistory, column: int) -> 
         if config.fallback_share_of(member)[k] or name in study.network.adapter.list_resources(member)
     }
     means = {name: _mean(values[:, column]) for name, values in history.outcomes.items() if name != PAYMENT}
-    found["mean_outcome"] = {name: mean for name, mean in means.items() if mean is not None}
+    summary["mean_outcome"] = {name: mean for name, mean in means.items() if mean is not None}
     if charger := history.chargers.get(member):
-        found["charged"], found["starts"] = charger.charged, charger.starts
+        summary["charged"], summary["starts"] = charger.charged, charger.starts
     if member in history.shortfalls:
-        found["shortfall"] = history.shortfalls[member]
-    return found
+        summary["shortfall"] = history.shortfalls[member]
+    return summary
 
 
 def _describe_resource(study: StudyResult, history: StudyHistory, k: int) -> ResourceSummary:
