@@ -31,9 +31,11 @@ if TYPE_CHECKING:
     from vicinal.topologies._tables.series_table import Indices, SeriesColumn
     from vicinal.topologies._tables.series_timeline import Timeline
 
-# So many signs make it likely, or certain, that some rows are another sensor's. One sign also fits registers:
-# they may alternate evenly, switch at any time, or have names of different forms. Two fit a timer's log.
-LIKELY, CERTAIN = 2, 3
+# So many signs make it likely that some rows are another sensor's. One sign also fits registers: they may
+# alternate evenly, switch at any time, or have names of different forms.
+LIKELY = 2
+# So many signs make it certain. Two also fit a timer's log.
+CERTAIN = 3
 
 # A longer step between two readings is a pause, because it can hold a period of another tariff.
 _LONGEST_STEP = 4.1 * 3600

@@ -16,9 +16,10 @@ if TYPE_CHECKING:
 
 # A charger whose clock is ahead may raise its limit this many seconds early, but at most the guard time.
 EARLY_SECONDS = 2.0
-# The meter may show this much more than the limit: a factor for a voltage above the nominal one, and kW for
-# the charger's own consumption.
-_VOLTAGE_TOLERANCE, _STANDBY_KILOWATTS = 1.1, 0.2
+# The meter may show this multiple of the limit, because the voltage can be above the nominal one.
+_VOLTAGE_TOLERANCE = 1.1
+# It may show this many kW in addition, for the charger's own consumption.
+_STANDBY_KILOWATTS = 0.2
 # The limits are kept for this many seconds, because a clock-aligned value can describe the past hour.
 _HISTORY_SECONDS = 3900
 # Older steps are forgotten even if no register has been compared with them.

@@ -22,8 +22,10 @@ if TYPE_CHECKING:
 
 _log = logging.getLogger("vicinal.agent")
 # At 0 A, many chargers cannot tell whether a car wants power. A resting car is offered some after this
-# many seconds or intervals, whichever is less.
-_OFFER_SECONDS, _OFFER_INTERVALS = 3600.0, 12
+# many seconds.
+_OFFER_SECONDS = 3600.0
+# The offer comes after this many intervals instead, if that is sooner.
+_OFFER_INTERVALS = 12
 
 
 class CarClaim:

@@ -20,11 +20,15 @@ if TYPE_CHECKING:
 
 # The register may differ from the reported power by this many kWh, in addition to its resolution.
 _NOISE_KWH = 0.005
-# The register may differ from the reported power by this fraction. They are compared again after each kWh.
-_POWER_TOLERANCE, _COMPARED_KWH = 0.25, 1.0
+# The register may differ from the reported power by this fraction.
+_POWER_TOLERANCE = 0.25
+# A new comparison of the two begins after this many kWh.
+_COMPARED_KWH = 1.0
 # A meter that reports the power of one phase is off by a factor of 3. A register that outruns the power by
-# more than this factor, and at more kW than 63 A give, has a wrong unit and says nothing about the limits.
-_WRONG_UNIT_FACTOR, _WRONG_UNIT_KILOWATTS = 4.0, 50.0
+# more than this factor has a wrong unit, and says nothing about the limits.
+_WRONG_UNIT_FACTOR = 4.0
+# That holds only if it also grows faster than this many kW, which is more than 63 A give.
+_WRONG_UNIT_KILOWATTS = 50.0
 # A car may take a while to start. After this many seconds of charging at 0 W, the meter is doubted.
 _STANDSTILL_SECONDS = 180.0
 

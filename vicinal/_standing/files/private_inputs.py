@@ -45,9 +45,10 @@ if TYPE_CHECKING:
 
 _Keys = tuple[str | int, ...]
 _MAX_NESTING = 16
-# The allowed magnitudes of input numbers. Within this range, multiplying or dividing several of them cannot
-# overflow.
-_MIN_MAGNITUDE, _MAX_MAGNITUDE = 1e-30, 1e30
+# The smallest magnitude of an input number other than 0. Dividing by several of them cannot overflow.
+_MIN_MAGNITUDE = 1e-30
+# The largest magnitude of an input number. Multiplying several of them cannot overflow.
+_MAX_MAGNITUDE = 1e30
 _MAX_REPORTED_PROBLEMS = 3
 _FAMILIES = {
     utilities.Quadratic: "quadratic",

@@ -29,9 +29,10 @@ if TYPE_CHECKING:
 _READY_LOG_LINE = {"nats": "Server is ready", "mosquitto": " running"}
 # The text that it logs when it has received a new configuration.
 _RELOADED_LOG_LINE = {"nats": "Reloaded server configuration", "mosquitto": "Reloading config"}
-# Polling intervals in seconds: _POLL_FOLDER for changes to the network's members, and _POLL_LOG for an
-# awaited line in the server's log.
-_POLL_FOLDER, _POLL_LOG = 0.2, 0.01
+# Seconds between two checks for changes to the network's members.
+_POLL_FOLDER = 0.2
+# Seconds between two checks for an awaited line in the server's log.
+_POLL_LOG = 0.01
 
 
 async def serve_network_broker(

@@ -42,9 +42,11 @@ if TYPE_CHECKING:
     from vicinal._standing.files.network import NetworkFile
     from vicinal._standing.member.config import NetworkConfig
 
-# Timeouts in seconds. _CONNECT_TIMEOUT is for connecting to the broker. _REPORT_TIMEOUT is for receiving an
-# agent's retained report of its fallback share (the amount that it may use when a decision fails).
-_CONNECT_TIMEOUT, _REPORT_TIMEOUT = 30.0, 5.0
+# Seconds to wait for a connection to the broker.
+_CONNECT_TIMEOUT = 30.0
+# Seconds to wait for an agent's retained report of its fallback share (the amount that it may use when a
+# decision fails).
+_REPORT_TIMEOUT = 5.0
 
 
 def apply_change(arguments: argparse.Namespace) -> list[str]:

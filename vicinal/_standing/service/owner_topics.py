@@ -19,9 +19,10 @@ if TYPE_CHECKING:
     from vicinal.node._process.connection import ReconnectingConnection
 
 ONLINE, OFFLINE = b"online", b"offline"
-# The agent processes at most one input message every _INPUT_PAUSE seconds. It queues up to _BACKLOG messages,
-# and drops the oldest when the queue is full.
-_INPUT_PAUSE, _BACKLOG = 0.05, 4
+# The agent processes at most one input message in this many seconds.
+_INPUT_PAUSE = 0.05
+# It queues up to this many input messages, and drops the oldest when the queue is full.
+_BACKLOG = 4
 # The device's usage limit is recomputed at least this often, in seconds. This bounds how long the published
 # limit can be wrong after the system clock jumps.
 _CLOCK_CHECK_SECONDS = 1.0
