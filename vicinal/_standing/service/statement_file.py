@@ -191,11 +191,11 @@ def read_statements(paths: Sequence[Path]) -> list[StatementFile]:
     for statement in statements:
         require_same_network(statement, statements[0])
         by_member.setdefault(statement.member, []).append(statement)
-    first, *others = by_member.values()
-    for peer in others:
-        if _covered_numbers(peer) != _covered_numbers(first):
+    base, *others = by_member.values()
+    for group in others:
+        if _covered_numbers(group) != _covered_numbers(base):
             raise UserError(
-                f"{_describe_coverage(peer)}, but {_describe_coverage(first)}; expected the same period from "
+                f"{_describe_coverage(group)}, but {_describe_coverage(base)}; expected the same period from "
                 "every member. Write the statements for the same months, and with the same --timezone"
             )
     return statements
