@@ -14,6 +14,8 @@ import json
 import time
 from typing import TYPE_CHECKING, Any
 
+from vicinal.runner._record.timeline import read_virtual_start
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
@@ -62,8 +64,9 @@ class RunEventLog:
             self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
 
     def log_virtual_fault(self, event: AnyEvent) -> None:
-        """Log a fault injected in virtual time. Its wall-clock duration is logged as 0."""
-        self._log_fault(event, f", at {event.at:g} virtual s")
+        """Log a fault injected in virtual time, on the record's clock. Its duration is logged as 0."""
+        start = read_virtual_start(self._path.parent)
+        self._log_fault(event, f", at {event.at:g} virtual s", None if start is None else start + event.at)
 
     def log_fault(self, event: AnyEvent, at: float | None = None) -> None:
         """Log an injected fault. ``at`` is its Unix time, by default now."""
