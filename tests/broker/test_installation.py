@@ -51,4 +51,5 @@ def test_no_message_or_page_asks_the_package_index_for_vicinal():
         "docs",
     )
     files = [path for folder in folders for kind in ("*.py", "*.md") for path in (ROOT / folder).rglob(kind)]
-    assert [path for path in files if re.search(rb"pip install\s+'?vicinal", path.read_bytes())] == []
+    from_index = re.compile(rb"pip install\s+'?vicinal(?!\S* @ )")  # "vicinal @ URL" asks no index
+    assert [path for path in files if from_index.search(path.read_bytes())] == []

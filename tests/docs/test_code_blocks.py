@@ -61,10 +61,13 @@ def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatc
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("page", GUIDES, ids=names)
-def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeypatch):
+@pytest.mark.vicinal_unchecked
+def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeypatch, caplog):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     for block in blocks(page):
         reader.work_through(block)
+    # Only the guide to these notices provokes one.
+    assert ("not checked: " in caplog.text) == (page.name == "verdicts.md")
     if reader.tests:
         pytest_passes(reader)
 

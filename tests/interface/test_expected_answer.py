@@ -123,13 +123,15 @@ def test_an_invalid_answer_is_refused_before_the_run(run, tmp_path, arguments, c
     assert not list(tmp_path.iterdir())
 
 
-def test_an_agent_that_is_down_for_good_is_named_and_not_judged(run):
+@pytest.mark.vicinal_unchecked
+def test_an_agent_that_is_down_for_good_is_named_and_not_judged(run, caplog):
     crash = {"kind": "crash", "at": 0.1, "agents": ["3"], "down": "forever"}
     overrides = {"faults.event": [crash], "recovery.on_down": "continue", "recovery.grace": 1.0}
     result = run(virtual=True, expected=4 / 3, overrides=overrides)
     assert result.passed
     assert result.not_judged == ["3"]
     assert any(check.reason == "not judged: 3" for check in result.checks)
+    assert "not checked: agents without a result: not judged: 3" in caplog.text
     assert main(["check", result.run_dir]) == 0
 
 

@@ -64,8 +64,11 @@ CHOSEN = [chosen for played, chosen in smallest().items() if played != "multicas
 
 
 @pytest.mark.parametrize(("name", "overrides"), CHOSEN, ids=[name for name, _ in CHOSEN])
-def test_bundled_mechanism_passes_the_conformance_checks(name, overrides):
+@pytest.mark.vicinal_unchecked
+def test_bundled_mechanism_passes_the_conformance_checks(name, overrides, caplog):
     check_scenario(load_scenario(name, overrides), storms=2).raise_if_broken()
+    # The kit lets the first agent lie, and in this network that is an edge without a private input.
+    assert ("not checked: " in caplog.text) == (name == "two-sided-network-15")
 
 
 def test_every_mechanism_has_a_bundled_scenario():

@@ -143,10 +143,13 @@ def test_resolved_network_round_trips(tmp_path):
     assert load_scenario(file).hash == loaded.hash
 
 
-def test_random_faults_change_nothing_and_no_deviation_pays():
+@pytest.mark.vicinal_unchecked
+def test_random_faults_change_nothing(caplog):
     from vicinal.mechanisms.testing import check_scenario
 
     check_scenario(DIAMOND, storms=1).raise_if_broken()
+    # The kit lets the first agent lie. Here that is an edge, so another test tries the players' bids.
+    assert "not checked: no report of ab was changed" in caplog.text
 
 
 @pytest.mark.parametrize(

@@ -271,7 +271,7 @@ def test_a_compose_project_ends_without_the_agent_that_was_killed(scenario, tmp_
     loaded = load_scenario(scenario, ["mechanism.duration=3"])
     with Deployment(write_project(loaded, ComposeOptions(tmp_path / "project"))) as deployment:
         deployment.all_up()
-        while not (deployment.folder("agent-b") / "store" / "lives-began").exists():
+        while not any((deployment.folder("agent-b") / "store").glob("*.lives-began")):
             assert deployment.processes["agent-b"].poll() is None, deployment.err("agent-b")
             time.sleep(0.05)
         deployment.processes["agent-b"].kill()

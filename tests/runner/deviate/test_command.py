@@ -150,7 +150,8 @@ def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
 
 
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
-def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
+@pytest.mark.vicinal_unchecked
+def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, caplog, over):
     """Test that ``vicinal deviate`` does not say whether a lie is profitable if the lie changes no message.
 
     Here agent a01 should falsely claim to need an extra link, but it has no other link within reach.
@@ -172,6 +173,7 @@ def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
     assert "this size changes no report: 1" in said
     assert "no verdict" in said
     assert "honesty is best" not in said
+    assert "not checked: no size of the deviation changed a report" in caplog.text
 
 
 def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):

@@ -75,6 +75,7 @@ def test_the_kit_fails_on_a_declared_word_that_nobody_holds():
     assert (finding.broken, finding.reason[:11]) == (True, "a gains 0.6")
 
 
+@pytest.mark.vicinal_unchecked
 def test_plain_text_is_not_checked(caplog):
     loaded = load(declared.BraessWithText, ROUTES)
     found = vicinal.find_equilibria(loaded)
@@ -97,6 +98,7 @@ def test_an_exception_only_discards_its_candidate():
     assert (found.runs, found.skipped, found.pays) == (2, 1, False)
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_limit_that_leaves_out_a_declared_word_is_not_checked(caplog):
     (found,) = vicinal.search_false_inputs(load(declared.Braess, ROUTES), ["a"], runs=1)
     assert (found.runs, found.exact) == (1, False)
@@ -128,6 +130,7 @@ def test_rounding_at_a_large_bound_is_no_gain():
     assert not check(declared.Pivotal, [6.1, 5.4]).broken
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     post = {"name": rules.TradingPost, "prices": [1.0, 1.0]}
     (found,) = vicinal.search_false_inputs(load(post, [[5.0, 5.0], [9.0, 1.0]]), ["a"])
@@ -137,6 +140,7 @@ def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     assert "not checked: a gains" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
     sides = {"sell": (20.0, 1.0, 2.0), "buy": (12.0,)}
     orders = [{"side": side, "price": x, "owner": "x"} for side, prices in sides.items() for x in prices]
@@ -158,6 +162,7 @@ def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
         (declared.SellerInList, [[False, 2.0], [True, 2.0]]),
     ],
 )
+@pytest.mark.vicinal_unchecked
 def test_a_role_outside_a_record_does_not_count_either(mechanism, inputs, caplog):
     (found,) = vicinal.search_false_inputs(load(mechanism, inputs), ["a"])
     assert (found.pays, found.doubtful_gain) == (False, 1)
@@ -165,6 +170,7 @@ def test_a_role_outside_a_record_does_not_count_either(mechanism, inputs, caplog
     assert "not checked: a gains 1 with" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
     tickets = [{"student": False}] * 2
     assert vicinal.search_false_inputs(load(declared.Discount, tickets))[0].gain == 1
@@ -172,6 +178,7 @@ def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
     assert "not checked: a gains 1 with student = True" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
     arguments = {"utilities": {"a": 3.0, "b": 7.0}, "lockstep": True, "library": "pandas"}
     table = vicinal.compare([("a", "b")], [declared.FirstCannotLie], gain=True, **arguments)
@@ -179,6 +186,7 @@ def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
     assert "not checked: the gain of a, whose" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
     arguments = {"utilities": {"a": 3.0, "b": None}, "lockstep": True, "library": "pandas"}
     assert vicinal.compare([("a", "b")], [declared.NeedsItsSeller], gain=True, **arguments)["gain"][0] == 0
@@ -189,13 +197,16 @@ def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
     assert gap in caplog.text
 
 
-def test_agents_with_only_declared_choices_displace_no_other():
+@pytest.mark.vicinal_unchecked
+def test_agents_with_only_declared_choices_displace_no_other(caplog):
     private = {f"a{k:02}": ["x"] for k in range(12)} | {"last": ["x", "y"]}
     star = [("last", i) for i in private if i != "last"]
     findings = vicinal.search_false_inputs(star, runs=1, mechanism=declared.PrizeForY, private=private)
     assert (findings[0].agent, findings[0].gain) == ("last", 1)
+    assert "not checked: the limit of runs left too few" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_kink_among_several_numbers_is_named(caplog):
     loaded = load(declared.Complements, [{"x": 250.0, "y": 250.0}] * 2)
     found = vicinal.find_equilibria(loaded, ["a"])

@@ -38,12 +38,15 @@ def test_reports_and_welfare_agree_with_the_closed_form(mechanism, values, repor
     assert not caplog.text
 
 
-def test_shorter_steps_settle_best_replies_that_overshoot():
+@pytest.mark.vicinal_unchecked
+def test_shorter_steps_settle_best_replies_that_overshoot(caplog):
     (found,) = find(games.Kelly, [8.0, 1.0], tolerance=1e-4, runs=16)
     assert found.welfare_ratio == pytest.approx((8 * 8 / 9 + 1 / 9) / 8, rel=0.01)
+    assert "not checked: the last search of a, b ended at the limit of 16 runs" in caplog.text
 
 
-def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist():
+@pytest.mark.vicinal_unchecked
+def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist(caplog):
     found = find(textbook.SecondPrice, [10.0, 9.0], starts=2, runs=20, seed=2)
     worst = found[0]
     assert (worst.welfare, worst.allocation, worst.welfare_ratio) == (9, {"a": [0], "b": [1]}, None)
@@ -51,6 +54,7 @@ def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist():
     assert {"a": 10, "b": 9} in [one.reports for one in found]
     assert len({(one.welfare, sum(one.payment.values())) for one in found}) == len(found)
     assert find(textbook.SecondPrice, [10.0, 9.0], starts=2, runs=20, seed=2) == found
+    assert "not checked: the last search of a, b ended at the limit of 20 runs" in caplog.text
 
 
 def test_only_the_named_agents_lie():
@@ -105,7 +109,8 @@ def test_a_list_of_whole_numbers_moves_as_a_whole(caplog):
     assert "not checked: most replies that change several numbers" in caplog.text
 
 
-def test_the_command_can_be_repeated_after_a_failure_and_names_the_honest_agents(tmp_path, capsys):
+@pytest.mark.vicinal_unchecked
+def test_the_command_can_be_repeated_after_a_failure_and_names_the_honest_agents(tmp_path, capsys, caplog):
     scenario = {"topology": {"edges": PAIR}, "environment": {"values": {"a": 10.0, "b": 6.0}}}
     scenario["mechanism"] = {"name": f"{textbook.__name__}:SecondPrice"}
     (tmp_path / "sale.json").write_text(json.dumps(scenario))
@@ -113,6 +118,7 @@ def test_the_command_can_be_repeated_after_a_failure_and_names_the_honest_agents
     assert main([*command, "--set", "environment.values.b=-1.0"]) != 0
     assert main([*command, "--agent", "a", "--runs", "3", "--set", "record.plot=false"]) == 0
     assert "Held to the truth, whether or not a lie would pay: b." in capsys.readouterr().out
+    assert "not checked: the last search of a ended at the limit of 3 runs" in caplog.text
 
 
 def test_flooding_whole_numbers_names_the_remedy():
@@ -120,7 +126,8 @@ def test_flooding_whole_numbers_names_the_remedy():
         next(set_flooding("a", (10,), ["b"], 1))
 
 
-def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys):
+@pytest.mark.vicinal_unchecked
+def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys, caplog):
     values = {"a": [10.0, 10.0, 10.0], "b": [8.0, 8.0, 1.0]}
     scenario = {"topology": {"edges": PAIR}, "environment": {"values": values}}
     scenario["mechanism"] = {"name": f"{textbook.__name__}:FallingBids"}
@@ -132,6 +139,7 @@ def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys):
     # Each bids only for the units that it gets, so the price is 0. The optimum, 30, gives all to a.
     assert found["reports"] == {"a": [10, 10, 0], "b": [8, 0, 0]}
     assert (found["payment"], found["welfare"]) == ({"a": 0, "b": 0}, 28)
+    assert "not checked: the last search of a, b ended at the limit of 20 runs" in caplog.text
     assert (out / "equilibria.png").exists()
     assert main(["plot", str(out), "--format", "svg"]) == 0
     assert "report[1]" in (out / "equilibria.svg").read_text()

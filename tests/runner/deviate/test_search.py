@@ -87,9 +87,11 @@ def test_a_sweep_measures_the_gain_also_of_runs_that_it_has_stored(tmp_path, cap
     assert "the gain of 1 of 1 runs was not measured" in capsys.readouterr().err
 
 
-def test_a_search_without_a_usable_run_says_that_nothing_was_tested(capsys):
+@pytest.mark.vicinal_unchecked
+def test_a_search_without_a_usable_run_says_that_nothing_was_tested(capsys, caplog):
     assert main(["deviate", "convex-street-3", "--search", "--agent", "house", "--quiet"]) == 0
     assert capsys.readouterr().out.startswith("nothing was tested")
+    assert "not checked: no false input was usable" in caplog.text
 
 
 def test_a_household_spends_no_run_on_its_fixed_load():

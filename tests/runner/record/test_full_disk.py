@@ -39,7 +39,9 @@ def test_a_run_on_a_full_disk_is_judged_and_leaves_only_complete_files(tmp_path)
         assert line.startswith(f"{mode} kept the record is incomplete")
         assert f"File too large: '{mode}/result.json'" in line
         left = {path.name for path in (tmp_path / mode).rglob("*") if path.is_file()}
-        assert left == {"meta.json", "resolved.json", "scenario.toml"}
+        clock = {"virtual-clock.json"} if mode == "virtual" else set()
+        assert left == {"meta.json", "resolved.json", "scenario.toml", *clock}
+    assert json.loads((tmp_path / "virtual/virtual-clock.json").read_text())
     assert export.startswith("earlier.csv: cannot be written")
     assert (tmp_path / "earlier.csv").read_text() == "kept"
     assert {path.name for path in tmp_path.iterdir()} == {"earlier.csv", "lockstep", "virtual"}
