@@ -145,6 +145,7 @@ async def test_keyboard_signals_do_not_reach_it(server):
         assert os.getpgid(broker.pid) != os.getpgid(0)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_two_run_side_by_side(server):
     async with EmbeddedBroker([], server) as one, EmbeddedBroker([], server) as two:
         assert one.address != two.address
@@ -179,6 +180,7 @@ async def test_requested_port_taken_at_the_last_moment_is_named(server, monkeypa
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_free_port_taken_at_the_last_moment_is_replaced(server, monkeypatch, scratch):
     with socket.create_server(("127.0.0.1", 0)) as sock:
         find, found = embedded.find_free_port, [sock.getsockname()[1]]
@@ -270,7 +272,6 @@ async def test_server_does_not_survive_its_guard(server, scratch):
     assert list(scratch.iterdir()) == []
 
 
-@pytest.mark.extended("starts real processes")
 async def test_terminated_guard_stops_the_server(server):
     async with EmbeddedBroker([], server) as broker:
         os.kill(broker._started._guard.pid, signal.SIGTERM)
@@ -279,7 +280,6 @@ async def test_terminated_guard_stops_the_server(server):
         assert not runs(broker.pid)
 
 
-@pytest.mark.extended("starts real processes")
 async def test_stubborn_server_is_killed(monkeypatch, scratch, heard_first, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
@@ -297,7 +297,6 @@ async def test_stubborn_server_is_killed(monkeypatch, scratch, heard_first, tmp_
     assert list(scratch.iterdir()) == []
 
 
-@pytest.mark.extended("starts real processes")
 async def test_wait_ended_may_be_abandoned(server):
     async with EmbeddedBroker([], server) as broker:
         waiting = asyncio.create_task(broker.wait_ended())
@@ -329,7 +328,6 @@ async def speaker(address):
         await transport.close()
 
 
-@pytest.mark.extended("starts real processes")
 async def test_broker_moves_its_store_when_it_cannot_be_written(tmp_path, scratch, monkeypatch):
     memory = tmp_path / "memory"
     memory.mkdir()
@@ -353,7 +351,6 @@ async def test_broker_moves_its_store_when_it_cannot_be_written(tmp_path, scratc
     assert {path.name for path in scratch.iterdir()} == {"memory", "limited-server"}
 
 
-@pytest.mark.extended("starts real processes")
 async def test_server_that_cannot_create_a_store_restarts_in_another_directory(
     tmp_path, scratch, monkeypatch
 ):
@@ -374,7 +371,6 @@ async def test_server_that_cannot_create_a_store_restarts_in_another_directory(
         assert list(memory.iterdir()) == []
 
 
-@pytest.mark.extended("starts real processes")
 async def test_store_failure_is_detected_only_from_the_servers_own_log_lines(scratch, tmp_path_factory):
     said = "[ERR] JetStream failed to store a msg on stream 's': no space left on device"
     quoted = (
@@ -418,7 +414,6 @@ async def test_growing_log_keeps_only_its_tail(monkeypatch, scratch, tmp_path_fa
     assert list(scratch.iterdir()) == []
 
 
-@pytest.mark.extended("starts real processes")
 async def test_long_final_output_of_the_server_is_read_completely(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(

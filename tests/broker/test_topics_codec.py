@@ -194,7 +194,6 @@ def test_a_count_out_of_range_is_malformed(at, number):
     assert caught.value.kind == "header"
 
 
-@pytest.mark.extended("tries many random examples")
 @given(st.booleans(), st.lists(st.integers(0, 9), min_size=1, max_size=2))
 def test_retransmitted_messages_round_trip(asks, rounds):
     payloads = [encode(Prefix("r", "a", 0), 0, k, "k", (k, 0.5)) for k in rounds]

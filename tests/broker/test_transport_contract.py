@@ -32,7 +32,7 @@ SAY_A, SAY_B = topics.say(RUN, "a"), topics.say(RUN, "b")
 CONNACK = b"\x20\x02\x00\x00"
 
 
-@pytest.mark.further_cases(core=["gmqtt-nats"])
+@pytest.mark.further_cases(core=["aiomqtt-mosquitto"])
 async def test_payload_arrives_bit_exact(connect):
     a, b = await connect("a"), await connect("b")
     payload = bytes(range(256)) + b"\x00\xff" * 100
@@ -232,7 +232,7 @@ async def test_close_is_safe_twice_and_before_open(connect, make, broker):
     assert not a.lost
 
 
-@pytest.mark.further_cases(core=["gmqtt-nats"])
+@pytest.mark.further_cases(core=["aiomqtt-mosquitto"])
 async def test_error_in_on_message_is_reported_and_ends_the_connection(connect):
     a, b = await connect("a"), await connect("b")
     await b.transport.subscribe([SAY_A])

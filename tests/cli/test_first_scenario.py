@@ -32,7 +32,7 @@ def validator():
     return Draft202012Validator(build_schema())
 
 
-@pytest.mark.further_cases(core=["apex-allocation"])
+@pytest.mark.further_cases(core=["dynamic-game"])
 @pytest.mark.parametrize(
     "name",
     sorted({fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - {"consensus"}),
@@ -138,6 +138,7 @@ def test_the_tolerance_of_gossip_is_in_the_unit_of_its_values(validator):
     assert 1e-3 < result.error <= 10
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_negative_share_is_a_notice_and_a_floor_prevents_it():
     utilities = {name: {"theta": -0.5, "sigma": x} for name, x in [("ann", 9), ("ben", 7), ("cem", 2)]}
     problem = {"utilities": utilities, "capacities": [5], "lockstep": True, "plot": False}

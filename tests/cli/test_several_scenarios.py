@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 
-import pytest
-
 from vicinal._cli import entry_point
 
 OPTIONS = ["--lockstep", "--quiet", "--set", "topology.agents=4", "--set", "record.plot=false"]
@@ -22,7 +20,6 @@ def test_scenarios_run_one_after_another_and_the_worst_exit_code_counts(tmp_path
     assert "no-such-scenario" in said.err
 
 
-@pytest.mark.extended("draws figures")
 def test_a_line_at_the_end_says_how_each_ended(tmp_path, capsys):
     names = ["consensus-set-er-31", "consensus-minimum-ring-100"]
     assert entry_point.main(["run", *names, *OPTIONS, "--out", str(tmp_path / "runs")]) == 0

@@ -25,7 +25,9 @@ def names(page):
     return str(page.relative_to(ROOT))
 
 
-@pytest.mark.further_cases(extended=["docs/mechanisms/consensus.md"])
+@pytest.mark.further_cases(
+    extended=["docs/index.md", "docs/mechanisms/consensus.md", "docs/mechanisms/convex.md"]
+)
 @pytest.mark.parametrize("page", OTHERS, ids=names)
 def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=False)
@@ -35,6 +37,7 @@ def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
         pytest_passes(reader)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_recipes_work_in_a_notebook(tmp_path, monkeypatch):
     # vicinal looks a protocol up in its module, which for the cells of a notebook is `__main__`.
     notebook = ModuleType("__main__")
@@ -120,6 +123,7 @@ def test_an_excerpt_must_match_its_file(tmp_path, monkeypatch):
             compare(text.replace(removed, ""))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_blocks_that_do_not_work_are_found(tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     page = tmp_path / "page.md"

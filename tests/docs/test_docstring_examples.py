@@ -26,6 +26,7 @@ IN_PROCESSES = ["vicinal.agents.launch", "vicinal.runner.testing.assert_same_in_
 MODULE = re.compile(r"```python\n( *# (\w+)\.py\n.*?) *```", re.DOTALL)
 
 
+@pytest.mark.further_cases(core=["vicinal.mechanisms.DirectMechanism"])
 @pytest.mark.parametrize(
     "name",
     [

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import shutil
 
+import pytest
+
 from tests.docs.blocks import DOCS
 from tests.docs.sandbox import Sandbox
 
 
+@pytest.mark.extended("starts another program")
 def test_the_pool_runs_and_its_test_passes(tmp_path, monkeypatch):
     copy = shutil.copytree(DOCS / "examples" / "pool", tmp_path / "pool")
     reader = Sandbox(copy, monkeypatch, runs=True)

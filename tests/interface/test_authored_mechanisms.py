@@ -55,6 +55,7 @@ def deviate(scenario, agent, size, tmp_path, *options):
     return point["held"][agent], point["gains"][agent]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_the_highest_bidder_pays_the_second_price_and_check_detects_another(tmp_path, capsys):
     result = vicinal.run(AUCTION, out=tmp_path / "run", plot=False)
@@ -71,16 +72,19 @@ def test_the_highest_bidder_pays_the_second_price_and_check_detects_another(tmp_
     assert "agent a01 reports payment = 0.0; the replay gives 7.0" in capsys.readouterr().out
 
 
+@pytest.mark.further_cases(core=["virtual"])
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 def test_overbidding_in_a_second_price_auction_loses(over, tmp_path):
     assert deviate(AUCTION, "a02", "2", tmp_path, "--over", over) == (-2.0, -2.0)
 
 
+@pytest.mark.extended("draws figures")
 def test_underbidding_gains_when_agents_pay_their_bids(tmp_path):
     result = run(tmp_path, authored.PayAsBid)
     assert deviate(f"{result.run_dir}/resolved.json", "2", "0.5", tmp_path) == (1.5, 1.5)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_auction_passes_the_conformance_kit():
     report = vicinal.mechanisms.check_scenario(AUCTION, storms=5)
     assert not report.broken, report
@@ -127,6 +131,7 @@ def test_the_errors_of_an_author_are_named(mechanism, options, message, tmp_path
         run(tmp_path, mechanism, **options)
 
 
+@pytest.mark.further_cases(core=["maxmin"])
 @pytest.mark.parametrize("name", plugins.mechanism_names())
 def test_every_bundled_mechanism_declares_an_outcome_that_its_results_fill(name, tmp_path):
     from vicinal.mechanisms.testing import SHAPES, round_number_case
@@ -137,6 +142,7 @@ def test_every_bundled_mechanism_declares_an_outcome_that_its_results_fill(name,
         assert any(row[column] is not None for row in table.rows.values())
 
 
+@pytest.mark.extended("starts another program")
 def test_all_exported_names_exist_and_those_for_agents_import_nothing_heavy():
     assert all(getattr(vicinal.mechanisms, name) is not None for name in vicinal.mechanisms.__all__)
     code = "import sys, tests.interface.authored; "
@@ -180,6 +186,7 @@ def test_a_scenarios_own_class_keeps_its_settings_in_a_comparison(caplog):
     assert not caplog.text
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("entry", [{"name": authored.PostedPrice}, authored.RefusesSeven])
 def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp_path):
     scenario = two_bidders("PostedPrice", price=2.0)
@@ -191,6 +198,7 @@ def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp
         assert caplog.text.count("runs without price = 2") == count
 
 
+@pytest.mark.extended("draws figures")
 def test_efficiency_names_the_users_own_optimum(tmp_path, capsys):
     assert main(["run", AUCTION, "--lockstep", "--out", str(tmp_path / "run")]) == 0
     assert "as good as the mechanism's own optimum()" in " ".join(capsys.readouterr().out.split())

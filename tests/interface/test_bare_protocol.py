@@ -28,6 +28,7 @@ def run(tmp_path, **options):
     return vicinal.run(GRAPH, out=tmp_path / "run", plot=False, **arguments)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize(
     "options",
     [
@@ -47,6 +48,7 @@ def test_the_values_equal_the_matrix_power(options, tmp_path, monkeypatch):
     assert main(["check", result.run_dir]) == 0
 
 
+@pytest.mark.extended("draws figures")
 def test_a_stored_run_can_be_plotted_swept_and_simulated(tmp_path):
     result = run(tmp_path)
     assert main(["plot", result.run_dir, "--what", "x", "--out", str(tmp_path / "x.png")]) == 0

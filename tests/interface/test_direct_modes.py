@@ -38,6 +38,7 @@ def _in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(12))
 def test_lockstep_and_the_virtual_network_agree_on_any_connected_graph(seed):
     helpers = random.Random(seed).sample(list(HELPERS), len(HELPERS))
@@ -45,6 +46,7 @@ def test_lockstep_and_the_virtual_network_agree_on_any_connected_graph(seed):
     run_in_modes(seed, helpers, [{"lockstep": True}, {"virtual": True, **lossy}])
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_processes_agree_with_lockstep(monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))  # a dependency also installs `tests`
@@ -67,6 +69,7 @@ def test_a_number_that_is_not_finite_gives_one_line(field, message, mode):
     assert "\n" not in str(failure.value)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_a_tree_sum_on_a_directed_graph_is_right_or_names_a_one_way_edge(mode):
     refusals = []

@@ -63,6 +63,7 @@ def smallest():
 CHOSEN = [chosen for played, chosen in smallest().items() if played != "multicast"]
 
 
+@pytest.mark.further_cases(core=["apex-allocation-20", "gossip-directed-4", "two-sided-log-15"])
 @pytest.mark.parametrize(("name", "overrides"), CHOSEN, ids=[name for name, _ in CHOSEN])
 @pytest.mark.vicinal_unchecked
 def test_bundled_mechanism_passes_the_conformance_checks(name, overrides, caplog):
@@ -71,6 +72,7 @@ def test_bundled_mechanism_passes_the_conformance_checks(name, overrides, caplog
     assert ("not checked: " in caplog.text) == (name == "two-sided-network-15")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_mechanism_has_a_bundled_scenario():
     classes = {"vicinal.mechanisms:Budgeting", "vicinal.mechanisms:FairSharing"}
     assert set(smallest()) == set(plugins.mechanism_names()) | classes
@@ -82,6 +84,7 @@ def beside(tmp_path):
     return shutil.copytree(OWN, tmp_path / "own") / "road.toml"
 
 
+@pytest.mark.extended("draws figures")
 def test_local_mechanism_has_all_features_of_a_bundled_one(beside, tmp_path, capsys):
     check_scenario(beside, storms=2).raise_if_broken()
     run = str(tmp_path / "run")
@@ -94,6 +97,7 @@ def test_local_mechanism_has_all_features_of_a_bundled_one(beside, tmp_path, cap
     assert "efficiency" in capsys.readouterr().out
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 @pytest.mark.broker
 def test_agent_processes_find_a_local_mechanism(beside, tmp_path):
@@ -184,6 +188,7 @@ def test_an_entry_point_that_fails_to_load_is_named_when_it_is_asked_for(install
         load_scenario("star-9", ["mechanism={name='lottery'}"])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_run_of_an_uninstalled_mechanism_names_it(tmp_path, capsys):
     run = tmp_path / "run"
     assert main(["run", "star-9", "--lockstep", "--quiet", NO_PLOT, "--out", str(run)]) == 0

@@ -18,6 +18,7 @@ from vicinal.interface.section import explicit_setting
 RELEASE = Path(__file__).parent / "1993e9b"
 
 
+@pytest.mark.further_cases(core=["d8d0b335"])
 @pytest.mark.parametrize("release", ["1993e9b", "d8d0b335", "134be277", "5b867e62", "d58e437a"])
 def test_every_released_definition_is_still_importable(release):
     """The records list the definitions whose path has no leading underscore. The released signatures cover
@@ -212,6 +213,7 @@ def test_a_member_renamed_twice_is_overridden_under_any_name(override):
     assert subclass().first() == subclass().second() == subclass().third() == ["base", "override"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_members_that_the_released_manual_names_keep_their_names():
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment
     from vicinal.runner.commands.deviate.play import ExperimentSetup

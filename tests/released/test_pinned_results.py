@@ -39,13 +39,20 @@ def assert_same_outcome(found, pinned, tolerance):
         "apex-allocation-20",
         "apex-budgeting-4",
         "apex-voting-31",
+        "contribution-endless-ring-6",
+        "contribution-ring-5",
         "fair-grid-100",
+        "fair-unequal-3",
         "leaving-er-12",
         "network-abilene-18",
         "network-corn-strategic-5",
         "network-multicast-9",
         "network-nsfnet-24",
         "summary-er-1023",
+        "summary-feeder-1093",
+        "summary-public-63",
+        "summary-tree-1023",
+        "trading-links-1000",
     ]
 )
 @pytest.mark.parametrize("scenario", PINNED["outcomes"])
@@ -57,7 +64,7 @@ def test_a_bundled_scenario_keeps_its_outcome(scenario):
     assert_same_outcome(found, pinned, tolerance)
 
 
-@pytest.mark.further_cases(extended=["vote", "vote-default"])
+@pytest.mark.further_cases(extended=["vote", "vote-default", "assign-spare", "assign-short"])
 @pytest.mark.parametrize("decision", PINNED["decisions"])
 def test_a_decision_keeps_its_winners_for_each_seed(decision):
     assert [compute_decision(decision, seed) for seed in SEEDS] == PINNED["decisions"][decision]
@@ -80,7 +87,14 @@ def test_a_poll_keeps_its_tally_and_winners(poll):
 
 
 @pytest.mark.further_cases(
-    extended=["2pc-send-before-log", "lease-pause-after-check", "push-sum-lost-mass", "flood-ack-clears-all"]
+    core=[
+        "paxos",
+        "lease-with-drift",
+        "flood-in-order",
+        "durable-register",
+        "volatile-register",
+        "paxos-own-value",
+    ]
 )
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("exploration", PINNED["explorations"])
@@ -103,11 +117,13 @@ def test_an_own_protocol_keeps_its_values_in_each_mode(mode):
     assert compute_own_protocol(mode) == PINNED["own protocols"][mode]
 
 
+@pytest.mark.further_cases(extended=["paxos"])
 @pytest.mark.parametrize("exploration", PINNED["holds"])
 def test_an_exploration_with_hold_keeps_its_counts_or_its_shrunk_failure(exploration):
     assert compute_hold(exploration) == PINNED["holds"][exploration]
 
 
+@pytest.mark.further_cases(extended=["network-corn-5"])
 @pytest.mark.parametrize("game", PINNED["gains"])
 def test_the_search_for_lies_loses_no_gain(game):
     found = compute_gains(game)
@@ -116,7 +132,7 @@ def test_the_search_for_lies_loses_no_gain(game):
         assert found[agent] >= gain - ROUNDING
 
 
-@pytest.mark.further_cases(core=["tullock"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("game", PINNED["equilibria"])
 def test_a_game_keeps_its_equilibria(game):
     pinned = [pytest.approx(reports, rel=ROUNDING) for reports in PINNED["equilibria"][game]]

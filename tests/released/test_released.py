@@ -102,7 +102,7 @@ def bind_old_calls(target, parameters):
                     raise TypeError(f"the argument {value} now binds to {name}")
 
 
-@pytest.mark.further_cases(core=["5b867e62", "d58e437a"])
+@pytest.mark.further_cases(core=["d58e437a"])
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("file", sorted(HERE.glob("*/signatures.json")), ids=lambda path: path.parent.name)
 def test_released_calls_still_bind(file):
@@ -165,7 +165,7 @@ def test_a_sweep_plays_only_its_missing_runs_with_its_own_defaults(sweep):
         assert entry["row"]["hash"] == load_scenario("star-9", overrides, entry["seed"]).hash
 
 
-@pytest.mark.further_cases(core=["232908d"])
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_sweep_is_found_again_after_its_bundled_scenario_is_reworded(sweep):
     plan = json.loads((sweep / "sweep.json").read_text())
     named = {key: plan[key] for key in ("version", "scenario", "modules", "overrides", "mode")}
@@ -177,7 +177,7 @@ def test_a_sweep_is_found_again_after_its_bundled_scenario_is_reworded(sweep):
     assert (directory / "cells.jsonl").read_text().count("\n") == 2 * len(plan["seeds"])
 
 
-@pytest.mark.further_cases(core=["232908d-True"])
+@pytest.mark.further_cases(core=["232908d-False"])
 @pytest.mark.parametrize("bundled", [True, False])
 def test_a_sweep_accepts_new_comments_and_refuses_new_values(sweep, bundled):
     if not bundled:  # simulate a user's scenario file, whose text at the time of the sweep is unknown

@@ -115,6 +115,7 @@ def test_every_mechanism_can_be_given_a_graph_and_a_table(mechanism):
     assert set(loaded.nodes.values()) == set(graph)
 
 
+@pytest.mark.extended("draws figures")
 def test_custom_mechanism_has_the_features_of_bundled_ones(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for name in ("levelling.py", "levelling_agent.py"):
@@ -165,6 +166,7 @@ def test_unknown_argument_suggests_the_nearest_name():
         vicinal.run("star-9", capacites=[3.0])
 
 
+@pytest.mark.extended("starts another program")
 def test_error_is_not_chained_to_the_event_loops_exception(tmp_path):
     code = "import vicinal; vicinal.run('star-9', capacities=['much'], lockstep=True)"
     done = subprocess.run(

@@ -49,6 +49,7 @@ def kernel(tmp_path, monkeypatch):
             process.kill()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp_path):
     process, client = kernel

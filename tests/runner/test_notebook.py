@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).parents[2]
 NOTEBOOK = json.loads((ROOT / "docs" / "notebook.ipynb").read_text("utf-8"))
 
@@ -41,6 +43,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.extended("starts another program")
 def test_the_notebook_runs(tmp_path: Path) -> None:
     cells = ["".join(cell["source"]) for cell in NOTEBOOK["cells"] if cell["cell_type"] == "code"]
     done = subprocess.run(

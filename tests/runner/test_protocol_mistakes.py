@@ -120,6 +120,7 @@ def test_a_protocol_functions_mistake_is_located(tmp_path, mode, protocol, culpr
     assert error.endswith(place_of_mistake(culprit))
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_mistake_is_located_in_processes(tmp_path, user_module):
     module = user_module(inspect.getsource(forgets_say))

@@ -39,6 +39,7 @@ def test_a_sound_protocol_passes_despite_a_crash_and_returns_its_result(user_mod
     assert not Path("runs").exists()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_the_first_round_and_agent_that_differ_are_named(user_module):
     module = user_module("""
@@ -70,6 +71,7 @@ def test_a_different_result_is_shown_with_the_notice_that_explains_it(user_modul
         assert_same_in_all_modes(PAIR, protocol=module.protocol, **QUICK)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_relative_file_fails_only_in_processes(user_module):
     module = user_module("""
@@ -83,6 +85,7 @@ def test_a_relative_file_fails_only_in_processes(user_module):
         assert_same_in_all_modes(PAIR, protocol=module.protocol, **QUICK)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_protocol_that_fails_in_every_mode_does_not_pass(user_module):
     module = user_module("def protocol(config): yield Say(1 / 0)")

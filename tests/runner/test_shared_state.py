@@ -151,6 +151,7 @@ def test_async_agents_get_the_notice(user_module, notices_of):
     assert any("CALLS" in notice for notice in notices_of(mechanism=mechanism, virtual=True))
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_host_names_shared_state_and_the_launch_a_changed_constant(write_protocol, notices_of):
     module = write_protocol("CALLS = []\nSTEP = 0.1", "CALLS.append(STEP)")

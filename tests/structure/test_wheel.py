@@ -47,6 +47,7 @@ def test_the_wheel_holds_the_licences_of_its_own_and_its_vendored_code(wheel):
     assert sorted(names) == ["LICENSE", "uPlot.LICENSE.txt"]
 
 
+@pytest.mark.extended("starts another program")
 def test_installed_wheel_runs_binary_tree_31_outside_the_checkout(wheel, tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path / "site")

@@ -367,6 +367,7 @@ def sections(draw: st.DrawFn) -> dict[str, Any]:
     }
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(
     max_examples=60,
     deadline=None,

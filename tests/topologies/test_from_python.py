@@ -67,6 +67,7 @@ def test_a_dict_of_sections_and_a_scenario_are_one():
     )
 
 
+@pytest.mark.further_cases(extended=["fair-unequal-3"])
 @pytest.mark.parametrize(
     "name", [name for name, _, _ in bundled() if not name.endswith(("1000", "1023", "1093"))]
 )
@@ -89,6 +90,7 @@ def test_all_table_formats_give_the_same_scenario(table):
     assert scenario_from_arguments(RING, utilities=table, capacities=[8.0]).utilities == WANTED
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_polars_frame_gives_the_same_scenario():
     polars = pytest.importorskip("polars")
     assert (

@@ -151,6 +151,7 @@ def test_a_topology_with_its_own_seed_keeps_it() -> None:
     assert one.utilities != two.utilities
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=50, deadline=None)
 @given(st.integers(3, 40), st.integers(0, 2**32), st.data())
 def test_random_trees_are_trees_and_directed_rings_strongly_connected(

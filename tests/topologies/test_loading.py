@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 import numpy as np
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -17,8 +18,6 @@ from vicinal.topologies import bundled, load_scenario
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
-
-    import pytest
 
 
 def test_importing_the_package_loads_neither_networkx_nor_pydantic() -> None:
@@ -68,6 +67,7 @@ def test_a_parameter_of_zero_is_not_taken_for_a_missing_one() -> None:
     assert {u["sigma"][0] for u in scenario.utilities.values()} == {0.0}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_bundled_scenario_loads_has_a_title_and_a_header() -> None:
     names = [name for name, _, _ in bundled()]
     assert names == sorted(names)
@@ -223,6 +223,7 @@ def scenarios(draw: st.DrawFn) -> dict[str, Any]:
     }
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(
     max_examples=60,
     deadline=None,

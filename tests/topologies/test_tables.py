@@ -40,6 +40,7 @@ def save(frame, folder, rng):
     return frame, folder / "t.csv", folder / "t.xlsx"
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(10))
 def test_order_and_dialect_change_nothing(seed, tmp_path):
     rng = random.Random(seed)
@@ -152,6 +153,7 @@ def test_headers_of_two_rows(head, tmp_path):
     assert preference_files.read_preference_file(tmp_path / "t.csv").table == (("a", (1, 2)), ("b", (3, 4)))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
     pd.DataFrame({"agent": IDS, "x": [1, "=1+1", 3]}).to_excel(tmp_path / "t.xlsx")
     with pytest.raises(ScenarioError, match="formula in C3 has no result"):
@@ -203,6 +205,7 @@ def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     assert all("expected" in error for error in errors)
 
 
+@pytest.mark.further_cases(core=[".toi"])
 @pytest.mark.parametrize("suffix", [*preference_files.RANKING_FORMATS, preference_files.CATEGORY_SUFFIX])
 def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     head = "# NUMBER ALTERNATIVES: 3\n# NUMBER CATEGORIES: 2\n# ALTERNATIVE NAME 1: a\n"

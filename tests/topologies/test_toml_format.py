@@ -3,6 +3,7 @@
 import tomllib
 from datetime import timedelta, timezone
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.text(), VALUES, st.sampled_from([0, 100]))
 @example("\x7f", {"": [{"a.b": "\x7f"}, []], "c": {}}, 0)
 def test_a_written_value_reads_back_unchanged(key, value, width):

@@ -117,6 +117,7 @@ def test_a_voter_keeps_few_bytes_per_alternative_and_round():
     assert used[100] - used[20] < 12 * (2 * 200 * 40)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_sweep_reports_the_largest_certificate(tmp_path):
     options = {"overrides": {"topology.agents": 3, "mechanism.rounds": 5}, "lockstep": True}
     table = vicinal.sweep("apex-voting-31", seeds=[1], out=tmp_path / "sweep", **options)
@@ -124,7 +125,7 @@ def test_a_sweep_reports_the_largest_certificate(tmp_path):
     assert table["certificate"].tolist() == [max(result.bounds.values())]
 
 
-@pytest.mark.further_cases(core=["apex-voting-31-3"])
+@pytest.mark.further_cases(core=["apex-allocation-20-3"])
 @pytest.mark.parametrize("every", [1, 3, 10])
 @pytest.mark.parametrize("name", ["apex-voting-31", "apex-allocation-20"])
 def test_the_record_from_arrays_is_that_from_messages(name, every, tmp_path):

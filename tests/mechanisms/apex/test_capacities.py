@@ -49,6 +49,7 @@ def best_total(weights, places):
     return square[linear_sum_assignment(square, maximize=True)].sum()
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(6))
 def test_items_with_places_get_the_first_optimum_and_exact_losses(seed):
     rng = np.random.default_rng(seed)
@@ -68,7 +69,7 @@ def test_items_with_places_get_the_first_optimum_and_exact_losses(seed):
         places, best = places - fewer[lowest], best - row[lowest]
 
 
-@pytest.mark.further_cases(core=["0"])
+@pytest.mark.further_cases(core=["12"])
 @pytest.mark.parametrize("seed", range(16))
 def test_agents_stepped_together_give_the_same_messages_measurements_and_results(seed):
     rng = np.random.default_rng(seed)
@@ -97,7 +98,6 @@ def test_only_known_rules_are_vectorised(name):
     )
 
 
-@pytest.mark.further_cases(core=["mentees.csv --capacity 2-expected0"])
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -124,6 +124,7 @@ def test_a_forbidden_pair_keeps_the_column_for_staying_unmatched(decide, capsys)
     assert float(first[header.index("chance.(unmatched)")]) == 0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_the_highest_total_assigns_more_than_400_agents(decide):
     scores = np.random.default_rng(0).integers(0, 50, (420, 3))
     Path("many.csv").write_text(

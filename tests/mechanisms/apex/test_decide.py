@@ -42,7 +42,7 @@ def load(command):
     return decide_command.build_scenario(_build_parser().parse_args(["decide", *command.split()]))
 
 
-@pytest.mark.further_cases(core=["vote old.soc-expected0"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("command", "expected"),
     [
@@ -107,6 +107,7 @@ def test_mistakes_are_named(command, message, capsys):
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_repeated_columns_give_the_first_optimum_and_exact_losses():
     rng, orders = np.random.default_rng(0), np.array(list(itertools.permutations(range(6))))
     for _ in range(100):
@@ -158,7 +159,7 @@ def test_hold_keeps_a_bid_that_wins_the_favourite():
     assert set(run.results["a00"]["bids"]) == {2 * UNIT}
 
 
-@pytest.mark.further_cases(core=["--sheet=May-Soup"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("option", "winner"), [("", "Tea"), ("--sheet=May", "Soup")])
 def test_a_workbook_gives_the_winner_of_the_chosen_sheet(option, winner, capsys):
     with pd.ExcelWriter("t.xlsx") as book:

@@ -53,7 +53,7 @@ def verdicts(result):
     return {law.name: law.verdict for law in result.checks}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["items-scores2-mechanism2"])
 @pytest.mark.parametrize(
     ("kind", "scores", "mechanism"),
     [
@@ -94,7 +94,7 @@ def test_ties_by_id_fail_equal_treatment(monkeypatch, request):
     assert verdicts(judged(*play("items", [[9, 2, 1]] * 3, cap=0.5)))["equal-treatment"] == "fail"
 
 
-@pytest.mark.further_cases(core=["mechanism0-pass"])
+@pytest.mark.further_cases(core=["mechanism3-fail"])
 @pytest.mark.parametrize(
     ("mechanism", "verdict"),
     [
@@ -160,7 +160,7 @@ def test_agents_without_conflict_get_their_favourites(kind, scores, environment,
     assert result.passed
 
 
-@pytest.mark.further_cases(core=["alternatives"])
+@pytest.mark.further_cases(core=["partners"])
 @pytest.mark.parametrize("kind", NAMES)
 def test_an_altered_field_is_named(kind):
     loaded, run = play(kind, SCORES[kind], rounds=8, budget=3.0)

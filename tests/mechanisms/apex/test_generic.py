@@ -116,6 +116,7 @@ def test_reviewer_example_respects_loads_and_conflicts(tmp_path):
     assert main(["check", str(result.run_dir)]) == 0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_sweep_accepts_an_outcome_column_named_like_a_metric(tmp_path):
     options = ["--set", "mechanism.rounds=10", "--seeds", "0-0", "--jobs", "1", "--lockstep", "--quiet"]
     assert main(["sweep", BUDGETING, *options, "--set", "record.plot=false", "--out", str(tmp_path)]) == 0
@@ -170,7 +171,7 @@ def test_a_common_outcome_is_drawn_once(tmp_path):
     assert [bar.vertices[1, 1] for bar in axes.collections[0].get_paths()] == result.allocation["a00"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["apex-budgeting-4"])
 @pytest.mark.parametrize("name", [BUDGETING, "fair-unequal-3"])
 def test_classes_of_vicinal_run_in_the_standard_images(name, tmp_path):
     assert main(["compose", name, "--out", str(tmp_path / "project")]) == 0

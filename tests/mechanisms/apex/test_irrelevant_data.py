@@ -97,7 +97,7 @@ def suggested_options(notes):
     return next(note for note in notes if "to keep this reading: " in note).partition("reading: ")[2]
 
 
-@pytest.mark.further_cases(core=["marks"])
+@pytest.mark.further_cases(core=["numbers"])
 @pytest.mark.parametrize("kind", POLLS)
 def test_irrelevant_columns_rows_and_titles_change_nothing(kind, tmp_path):
     for seed in range(15):

@@ -57,6 +57,7 @@ def test_sampled_assignments_follow_the_lottery_probabilities():
     assert np.abs(counts - chances).max() < 0.01
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_two_pairs_bid_what_the_closed_form_says():
     """Test that bids in a symmetric two-by-two matching converge to their closed-form equilibrium.
 

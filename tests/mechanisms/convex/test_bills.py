@@ -76,7 +76,7 @@ def test_a_schedule_that_needs_waste_fails_the_check():
     assert "the battery of battery cannot follow" in result.verdict
 
 
-@pytest.mark.further_cases(core=["agents0-prices0-admm"])
+@pytest.mark.further_cases(core=["agents0-prices0-newton"])
 @both_rules
 @pytest.mark.parametrize(
     ("agents", "prices"),
@@ -104,6 +104,7 @@ def test_an_idle_device_changes_no_bill():
     )
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_endowments_decide_who_is_paid_for_unused_rights():
     agents = {"car": VEHICLE, "empty": IDLE, "van": VEHICLE}
     assert totals(share_cable(agents))["empty"] == pytest.approx(-1.2)
@@ -156,6 +157,7 @@ def test_bad_input_is_named(key, value, message):
         run(STREET, {key: value})
 
 
+@pytest.mark.further_cases(core=['topology.generator = "ring"'])
 @pytest.mark.parametrize(
     "topology", ["", 'topology.generator = "ring"', 'topology = { generator = "star", agents = 3 }']
 )

@@ -46,7 +46,7 @@ def test_street_example_has_the_known_answer_also_on_a_lossy_network(rule):
     assert (faulty.restarts, faulty.allocation, faulty.taxes) == (1, result.allocation, result.taxes)
 
 
-@pytest.mark.further_cases(core=["0-newton"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @both_rules
 @pytest.mark.parametrize("seed", range(4))
 def test_random_instances_match_cvxpy(rule, seed):
@@ -83,7 +83,7 @@ def test_infeasible_run_exits_with_1(capsys):
     assert "the problem is infeasible" in capsys.readouterr().err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["overrides1-5.1-admm"])
 @both_rules
 @pytest.mark.parametrize(
     ("overrides", "cost"),
@@ -106,7 +106,7 @@ def test_corner_cases(rule, overrides, cost):
     assert result.cost == pytest.approx(cost, abs=1e-4)
 
 
-@pytest.mark.further_cases(core=["overrides0"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     "overrides", [{"stopping.max_rounds": 2}, {"stopping.tolerance": 1e-30}, {UPPER: 1e300}]
 )
@@ -140,12 +140,14 @@ def test_admm_adapts_its_penalty_to_a_large_fixed_load():
     assert result.cost == pytest.approx(5.1 + 0.6 * base, rel=2e-6)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_equal_agents_get_equal_schedules():
     car = {"device": "vehicle", "energy": 9, "power": 7}
     result = run(STREET, {CAR: car, VAN: car})
     assert result.allocation["car"] == pytest.approx(result.allocation["van"])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_piecewise_linear_cost_sets_the_price_of_energy():
     agents = {
         "plant": {"device": "generator", "high": 9, "points": [[0, 0], [2, 2], [9, 23]]},
@@ -180,7 +182,7 @@ def kiln(periods, hours, need, cones):
     return use, cp.tv(use) + cp.sum_squares(use - need) + 5, [use <= 6, hours * cp.sum(use) >= need]
 
 
-@pytest.mark.further_cases(core=["False-newton"])
+@pytest.mark.further_cases(core=["True-admm"])
 @pytest.mark.parametrize(("cones", "rule"), [(False, "newton"), (True, "admm")])
 def test_models_are_compiled_and_choose_the_rule(cones, rule, tmp_path):
     first, second = kiln(3, 1.0, 4.0, cones), kiln(3, 1.0, 7.0, cones)

@@ -9,6 +9,7 @@ from vicinal._cli.entry_point import main
 from vicinal.runner.errors import UserError
 
 
+@pytest.mark.extended("draws figures")
 @both_rules
 def test_the_figure_shows_uses_prices_and_convergence(rule):
     loads, prices, convergence = run(STREET, {"mechanism.prices": rule}).plot().axes
@@ -18,6 +19,7 @@ def test_the_figure_shows_uses_prices_and_convergence(rule):
     assert errors[-1] <= 1e-6 < errors[0]
 
 
+@pytest.mark.extended("draws figures")
 def test_every_limit_can_be_drawn(tmp_path):
     environment = instances.fleet(8, 6, room=4.0)
     environment["limits"] |= {f"plug/{i}": {"agents": [i], "upper": 5} for i in environment["agents"]}
@@ -32,6 +34,7 @@ def test_every_limit_can_be_drawn(tmp_path):
         result.plot(what="loads:transfomer")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_compare_runs_both_rules_on_a_table_of_devices():
     devices = {0: {"device": "generator", "high": 9, "quadratic": 1}, 1: {"device": "load", "power": 7}}
     rules = {rule: {"name": "clearing", "prices": rule} for rule in ("newton", "admm")}
@@ -46,12 +49,14 @@ def test_show_lists_the_devices(capsys):
     assert "car  device vehicle  power" in capsys.readouterr().out
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_agent_keeps_its_colour_in_all_charts():
     result = run(STREET, {"environment.limits.plug": {"agents": ["van"], "upper": 20}})
     all_three, van = result.plot(what=["loads:transformer", "loads:plug"]).axes
     assert van.patches[0].get_facecolor() == all_three.patches[2].get_facecolor()
 
 
+@pytest.mark.extended("draws figures")
 def test_deviate_keeps_its_numbers_whole_in_a_narrow_terminal(capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "66")
     assert main(["deviate", STREET, "--agent", "van", "--strategy", "overstate", "--size", "1.5"]) == 0

@@ -31,6 +31,7 @@ def trace(loaded, *, together=True):
     return lockstep.run_block(block_of(loaded.game().parts("test"), protocol), observe).results, rounds
 
 
+@pytest.mark.further_cases(core=["overflow"])
 @pytest.mark.parametrize(
     ("source", "overrides"),
     [
@@ -46,6 +47,7 @@ def test_agents_stepped_together_send_the_bits_of_separate_agents(source, overri
     assert trace(loaded) == trace(loaded, together=False)
 
 
+@pytest.mark.extended("starts another program")
 def test_processes_give_the_bits_of_lockstep_whatever_the_number_of_blas_threads():
     environment = instances.feeder(2, 36, room=3.0)
     with threadpool_limits(2):
@@ -59,6 +61,7 @@ def test_processes_give_the_bits_of_lockstep_whatever_the_number_of_blas_threads
     )
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_steps_do_not_grow_with_the_number_of_agents():
     environment, steps = instances.fleet(8), []
     for copies in (1, 5):
@@ -117,6 +120,7 @@ def test_an_agent_rejects_a_schedule_that_the_root_wrongly_calls_optimal(monkeyp
     assert "is not its best at the final prices" in result.stalled
 
 
+@pytest.mark.further_cases(core=["opposed-inequalities-newton"])
 @both_rules
 @pytest.mark.parametrize(
     "device",
@@ -142,6 +146,7 @@ def test_prices_are_fixed_up_to_a_constant_if_capacity_equals_need():
     assert np.diff(prices) == pytest.approx([0.2, -0.1], abs=1e-4)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_watts_take_the_same_steps_as_kilowatts():
     environment = instances.feeder(5, 6, room=2.0)
     first, second = (run(instances.scenario(instances.in_units(environment, k, 1))) for k in (1, 1e3))

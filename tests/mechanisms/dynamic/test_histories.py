@@ -42,6 +42,7 @@ def load_pair(environment, **settings):
     return load_scenario("contribution-ring-5", tables | {"mechanism": {"name": "dynamic-game", **settings}})
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("delta", [0.9, 1.0])
 def test_the_reputation_game_has_its_closed_form(delta):
     loaded = load_pair(REPUTATION | {"delta": delta}, refine=1)
@@ -61,6 +62,7 @@ def test_the_reputation_game_fails_on_the_grid_alone():
     assert result.gain == pytest.approx(largest_gain(policy_of(loaded)))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("game", [THREE_COSTS, pytest.param(FOUR_STAGES, marks=pytest.mark.slow)])
 def test_contribution_games_meet_the_tolerance(game):
     loaded = load_pair(game)
@@ -68,6 +70,7 @@ def test_contribution_games_meet_the_tolerance(game):
     assert largest_gain(policy_of(loaded)) <= 1e-6
 
 
+@pytest.mark.further_cases(core=["2-True"])
 @pytest.mark.parametrize(("agents", "moving"), [(2, True), (3, False)])
 def test_random_games_are_solved_and_altered_tables_are_rejected(agents, moving):
     game, settings = sample_game(1, agents, moving=moving), terms(stages=2)

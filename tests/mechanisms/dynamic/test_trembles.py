@@ -5,11 +5,14 @@ It must find equilibria in a game that has none when such actions leave beliefs 
 
 from dataclasses import replace
 
+import pytest
+
 from tests.mechanisms.dynamic.games import sample_game, terms
 from vicinal.mechanisms.dynamic._protocol import reachable_beliefs
 from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_game_refused_under_keep_is_solved_at_every_grid_point():
     game = sample_game(8)
     kept, solved = (

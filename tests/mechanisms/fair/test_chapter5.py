@@ -40,6 +40,7 @@ def test_all_claims_match_except_the_known_differences(played):
     assert sorted(path.name for path in out.glob("*.png")) == [f"figure-{n}.png" for n in (16, 17, 18)]
 
 
+@pytest.mark.extended("draws figures")
 def test_verdicts_come_from_the_record(played, capsys):
     _, out = played
     data = json.loads((out / points_file()).read_text())

@@ -50,6 +50,7 @@ def welfare(setting, counts, shares):
     return sum(n * (v - setting.eps * v * v) for n, v in zip(counts, worth, strict=True)) - cost
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(setting=drawn(), data=st.data())
 def test_no_solver_finds_a_fairer_allocation(setting, data):
@@ -73,6 +74,7 @@ def test_no_solver_finds_a_fairer_allocation(setting, data):
             assert -found.fun <= welfare(setting, counts, shares) + 1e-7 * max(1.0, abs(found.fun))
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(setting=drawn(kinds=st.just(2)), agents=st.integers(1, 8), data=st.data())
 def test_gain_from_truth_equals_the_planners_loss_from_a_misreport(setting, agents, data):
@@ -116,6 +118,7 @@ def test_gain_from_truth_equals_the_planners_loss_from_a_misreport(setting, agen
     )
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(setting=drawn(kinds=st.just(2)), agents=st.integers(1, 12), strict=st.booleans())
 def test_no_report_pays_better_than_the_truth(setting, agents, strict):
@@ -130,6 +133,7 @@ def test_no_report_pays_better_than_the_truth(setting, agents, strict):
             assert honest >= -1e-9
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_maximum_fairness_matches_the_closed_form_for_linear_valuations():
     assert f"{largest_truthful_eps(LINEAR, 50):.4f}" == "14.2857"
     for agents, low, high in itertools.product((2, 7, 50), (0.3, 0.75), (1.0, 4.0)):
@@ -139,6 +143,7 @@ def test_maximum_fairness_matches_the_closed_form_for_linear_valuations():
     assert find_untruthful_case(LINEAR.with_fairness(14.29), 50) is not None
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_fairness_is_unbounded_with_a_minimum():
     assert largest_truthful_eps(GRID, 100) is None
     assert fair_shares_by_type(GRID.with_fairness(0.1999), (90, 10)) == (0.1, 0.1)

@@ -218,7 +218,7 @@ def test_erdos_renyi_graph_of_31_reaches_the_promised_accuracy():
     check(graph, thesis(graph, 0), rules(tolerance=1e-6))
 
 
-@pytest.mark.further_cases(core=["one-way ring with chords-0.001"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("tolerance", [1e-3, 1e-6])
 @pytest.mark.parametrize("name", ["one-way ring with chords", "random directed"])
 def test_directed_graphs_reach_the_promised_accuracy(name, tolerance):

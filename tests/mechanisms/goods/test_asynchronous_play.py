@@ -228,6 +228,7 @@ def lossy(loss, longest):
     return fate
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_resuming_a_whole_run_from_a_snapshot_repeats_its_messages():
     graph = GRAPHS["tree"]
     given = parts(graph, thesis(graph, 1), rules(len(graph), 1e-2))

@@ -40,7 +40,6 @@ def test_utilities_in_question_do_interact():
     assert not build(Setting("public", GRAPHS["er"], 3, False).utilities.spec("n00")).separable
 
 
-@pytest.mark.further_cases(core=["public-tree-1"])
 def test_outcome_is_the_formulas_of_the_spec(setting):
     for seed in range(3):
         messages = setting.random(seed)

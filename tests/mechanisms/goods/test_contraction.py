@@ -306,6 +306,7 @@ def test_proof_is_the_procedure_of_the_spec(graph, eta):
     assert delta == pytest.approx(expected_delta, rel=1e-10)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=25, derandomize=True)
 @given(
     graph=st.builds(random_graph, n=st.integers(3, 12), seed=st.integers(0, 999), directed=st.booleans()),
@@ -350,7 +351,6 @@ def own_ranges(graph, seed=0):
     return {i: (float(a[k]), float(a[k])) for k, i in enumerate(sorted(graph))}
 
 
-@pytest.mark.further_cases(core=["tuned-tree"])
 @pytest.mark.parametrize("name", GRAPHS)
 @pytest.mark.parametrize("mode", ["tuned", "eta", "proof", "explicit"])
 def test_everybody_agrees_on_the_same_bits_and_on_the_true_bound(name, mode):

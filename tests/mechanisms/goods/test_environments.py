@@ -93,6 +93,7 @@ def test_the_private_optimum_is_that_of_a_convex_solver(mix, k, seed):
     assert got.welfare >= -start.fun - 1e-12 * abs(start.fun)
 
 
+@pytest.mark.further_cases(core=["0-quadratics-1"])
 @pytest.mark.parametrize(("mix", "k"), instances())
 @pytest.mark.parametrize("seed", range(5))
 def test_the_private_optimum_meets_its_conditions_to_rounding(mix, k, seed):
@@ -154,6 +155,7 @@ def test_the_private_optimum_is_found_for_any_capacity(seed, k, capacities, mix)
     assert (np.abs(x.sum(axis=0) - c) <= 1e-10 * size).all()
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_order_of_agents_does_not_change_a_bit():
     utilities = drawn("all", 2, 4)
     turned = dict(reversed(utilities.items()))

@@ -64,7 +64,7 @@ def test_a_battery_has_bounds_of_its_own_and_the_others_keep_theirs():
     assert law(found, "negative share") is None
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["4-summary"])
 @pytest.mark.parametrize("mechanism", bounded_trees.PROTOCOLS)
 @pytest.mark.parametrize("seed", [1, 4])
 def test_random_trees_come_to_the_constrained_optimum(seed, mechanism):
@@ -74,7 +74,7 @@ def test_random_trees_come_to_the_constrained_optimum(seed, mechanism):
     assert free >= 1
 
 
-@pytest.mark.further_cases(core=["1"])
+@pytest.mark.further_cases(core=["2"])
 @pytest.mark.parametrize("seed", range(4))
 def test_the_constrained_optimum_is_that_of_a_convex_program(seed):
     pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")

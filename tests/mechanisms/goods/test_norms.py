@@ -309,7 +309,6 @@ def test_private_block_norm_needs_a_condition_number_below_n_minus_1(graph, low,
             assert eps == 0.0
 
 
-@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, a=ranges, eps=st.floats(1e-6, 0.4), factor=st.floats(1.0, 5.0))
 def test_private_block_row_is_the_spec_s_for_a_large_delta(graph, a, eps, factor):

@@ -32,6 +32,7 @@ SLOW = 'mechanism={parameters="explicit", xi=0.9999, delta=3.0}'
 MIXED = ("utilities.curvature={uniform=[0.41, 2.4]}", 'topology={generator="ring", agents=3}')
 
 
+@pytest.mark.further_cases(core=["binary-tree-31-overrides0"])
 @pytest.mark.parametrize(
     ("name", "overrides"),
     [
@@ -150,7 +151,7 @@ def test_vicinal_run_unguaranteed_runs_without_a_guarantee(tmp_path, capsys):
 # The spectral radius ------------------------------------------------------------------------------------
 
 
-@pytest.mark.further_cases(core=["1-er-public"])
+@pytest.mark.further_cases(core=["1-one-way ring with chords-public"])
 @pytest.mark.parametrize("kind", ["private", "public"])
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("goods", [1, 2])

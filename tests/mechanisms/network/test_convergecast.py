@@ -184,6 +184,7 @@ def test_convergecast_sends_less_data_on_a_crowded_link(tmp_path, mechanism):
 numbers = st.floats(-1e12, 1e12, allow_nan=False)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=40)
 @given(st.lists(st.tuples(numbers, numbers), min_size=2, max_size=9), st.integers(0, 10**6))
 def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):

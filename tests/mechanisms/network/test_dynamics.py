@@ -61,7 +61,7 @@ def convergence_round(contracts, optimum, dynamics, tolerance, rounds):
     return late[-1] + 1 if late else 0
 
 
-@pytest.mark.further_cases(core=["fast-corn"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("rule", ["fast", "padr"])
 def test_dynamics_converge_to_the_optimum(kind, rule):
@@ -70,7 +70,7 @@ def test_dynamics_converge_to_the_optimum(kind, rule):
     assert convergence_round(contracts, optimum, PriceDynamics(rule), 1e-6, 400) < 400
 
 
-@pytest.mark.further_cases(core=["corn"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", ["corn", "line", "five"])
 def test_proved_step_converges_monotonically_to_the_optimum(kind):
     contracts = getattr(instances, kind)()
@@ -138,7 +138,7 @@ def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
 
 # The thesis assumes (A4) that at least two agents use every link at the optimum. These are the first seeds
 # that generate such a network.
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["11"])
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
 def test_fast_dynamics_converge_on_random_networks(seed):
     contracts = instances.random_unicast(seed)

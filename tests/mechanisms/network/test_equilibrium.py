@@ -168,7 +168,7 @@ def test_regret_falls_over_the_iterations():
     assert worst[2] <= 1e-6
 
 
-@pytest.mark.further_cases(core=["0.5-1.0"])
+@pytest.mark.further_cases(core=["1.5-1.0"])
 @pytest.mark.parametrize("damping", [1.0, 0.3])
 @pytest.mark.parametrize("scale", [0.5, 1.5])
 def test_strategic_best_responses_do_not_converge(scale, damping):
@@ -220,6 +220,7 @@ def test_naive_transients_exceed_the_capacity_until_projected():
     )
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_round_of_play_is_feasible_for_all_mechanisms():
     for kind in ("corn", "line", "tree", "five", "local_goods"):
         contracts = getattr(instances, kind)()

@@ -59,7 +59,7 @@ def test_restored_fallback_makes_the_same_decisions():
         assert one.calm == two.calm
 
 
-@pytest.mark.further_cases(core=["corn"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", KINDS)
 def test_fallback_is_unused_while_fast_dynamics_make_progress(kind):
     contracts, rule = getattr(instances, kind)(), PriceRuleFallback()

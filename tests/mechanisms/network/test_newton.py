@@ -126,7 +126,7 @@ def test_random_networks_are_settled_in_twenty_moves(seed):
 INNER = (4, 6, 11, 12, 16, 19, 21, 22, 23, 24, 38, 41, 42, 47, 48, 49, 51, 56, 57)
 
 
-@pytest.mark.further_cases(core=["6"])
+@pytest.mark.further_cases(core=["11"])
 @pytest.mark.parametrize("seed", INNER)
 def test_random_linear_constraints_with_groups_are_settled_in_twenty_moves(seed):
     contracts = instances.random_linear(seed)
@@ -179,7 +179,7 @@ def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result(name):
         assert abs(result.allocation - optimum.allocation[i]) <= tolerance
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["network-microgrid-7"])
 @pytest.mark.parametrize("name", ["network-nsfnet-24", "network-microgrid-7"])
 def test_agent_resumed_from_a_snapshot_follows_the_same_path(name):
     chosen = [NEWTON, "stopping.max_rounds=7", "stopping.tolerance=1e-14"]

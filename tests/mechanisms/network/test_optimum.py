@@ -71,7 +71,6 @@ def test_planner_matches_clarabel_for_every_utility_family(family):
         assert abs(gain) <= against_clarabel.MAX_EXCESS
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_planner_does_not_cycle_on_a_saturating_utility():
     one = LinkConstraint("l0", 10.0, dict.fromkeys(("a0", "a1", "a2"), 1.0))
     two = LinkConstraint("l1", 2.0, dict.fromkeys(("a0", "a2"), 1.0))

@@ -168,7 +168,7 @@ def test_state_loss_restarts_all_agents_within_the_capacities():
     assert ledger.over == 0
 
 
-@pytest.mark.further_cases(core=["network-corn-5"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
     scenario = loaded(name, *TWELVE)
@@ -202,6 +202,7 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
         assert resumed.results == ended.results
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_members_and_relays_receive_a_links_messages():
     scenario = loaded("network-abilene-18", "stopping.max_rounds=3")
     carriers = {}

@@ -33,7 +33,7 @@ def responders(contracts, dynamics=STRATEGIC):
     return {i: create_taker(c, dynamics) for i, c in contracts.items()}
 
 
-@pytest.mark.further_cases(core=["network-corn-5"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["network-corn-5", "network-multicast-9", "network-microgrid-7"])
 def test_agents_respond_as_in_sequential_play_bit_for_bit(name):
     chosen = ["mechanism.prices=strategic", "mechanism.start=1.2", "stopping.max_rounds=9"]

@@ -114,6 +114,7 @@ def test_observed_stopping_ends_sooner_and_reports_no_certificate(tmp_path):
     assert later.passed
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_unbalanced_taxes_fail_the_guarantee_and_are_marked(tmp_path):
     result = played(tmp_path, "network-corn-5", "record.every=0", virtual=True)
     assert result.passed
@@ -128,6 +129,7 @@ def test_unbalanced_taxes_fail_the_guarantee_and_are_marked(tmp_path):
         assert line.strip().startswith(mark)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_weak_balance_is_broken_by_a_deficit_alone(tmp_path):
     result = played(tmp_path, "network-corn-5", "mechanism.balance=weak", "record.every=0", virtual=True)
     assert result.passed
@@ -135,6 +137,7 @@ def test_weak_balance_is_broken_by_a_deficit_alone(tmp_path):
     assert result.imbalance == 0.0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_table_shows_outcome_and_guarantees(tmp_path):
     result = played(tmp_path, "network-corn-5", virtual=True)
     text = io.StringIO()
@@ -155,6 +158,7 @@ def test_processes_over_a_broker_match_the_virtual_run_bit_for_bit(tmp_path):
         assert getattr(real, fact) == getattr(virtual, fact), fact
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_exact_result_passes_although_rounding_prevents_a_certificate(tmp_path):
     # Agents b and d each get half of link m. Their utilities are so flat there that nearby shares give the
     # same utility in float64. The two agents therefore cannot prove that their shares are accurate.

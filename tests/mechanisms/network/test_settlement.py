@@ -69,6 +69,7 @@ def test_strongly_balanced_taxes_sum_to_zero_up_to_rounding(name):
     assert kinds.count("settlement") == depth
 
 
+@pytest.mark.further_cases(core=["network-corn-5-stopping.max_rounds=1"])
 @pytest.mark.parametrize(
     ("name", "override"),
     [
@@ -88,7 +89,6 @@ def test_taxes_balance_with_other_rules_and_after_an_early_stop(name, override):
     assert imbalance(run_settlement(name, override)[1]) <= 1e-11
 
 
-@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", BUNDLED)
 def test_allocations_and_taxes_follow_from_the_last_quotes(name):
     contracts, results, _ = run_settlement(name)

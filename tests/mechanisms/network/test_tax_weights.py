@@ -49,7 +49,7 @@ def test_bundled_networks_have_the_equilibrium_that_they_claim(name):
     assert precheck.find_precheck_problem(load_scenario(name)) is None
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["overrides2-mechanism.eta: is 50.0-film-2"])
 @pytest.mark.parametrize(
     ("overrides", "named", "agent"),
     [
@@ -98,6 +98,7 @@ def test_largest_eta_scales_with_the_root_of_the_money_unit():
     assert largest(1.0) / largest(1e4) == pytest.approx(1e2, rel=0.1)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_everywhere_balance_refuses_an_eta_that_breaks_individual_rationality():
     said = refused("network-wireless-8", "mechanism.eta=10.0")
     assert "mechanism.eta: is 10.0, with which agent t3 loses 7.22 by taking part in the equilibrium" in said
@@ -151,7 +152,7 @@ def test_run_without_an_equilibrium_fails_its_guarantee_and_is_marked(tmp_path, 
         assert line.strip().startswith("✗")
 
 
-@pytest.mark.further_cases(core=["network-corn-5"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 def test_regret_after_an_early_stop_is_explained_by_the_distance(tmp_path, name):
     chosen = ("stopping.tolerance=0.3", "record.every=0")

@@ -70,12 +70,14 @@ def test_corners(tmp_path, name, players, expected):
     assert not verify_run_directory(tmp_path / "r").failed
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_route_whose_cost_equals_its_value_is_handled(tmp_path):
     sellers = [seller(8), seller(10, form="linear") | {"edge": "bc"}] * 2
     result = trade(tmp_path / "r", [*map(buyer, (10, 2, 9, 8)), *sellers], NETWORK)
     assert amounts(result) == pytest.approx([0] * 8, abs=1e-6)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_bids_in_turn_stay_converged(tmp_path):
     result = trade(tmp_path / "r", [buyer(1)] + [buyer(0.66)] * 9 + [seller(0.72)] * 2, dynamics="sequential")
     assert amounts(result) == pytest.approx([0.71142498] + [0.04761361] * 9 + [0.56997372] * 2, abs=1e-6)
@@ -90,6 +92,7 @@ def test_price_takers_follow_the_merit_order(tmp_path, name):
     assert amounts(pair) == pytest.approx([3, 3], abs=5e-6)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", VARIANTS)
 def test_capacities_in_any_unit_give_mutual_best_responses(tmp_path, name):
     payoffs = [
@@ -124,12 +127,14 @@ def assert_all_stalled(out, reason="no progress"):
     assert reason in why
 
 
+@pytest.mark.further_cases(core=["more1"])
 @pytest.mark.parametrize("more", [{}, {"name": GOSSIP, "sums": "tree"}])
 def test_cycling_bids_stall(tmp_path, more):
     trade(tmp_path / "r", [buyer(5), seller(5, 10), seller(2)], dynamics="sequential", **more)
     assert_all_stalled(tmp_path / "r")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_stuck_edge_prices_stall(tmp_path, monkeypatch):
     monkeypatch.setattr(IncrementalPricing, "update_price", lambda self, excess: None)
     trade(tmp_path / "r", [buyer(1), seller(1), seller(1)], NETWORK)
@@ -151,6 +156,7 @@ def test_the_search_stalls_if_no_price_clears(excess):
     assert search.price > 0.0
 
 
+@pytest.mark.further_cases(core=["proportional"])
 @pytest.mark.parametrize("name", VARIANTS)
 def test_check_detects_altered_results(tmp_path, name):
     trade(tmp_path / "r", [buyer(1), seller(1), seller(1)], name)
@@ -158,6 +164,7 @@ def test_check_detects_altered_results(tmp_path, name):
     assert undetected_alterations(tmp_path / "r", fields=["role", "allocation", "tax", "regret", *own]) == []
 
 
+@pytest.mark.further_cases(core=["proportional-bid0-laws0"])
 @pytest.mark.parametrize(
     ("name", "bid", "laws"),
     [

@@ -30,6 +30,7 @@ LOG = "two-sided-log-15"
 SOLVED = 1e-6
 
 
+@pytest.mark.further_cases(core=["3-strategic"])
 @pytest.mark.parametrize("answers", ["strategic", "price-taking"])
 @pytest.mark.parametrize("seed", [3, 4, 6])
 def test_prices_and_amounts_are_those_of_a_convex_program(answers, seed):
@@ -66,6 +67,7 @@ def test_the_worst_ratio_is_that_of_the_program_on_a_grid():
     assert worst_welfare_ratio(2) <= grid.min() < worst_welfare_ratio(2) + 1e-5
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=60)
 @given(
     st.lists(st.tuples(st.floats(0.5, 3), st.floats(0.5, 2)), min_size=1, max_size=6),
@@ -86,6 +88,7 @@ def test_in_equilibrium_no_bid_of_anybody_pays_more(consumers, suppliers, power)
             assert payoff_of_bid(side, float(other), others) <= honest + 1e-9 * nash.price
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=60)
 @given(
     st.lists(st.tuples(st.floats(0.5, 3), st.floats(0.5, 2)), min_size=1, max_size=6),
@@ -111,6 +114,7 @@ def _players(consumers, suppliers, power):
     return MarketPlayers.from_game(Game({"power": power}, own, None))
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=200)
 @given(st.floats(1e-12, 1.0), st.floats(0.2, 5.0))
 def test_roots_are_exact_to_the_last_bits(x, power):
@@ -235,6 +239,7 @@ def test_resolved_scenario_round_trips(tmp_path):
     assert load_scenario(path).hash == loaded.hash
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_market_result_is_unchanged_by_network_faults():
     loaded = load_scenario(LOG, ["faults.loss=0.2", "faults.delay=[0.0, 0.1]"])
     reports, _ = run_virtual(loaded.parts("test"), 0, faults=loaded.spec.faults)

@@ -52,6 +52,7 @@ def test_on_a_path_the_equilibrium_is_the_one_of_the_closed_form(tmp_path):
     assert found.ratio == pytest.approx(0.881534882, abs=1e-8)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_nobody_gains_by_other_bids_on_the_diamond():
     found = play(DIAMOND)
     assert found.passed
@@ -60,6 +61,7 @@ def test_nobody_gains_by_other_bids_on_the_diamond():
     assert 0.588727 <= found.ratio <= 1.0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_planner_agrees_with_a_convex_program():
     import cvxpy as cp
 
@@ -91,6 +93,7 @@ def test_the_planner_agrees_with_a_convex_program():
 ARCS = {"ab": ("a", "b"), "bd": ("b", "d"), "ac": ("a", "c"), "cd": ("c", "d"), "bc": ("b", "c")}
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=50)
 @given(
     st.lists(st.floats(0, 2), min_size=5, max_size=5), st.lists(st.floats(0.05, 1.5), min_size=5, max_size=5)
@@ -152,6 +155,7 @@ def test_random_faults_change_nothing(caplog):
     assert "not checked: no report of ab was changed" in caplog.text
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("gone", "without"),
     [

@@ -186,6 +186,7 @@ def own_utility(net, i, m):
     return utility
 
 
+@pytest.mark.further_cases(core=["quadratics-plain"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [quadratics, log_coshes, forms])
 def test_best_response_is_where_the_gradient_vanishes_and_the_hessian_is_negative_definite(variant, family):
@@ -212,6 +213,7 @@ def test_best_response_is_where_the_gradient_vanishes_and_the_hessian_is_negativ
         assert np.linalg.eigvalsh(np.array(hessian) / (4 * step**2)).max() < -1e-4
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [quadratics, log_coshes])
 def test_no_deviation_of_six_hundred_pays_at_equilibrium_or_against_any_messages(variant, family):
@@ -232,6 +234,7 @@ def test_no_deviation_of_six_hundred_pays_at_equilibrium_or_against_any_messages
                 assert utility((best + deviation).ravel()) <= most + slack
 
 
+@pytest.mark.further_cases(core=["quadratics-plain"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [quadratics, log_coshes, forms])
 def test_equilibrium_in_closed_form_is_a_fixed_point_efficient_and_balanced(variant, family):
@@ -349,6 +352,7 @@ def row_norms(net, kappa, at=None):
     }
 
 
+@pytest.mark.further_cases(core=["1.0-plain"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("kappa", [1.0, 1.05, 1.5])
 def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
@@ -378,6 +382,7 @@ def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
             assert got[i, row] == pytest.approx(1 / kappa, rel=1e-12)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("seed", range(4))
 def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
@@ -390,6 +395,7 @@ def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
         assert max(row_norms(net, 1.0, at).values()) <= 1 + 1e-6
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [log_coshes, forms])
 def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, family):
@@ -426,6 +432,7 @@ def distance(net, m, other):
     )
 
 
+@pytest.mark.further_cases(core=["forms-weighted"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [quadratics, log_coshes, forms])
 def test_residuals_bound_the_error_of_the_allocation_and_never_grow(variant, family):
@@ -453,6 +460,7 @@ def test_residuals_bound_the_error_of_the_allocation_and_never_grow(variant, fam
             before, m = residual, reply
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(seed=st.integers(0, 10_000), n=st.integers(3, 12), variant=st.sampled_from(VARIANTS))
 def test_weights_sum_to_one_and_the_norm_adds_up_along_the_tree(seed, n, variant):

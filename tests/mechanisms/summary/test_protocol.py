@@ -128,6 +128,7 @@ def check(graph, contract, family=quadratic, seed=0):
 GRAPHS = {"tree": tree(15), "er": erdos_renyi(12, 0.3, 0), "ring": ring(9), "random": random_tree(14, 3)}
 
 
+@pytest.mark.further_cases(core=["anchored-tree"])
 @pytest.mark.parametrize("graph", GRAPHS)
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_every_variant_meets_its_tolerance(variant, graph):
@@ -135,6 +136,7 @@ def test_every_variant_meets_its_tolerance(variant, graph):
         check(GRAPHS[graph], rules(variant, tolerance=tolerance), seed=seed)
 
 
+@pytest.mark.further_cases(core=["anchored-quadratic"])
 @pytest.mark.parametrize("family", [quadratic, log_cosh, form])
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_several_goods_and_other_utilities_meet_the_tolerance(variant, family):
@@ -152,6 +154,7 @@ def test_goods_of_separable_quadratics_are_exact_after_diameter_plus_one_rounds_
     assert one.play_rounds == one.diameter + 3 + 2 * depth
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_one_utility_that_is_not_separable_makes_all_agents_treat_goods_together():
     graph, contract = GRAPHS["tree"], rules(goods=2)
     mixed = parts(graph, contract, quadratic, 1)
@@ -165,6 +168,7 @@ def test_one_utility_that_is_not_separable_makes_all_agents_treat_goods_together
         np.testing.assert_allclose(result.allocation, best.allocation[i], rtol=0, atol=1e-6 * 12 / 15)
 
 
+@pytest.mark.further_cases(core=["anchored"])
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_prices_are_the_optimums_and_taxes_sum_to_zero(variant):
     all_parts = parts(GRAPHS["tree"], rules(variant, tolerance=1e-10), seed=3)
@@ -175,6 +179,7 @@ def test_prices_are_the_optimums_and_taxes_sum_to_zero(variant):
     assert abs(math.fsum(taxes)) <= 1e-8 * math.fsum(map(abs, taxes))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
     contract = rules(parameters="eta", tolerance=1e-3, eta=4.0)
     one, other = (check(GRAPHS["er"], contract, seed=seed).results["n00"] for seed in (1, 2))
@@ -184,6 +189,7 @@ def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
     assert one.parameters["L"] == pytest.approx((4 - 1 / 4) / (4 + 1 / 4))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_contraction_of_the_run_is_at_most_what_is_certified():
     """Test that a run with non-quadratic (log-cosh) utilities converges at least as fast as guaranteed.
 
@@ -205,6 +211,7 @@ def test_contraction_of_the_run_is_at_most_what_is_certified():
     assert all(b <= a * (1 + 1e-9) for a, b in pairwise(residuals) if a > 1e-8)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_all_agents_leave_in_the_same_round_and_order_of_stepping_changes_no_bit():
     graph = GRAPHS["er"]
     all_parts = parts(graph, rules(), log_cosh, 1)
@@ -217,6 +224,7 @@ def test_all_agents_leave_in_the_same_round_and_order_of_stepping_changes_no_bit
         assert {i: repr(r) for i, r in log.results.items()} == {i: repr(r) for i, r in one.results.items()}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_work_and_message_size_per_agent_do_not_grow_with_the_network():
     """An agent with three neighbours sends about equally long messages on trees of 15 and 511 agents."""
     longest = {}
@@ -245,6 +253,7 @@ def test_max_rounds_stops_all_agents_unconverged():
     assert {(r.play_rounds, r.satisfied) for r in got.results.values()} == {(4, False)}
 
 
+@pytest.mark.further_cases(core=["weighted"])
 @pytest.mark.parametrize("variant", ["anchored", "weighted"])
 def test_resuming_from_any_snapshot_repeats_its_message_and_result(variant):
     graph = GRAPHS["tree"]
@@ -322,6 +331,7 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
 # Asynchronous mode --------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("graph", "variant", "family"),
     [("tree", "anchored", log_cosh), ("er", "public", quadratic), ("random", "weighted", quadratic)],
@@ -349,6 +359,7 @@ def test_asynchronous_allocation_meets_the_tolerance_and_all_stop_together(graph
     assert set(net.rejected) <= {"duplicate", "overtaken"}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_resuming_an_asynchronous_run_from_a_snapshot_repeats_its_messages():
     graph = GRAPHS["tree"]
     given, listens = parts(graph, rules(tolerance=1e-3), log_cosh, 1), hears(graph)
@@ -368,6 +379,7 @@ def test_asynchronous_mode_refuses_averaging_dynamics():
         run_summary_agent_async(part)
 
 
+@pytest.mark.further_cases(core=["anchored-k-period"])
 @pytest.mark.parametrize(
     "dynamics", ["exponential", {"dynamics": "k-period", "k": 3}], ids=["exponential", "k-period"]
 )

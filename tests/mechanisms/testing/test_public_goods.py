@@ -39,6 +39,7 @@ def private(hears, utilities):
     return {i: PrivateGoods(routes[i], hears[i], u, c[: u.goods], 0.95, delta) for i, u in utilities.items()}
 
 
+@pytest.mark.further_cases(core=["one-way-quadratic"])
 @pytest.mark.parametrize("utilities", UTILITIES)
 @pytest.mark.parametrize("graph", GRAPHS)
 def test_public_goods_pass_all_checks(graph, utilities):
@@ -48,6 +49,7 @@ def test_public_goods_pass_all_checks(graph, utilities):
     check_mechanism(public, hears, drawn, Common(goods)).raise_if_broken()
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("utilities", ["bent", "woven"])
 @pytest.mark.parametrize("graph", ["tree", "one-way"])
 def test_private_goods_pass_all_checks_for_any_utilities(graph, utilities):
@@ -56,6 +58,7 @@ def test_private_goods_pass_all_checks_for_any_utilities(graph, utilities):
     check_mechanism(private, hears, drawn, Shares([5.0, -3.0])).raise_if_broken()
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_fifth_term_is_what_anchors_the_public_response():
     """Test that the checks detect a public-goods tax that lacks its quadratic penalty on the agent's demand
     (the fifth term). The payoff stays concave, but ``best_response`` no longer maximises it.

@@ -2,9 +2,12 @@
 
 from dataclasses import replace
 
+import pytest
+
 import vicinal
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_large_error_fails_although_it_has_no_guarantee(tmp_path):
     result = vicinal.run(
         "trading-links-10",

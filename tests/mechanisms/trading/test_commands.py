@@ -58,6 +58,7 @@ def deviate(tmp_path, *more):
     return lie["held"]["a4"], lie["gains"]["a4"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("rho", "gain"), [(-10, 0.5 - 0.490786), (-1, 0.5 - 0.449490), (0, 0.1), (0.5, 1 / 6), (0.99, 1 / 6)]
 )
@@ -71,6 +72,7 @@ def test_misreporting_needs_does_not_pay_under_maxmin(tmp_path):
     assert deviate(tmp_path, "--set", "mechanism={name='maxmin'}") == (0.0, 0.0)
 
 
+@pytest.mark.extended("draws figures")
 def test_process_run_is_checked_again_from_its_record(tmp_path):
     out = tmp_path / "run"
     few = ["--set", "environment.draw={agents=4,links=3,each=[1,2]}", "--set", "stopping.tolerance=1e-4"]

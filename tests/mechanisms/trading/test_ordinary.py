@@ -28,6 +28,7 @@ def solve(out, links, needs, name="trading-post", *, hosted=False, virtual=False
     return run(plain, lockstep=not virtual, virtual=virtual, plot=False, out=out)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("problem", "how", "expected", "welfare"),
     [
@@ -56,6 +57,7 @@ def test_closed_forms_hold_in_every_unit(tmp_path, problem, how, expected, welfa
     assert result.welfare == pytest.approx(welfare, rel=1e-5)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(9))
 def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     rng, rho = np.random.default_rng(seed), (0.0, -2.0, 0.5)[seed % 3]
@@ -80,6 +82,7 @@ def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     assert fair.passed
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkeypatch):
     step = PredictedDemandPriceRule.next_price
 
@@ -99,6 +102,7 @@ def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkey
     assert ended.results["a2"].allocation == pytest.approx([9.0], rel=1e-5)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_long_plateau_is_no_stall(tmp_path):
     result = solve(tmp_path / "run", {"l1": 1.0, "l2": 1.00004}, {"a1": ["l1", "l2"], "a2": ["l1", "l2"]})
     assert 512 < result.play_rounds < 1000
@@ -124,6 +128,7 @@ def test_check_detects_every_altered_field(tmp_path, name):
     assert undetected_alterations(tmp_path / "run") == []
 
 
+@pytest.mark.further_cases(core=["trading-post-missing-efficiency"])
 @pytest.mark.parametrize(
     ("name", "number", "law"),
     [
@@ -143,6 +148,7 @@ def test_every_check_fails_beyond_its_limit(tmp_path, name, number, law):
     assert [line.name for line in family.checks(result) if line.verdict == "fail"] == [law]
 
 
+@pytest.mark.further_cases(core=["a1-trading-links-10", "l1-maxmin-links-10"])
 @pytest.mark.parametrize("name", ["trading-links-10", "maxmin-links-10"])
 @pytest.mark.parametrize("leaver", ["a1", "l1"])
 def test_check_passes_when_a_link_or_an_agent_is_left_alone(tmp_path, name, leaver):

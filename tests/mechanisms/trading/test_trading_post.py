@@ -107,6 +107,7 @@ def test_beta_that_would_not_fit_is_replaced_by_a_token():
 offers = st.builds(LinkOffer, st.floats(0.1, 10.0), st.floats(1e-6, 2.0) | st.just(0.0))
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.lists(offers, min_size=1, max_size=4), st.floats(0.05, 11.0))
 def test_best_response_spends_the_budget_and_is_optimal(every, power):
     links = {f"l{k}": offer for k, offer in enumerate(every)}
@@ -144,6 +145,7 @@ TABLE = [
 ]
 
 
+@pytest.mark.further_cases(core=["line3--10.0-how0-16"])
 @pytest.mark.parametrize(("name", "rho", "how", "expected"), TABLE)
 def test_round_counts_match_the_pinned_values(tmp_path, name, rho, how, expected):
     loaded = scenario(tmp_path, name, rho, environment={"opening": 7}, **{"response": "price", **how})
@@ -153,6 +155,7 @@ def test_round_counts_match_the_pinned_values(tmp_path, name, rho, how, expected
     assert all(result.satisfied for result in ended.results.values())
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("name", "rho", "most_rounds"), [("plaut5x7", 0.5, 50), ("rand10x8", 0.9, 20)])
 def test_momentum_is_fast_where_price_responses_take_hundreds_of_rounds(tmp_path, name, rho, most_rounds):
     loaded = scenario(tmp_path, name, rho, response="momentum", environment={"opening": 7})
@@ -160,6 +163,7 @@ def test_momentum_is_fast_where_price_responses_take_hundreds_of_rounds(tmp_path
     assert first_within(rounds, optimum.optimal_bandwidths(loaded.game(), rho), 1e-6) <= most_rounds
 
 
+@pytest.mark.further_cases(core=["slack3-price", "private-best"])
 @pytest.mark.parametrize("response", ["price", "curvature", "momentum", "best"])
 @pytest.mark.parametrize("name", ["slack3", "private", "rand10x8"])
 def test_all_stop_at_an_exact_equilibrium_with_free_links(tmp_path, name, response):
@@ -204,6 +208,7 @@ def test_the_value_of_the_dual_program_never_rises_with_curvature(tmp_path):
         prices = {j: rule.next_price(prices[j], 0.0, wanted[j]) for j, rule in rules.items() if wanted[j]}
 
 
+@pytest.mark.further_cases(core=["-1.0-slack3"])
 @pytest.mark.parametrize("name", ["slack3", "wide3", "private"])
 @pytest.mark.parametrize("rho", [-1.0, 0.0, 0.5])
 def test_prices_are_the_multipliers_of_the_convex_program(tmp_path, name, rho):
@@ -214,6 +219,7 @@ def test_prices_are_the_multipliers_of_the_convex_program(tmp_path, name, rho):
     assert prices == pytest.approx(multipliers, rel=1e-6, abs=1e-9)
 
 
+@pytest.mark.further_cases(core=["price"])
 @pytest.mark.parametrize("response", ["price", "curvature", "momentum", "best"])
 def test_prices_may_span_forty_decades(tmp_path, response):
     loaded = scenario(tmp_path, "rand10x8", -50.0, response=response, tolerance=1e-4, rounds=200)
@@ -223,6 +229,7 @@ def test_prices_may_span_forty_decades(tmp_path, response):
     assert all(result.satisfied for result in ended.results.values())
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_links_held_by_agents_give_the_same_game(tmp_path):
     apart, _ = play(scenario(tmp_path, "rand10x8", 0.0))
     hosted, _ = play(scenario(tmp_path, "rand10x8", 0.0, environment={"hosted": True}))

@@ -38,6 +38,7 @@ def lockstep_runs(tmp_path_factory):
     }
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @every_kind
 def test_lost_messages_and_a_crash_during_the_payments_change_no_bit(kind, lockstep_runs):
     calm = vicinal.run(SCENARIOS[kind], virtual=True, plot=False)
@@ -49,6 +50,7 @@ def test_lost_messages_and_a_crash_during_the_payments_change_no_bit(kind, locks
     assert read_outcome(faulty) == read_outcome(calm) == read_outcome(lockstep_runs[kind])
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 async def test_a_process_killed_during_the_payments_recovers_with_the_same_bits(
     monkeypatch, tmp_path, lockstep_runs
@@ -68,6 +70,7 @@ async def test_a_process_killed_during_the_payments_recovers_with_the_same_bits(
     assert read_outcome(result) == read_outcome(expected)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @every_kind
 def test_check_compares_the_taxes_with_central_solves(kind, lockstep_runs):
     report = verify_run_directory(Path(lockstep_runs[kind].run_dir))
@@ -83,6 +86,7 @@ def plain_checks(result):
     return {check.name: (check.verdict, check.reason) for check in list_plain_checks(result)}
 
 
+@pytest.mark.extended("needs a long shared run")
 def test_a_comparison_of_some_taxes_gives_their_count(monkeypatch, lockstep_runs):
     assert plain_checks(lockstep_runs["goods"])["vcg-payoffs"][1] == "the taxes are the central VCG taxes"
     monkeypatch.setattr("vicinal.mechanisms.vcg._plugin._QUICK_CHECK_SIZE", 10)
@@ -90,6 +94,7 @@ def test_a_comparison_of_some_taxes_gives_their_count(monkeypatch, lockstep_runs
     assert plain_checks(result)["vcg-payoffs"][1] == "the taxes of 3 of 5 agents are the central VCG taxes"
 
 
+@pytest.mark.extended("needs a long shared run")
 def test_a_failed_central_solve_is_unchecked_and_fails_nothing(monkeypatch, lockstep_runs):
     plugin = type(lockstep_runs["goods"].family)
     solve = plugin.solve_welfare_without
@@ -104,6 +109,7 @@ def test_a_failed_central_solve_is_unchecked_and_fails_nothing(monkeypatch, lock
     assert main(["check", result.run_dir]) == 0
 
 
+@pytest.mark.further_cases(core=["public"])
 @every_kind
 def test_check_finds_money_that_was_moved_between_two_agents(kind):
     folder = Path(vicinal.run(SCENARIOS[kind], lockstep=True, plot=False).run_dir)
@@ -114,6 +120,7 @@ def test_check_finds_money_that_was_moved_between_two_agents(kind):
     assert verify_run_directory(folder).failed == ("vcg-payoffs",)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("scenario", "sentence"),
     [

@@ -47,7 +47,7 @@ def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
     assert len(rounds) == 1
 
 
-@pytest.mark.further_cases(core=["ratio-counters"])
+@pytest.mark.further_cases(core=["flow-counters"])
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 @pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
 def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
@@ -55,6 +55,7 @@ def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
     assert all(abs(x - 3.5e6) <= 1e-6 for (x,) in result.values.values())
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 def test_the_relative_tolerance_suffices_at_the_round_limit(tmp_path, rule):
     enough = solve(
@@ -116,7 +117,7 @@ def test_check_detects_every_altered_field(tmp_path, primitive, more):
     assert undetected_alterations(tmp_path / "run") == []
 
 
-@pytest.mark.further_cases(core=["windows"])
+@pytest.mark.further_cases(core=["counters"])
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 def test_the_default_tolerance_holds_under_simulated_faults(rule):
     overrides = [

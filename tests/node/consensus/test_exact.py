@@ -134,6 +134,7 @@ def test_set_flooding_ends_in_d_rounds_and_sends_a_value_at_most_twice_per_link(
         assert any(len(got) < len(x) for got in lockstep.run(short, hears(graph)).results.values())
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(4))
 def test_asynchronous_set_flooding_survives_message_and_state_loss_and_stops(seed):
     graph = random_graph(9, seed, directed=False)

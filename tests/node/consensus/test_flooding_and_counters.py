@@ -360,6 +360,7 @@ def test_play_with_counters_repeats_its_message_from_every_snapshot(played):
     check_first_say(factories, log)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_play_with_counters_ends_the_same_if_it_was_killed(played):
     """An agent that resumes from a snapshot gets the same result as an uninterrupted agent."""
     check_resumed_run(*played)

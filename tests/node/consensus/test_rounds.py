@@ -86,6 +86,7 @@ def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
     assert abs(mean / expected - 1) <= 0.05 or low <= expected <= high, (mean, low, high)
 
 
+@pytest.mark.further_cases(core=["minimum-0.0-tree"])
 @pytest.mark.parametrize("graph", ["tree", "er", "path", "random"])
 @pytest.mark.parametrize("loss", [0.0, 0.3, 0.6])
 @pytest.mark.parametrize("primitive", BY_NUMPY)

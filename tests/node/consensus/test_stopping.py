@@ -49,6 +49,7 @@ def at(script, k):
     return script[min(k, len(script) - 1)]
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph, factor):
@@ -91,7 +92,7 @@ def test_a_window_shorter_than_the_diameter_breaks_the_guarantee():
     assert "n0" not in net.left
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["1-ratio-er"])
 @pytest.mark.parametrize("graph", ["tree", "er"])
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 @pytest.mark.parametrize("factor", [1, 2])

@@ -32,6 +32,7 @@ def surveys():
     return [(graph, surveyed(graph)) for graph in (random_graph(*case) for case in RANDOM)]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_more_than_a_hundred_random_graphs_of_both_kinds(surveys):
     assert len(surveys) >= 100
     assert len({tuple(graph.edges) for graph, _ in surveys}) > 90

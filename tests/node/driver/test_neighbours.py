@@ -84,7 +84,7 @@ def assert_equals_lockstep_of_what_is_left(net, make=long):
 # Continuing without a neighbour
 
 
-@pytest.mark.further_cases(core=["1"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(3))
 def test_the_others_go_on_without_one_that_died(seed):
     net = network(seed=seed)
@@ -107,6 +107,7 @@ def test_agents_configured_to_wait_keep_waiting_for_a_lost_neighbour():
     assert net.agents["b"].waiting_for() == ("c",)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_others_go_on_at_once_without_one_that_leaves_even_if_they_would_wait():
     net = Network(parts_of(RING, contract=SET, private=VALUES), long)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -119,6 +120,7 @@ def test_the_others_go_on_at_once_without_one_that_leaves_even_if_they_would_wai
     assert net.agents["b"].neighbours.absent == {"c": "has left permanently"}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_partitioned_graph_ends_with_a_result_per_component():
     path = RING[:-1]
     net = network(path)
@@ -180,6 +182,7 @@ def slowly(part, resume=None):
     return (yield from protocol_of(part))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_link_on_which_nothing_passes_in_one_direction_is_not_used_in_either():
     dead = {"link": [{"links": [["a", "b"]], "loss": 1.0}], "until": 1e6}
     net = network(seed=4, faults=dead)
@@ -189,6 +192,7 @@ def test_a_link_on_which_nothing_passes_in_one_direction_is_not_used_in_either()
     assert_equals_lockstep_of_what_is_left(net)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_broker_outage_longer_than_the_grace_period_evicts_nobody():
     net = network(seed=5)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -257,6 +261,7 @@ def plain_averaging(part, resume=None):
     return ratio(part.utility["value"][0], part.hears, max_rounds=800, resume=resume)
 
 
+@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("kill", [False, True])
 def test_loss_tolerant_protocol_is_notified_and_keeps_its_epoch(kill):
     net = network(make=plain_averaging, synchrony="free", tick=0.05)
@@ -275,6 +280,7 @@ def test_loss_tolerant_protocol_is_notified_and_keeps_its_epoch(kill):
     assert all(abs(agent.result.estimate - mean) <= 1e-9 for agent in net.agents.values())
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_slow_agent_rejoins_a_loss_tolerant_protocol_in_a_new_epoch():
     net = network(make=plain_averaging, synchrony="free", tick=0.05)
     net.run_until(lambda: net.agents["a"].round > 30)
@@ -452,6 +458,7 @@ def test_neighbour_state_is_ordered_and_small():
     assert known.current_config is part
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(6))
 def test_random_faults_end_with_the_lockstep_result_of_the_remaining_agents(seed):
     rng = random.Random(seed)

@@ -74,6 +74,7 @@ def lossy(loss):
     return fate
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("protocol", [mix, whisper, stopping, nested])
 @pytest.mark.parametrize("edges", [PATH, CYCLE], ids=["path", "directed"])
 def test_a_killed_agent_comes_back_and_nothing_changes(virtual_network, edges, protocol):
@@ -88,6 +89,7 @@ def test_a_killed_agent_comes_back_and_nothing_changes(virtual_network, edges, p
         assert {a.epoch for a in net.agents.values()} == {0}
 
 
+@pytest.mark.extended("tries many random examples")
 @given(
     seed=st.integers(0, 2**32),
     loss=st.floats(0.0, 0.4),
@@ -106,6 +108,7 @@ def test_kills_at_any_instant_under_loss_change_nothing(seed, loss, kills, every
     assert {a.epoch for a in net.agents.values()} == {0}
 
 
+@pytest.mark.extended("tries many random examples")
 @given(
     seed=st.integers(0, 2**32),
     kills=st.lists(
@@ -192,6 +195,7 @@ def test_next_incarnation_appends_where_the_last_one_ended(tmp_path):
     assert disk(tmp_path).load()[1].log == [*HEARD, (b"more",)]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_log_cut_anywhere_gives_back_its_whole_entries(tmp_path):
     fill(tmp_path)
     path = tmp_path / "agent" / "log"

@@ -77,6 +77,7 @@ def coupled(draw):
 families = st.one_of(quadratics(), forms(), log_coshes(), customs(), coupled())
 
 
+@pytest.mark.extended("tries many random examples")
 @FEW
 @given(families, st.data())
 def test_the_gradient_is_the_derivative_of_the_value(utility, data):
@@ -90,6 +91,7 @@ def test_the_gradient_is_the_derivative_of_the_value(utility, data):
     assert rise == pytest.approx(0.5 * weights @ slopes, abs=1e-13 * scale, rel=1e-9)
 
 
+@pytest.mark.extended("tries many random examples")
 @FEW
 @given(families, st.data())
 def test_the_curvature_between_any_two_points_is_within_the_bounds(utility, data):
@@ -108,6 +110,7 @@ def test_the_curvature_between_any_two_points_is_within_the_bounds(utility, data
         assert np.linalg.norm(drop) <= highest[0] * length + np.linalg.norm(noise)
 
 
+@pytest.mark.extended("tries many random examples")
 @FEW
 @given(families, st.data())
 def test_only_utilities_without_interacting_goods_are_separable(utility, data):
@@ -127,6 +130,7 @@ prices = st.one_of(st.floats(-30, 30), st.floats(-1e-6, 1e-6), st.floats(-1e9, 1
 ridges = st.one_of(st.just(0.0), st.floats(-8, 8).map(lambda e: 10.0**e))
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=250, deadline=None)
 @given(families, st.data())
 def test_demand_solves_its_equation_as_exactly_as_is_promised(utility, data):
@@ -144,6 +148,7 @@ def test_demand_solves_its_equation_as_exactly_as_is_promised(utility, data):
     assert x.tobytes() == utility.demand(price, ridge).tobytes()
 
 
+@pytest.mark.extended("tries many random examples")
 @FEW
 @given(families, st.data())
 def test_demand_is_what_maximises_value_minus_cost(utility, data):
@@ -160,6 +165,7 @@ def test_demand_is_what_maximises_value_minus_cost(utility, data):
     assert gain(x) - gain(other) >= lowest / 2 * float((x - other) @ (x - other)) - slack - ridge * 1e-10
 
 
+@pytest.mark.further_cases(core=["QuadraticForm-100.0"])
 @pytest.mark.parametrize("size", [1.0, 100.0])
 @pytest.mark.parametrize(
     "utility",

@@ -65,6 +65,7 @@ def read_page_data(path):
     return json.loads(Path(path).read_text().partition('id="saved">')[2].partition("</script>")[0])["run"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_virtual_run_is_shown_in_seconds(command, scenario):
     printed = command("run", scenario, "--virtual", "--out", "run") + command("show", "run")
     assert "virtual time       2.0 s" in printed
@@ -90,6 +91,7 @@ def test_figures_have_an_axis_in_seconds(scenario, tmp_path):
     assert "2 agents, 2 s, passed" in repr(result)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_check_notices_an_edited_state(command, scenario):
     command("run", scenario, "--virtual", "--out", "run")
     reports = Path("run/accounts.jsonl")
@@ -97,6 +99,7 @@ def test_check_notices_an_edited_state(command, scenario):
     assert "FAIL: replay" in command("check", "run", code=1)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_violation_fails_its_check_and_the_page_has_the_diagram(command, scenario):
     printed = command("run", scenario, "--virtual", "--out", "run", code=1, settings=[CUT])
     assert "failed its checks: nobody_is_silent at 0.7" in printed
@@ -162,6 +165,7 @@ def test_cut_separates_running_agents(scenario, tmp_path):
     assert [check.verdict for check in result.checks] == ["not checked", "fail"]
 
 
+@pytest.mark.extended("starts another program")
 def test_simulate_prints_shrunk_faults_and_a_command_that_replays_them(command, scenario):
     storm = "faults={ duplicate = 0.1, storm = { between = [0, 1], partition = 2, lasts = [0.8, 1.0] } }"
     printed = command("simulate", scenario, "--quiet", code=1, settings=[storm])
@@ -198,7 +202,6 @@ def test_explore_takes_holds_seconds_and_jobs(command, scenario):
     assert printed.splitlines()[1] in command(*replay, code=1)
 
 
-@pytest.mark.extended("starts another program")
 def test_simulate_notices_the_order_of_a_set(command, scenario):
     settings = [*MISBEHAVE, "mechanism.function=async_examples:send_in_set_order"]
     assert "PYTHONHASHSEED" in command("simulate", scenario, "--seeds", "0-1", code=1, settings=settings)
@@ -263,6 +266,7 @@ def test_the_broker_lets_no_message_travel_against_an_edge(scenario):
     assert direct == [topics.to("r", "a", "c"), topics.to("r", "b", "a")]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.mosquitto
 @pytest.mark.processes
 def test_a_compose_project_ends_without_the_agent_that_was_killed(scenario, tmp_path):

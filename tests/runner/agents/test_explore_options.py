@@ -64,7 +64,6 @@ async def take_turns(node):
         node.send("b", ("round", number % 4, number))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("without", [["duplicate"], ["duplicate", "delay"]])
 def test_shrinking_leaves_the_held_messages_that_matter(without):
     options = {"duration": 2, "without": [*without, "loss", "crash", "pause"]}
@@ -121,6 +120,7 @@ def has_begun(net):
     return net.now > 0.5
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_jobs_add_up_the_searches_of_their_seeds(caplog):
     options = {"duration": 1, "steps": 1000, "hold": True}
@@ -151,6 +151,7 @@ def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplo
     assert "not checked: no condition was given" in caplog.text
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_search_goes_on_past_an_undecided_run_and_does_not_shrink_it():
     calls = []
 

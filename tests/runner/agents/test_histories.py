@@ -253,7 +253,6 @@ def test_a_timeout_or_a_crash_leaves_an_operation_open():
     assert [op.returned is None for op in history] == [True, True, True, False]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_hard_history_is_undecided_and_never_passes():
     ops = [Operation("a", "write", (k,), 0) for k in range(40)] + [Operation("b", "read", (), 1, 2, -1)]
     with pytest.raises(Undecided, match="41 operations, 40 of them open, within 10,000 steps"):
@@ -311,7 +310,7 @@ def test_launch_refuses_histories_and_drift():
         launch(SERVERS, raft["raft"], faults={"drift": 0.1})
 
 
-@pytest.mark.further_cases(core=["True-pass"])
+@pytest.mark.extended("starts real processes")
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     ("virtual", "verdict"), [(True, "pass"), pytest.param(False, "not checked", marks=pytest.mark.processes)]

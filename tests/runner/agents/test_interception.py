@@ -50,6 +50,7 @@ def run(agent, graph=PAIR, **options):
     return Simulation(graph, agent, intercept=True, **options).run()
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_bug_of_a_library_is_found_shrunk_and_replayed():
     with pytest.raises(Failure) as caught:
         explore(PAIR, counter, without=["crash"], **OPTIONS)
@@ -62,6 +63,7 @@ def test_a_bug_of_a_library_is_found_shrunk_and_replayed():
     assert replayed.value.digest == found.digest
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_fixed_library_passes():
     tried = explore(PAIR, counter, without=["crash"], rules={"memory_seconds": 9}, steps=2000, **OPTIONS)
     assert tried.runs > 10
@@ -267,6 +269,7 @@ datagram_kind = "{__name__}:name_kind"
 """
 
 
+@pytest.mark.extended("starts another program")
 def test_a_scenario_intercepts_only_in_virtual_time(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "counter.toml").write_text(SCENARIO)

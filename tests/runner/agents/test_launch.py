@@ -20,6 +20,7 @@ def test_first_messages_arrive_and_the_outcome_is_that_of_the_simulation(hosts):
     assert (real.states, real.results, real.delivered) == (simulated.states, simulated.results, 3)
 
 
+@pytest.mark.extended("starts real processes")
 def test_a_killed_agent_keeps_its_store_and_its_clock():
     assert launch(EDGE, agents.die_after_sending).results == {"a": "restarted", "b": [7, True]}
 

@@ -57,6 +57,7 @@ def compute_digests():
 DIGESTS = ["4cd6f21e4e72b0bd", "8d416f56cb509c39", "d834395a0b259d66", "033ef503c02e4b33"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_digests_are_the_same_on_every_python():
     assert compute_digests() == DIGESTS
 
@@ -363,6 +364,7 @@ def test_an_agent_that_never_suspends_is_named_with_its_line(monkeypatch):
     assert signal.getitimer(signal.ITIMER_VIRTUAL) == (0, 0)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.skipif(not hasattr(signal, "SIGVTALRM"), reason="the watchdog needs a timer signal")
 @pytest.mark.filterwarnings("ignore:coroutine 'sleep' was never awaited")
 def test_a_loop_that_forgets_its_await_is_interrupted_outside_the_warning(monkeypatch):

@@ -26,6 +26,7 @@ history = true
 """
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_killed_client_loses_no_call_and_the_correct_store_passes():
     history = launch(PAIR, register, history=True, eventually=[consistent]).history
@@ -40,6 +41,7 @@ def test_a_killed_client_loses_no_call_and_the_correct_store_passes():
     assert times == sorted(times)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_stale_read_after_a_crash_is_caught():
     with pytest.raises(Failure, match=r"(?s)no order explains.*read\(\) -> \(1, b'one'\)  <- impossible"):

@@ -45,6 +45,7 @@ def shrunk():
     return find_failure(LINE, fragile, faults=STORM, **OPTIONS)
 
 
+@pytest.mark.extended("needs a long shared run")
 def test_a_failure_shrinks_to_the_events_that_cause_it(shrunk):
     assert shrunk.check == "b_starts_twice_at_most"
     assert json.loads(json.dumps(shrunk.faults)) == shrunk.faults
@@ -54,6 +55,7 @@ def test_a_failure_shrinks_to_the_events_that_cause_it(shrunk):
         Simulation(LINE, fragile, seed=shrunk.seed, faults={"event": [event]}, **OPTIONS).run()
 
 
+@pytest.mark.extended("needs a long shared run")
 def test_the_printed_line_reproduces_the_failure(shrunk):
     line = str(shrunk).partition("To reproduce: ")[2].splitlines()[0]
     with pytest.raises(Failure) as again:
@@ -144,6 +146,7 @@ def test_invalid_arguments_are_refused(options, error, text):
         search(LINE, fragile, **options)
 
 
+@pytest.mark.extended("starts another program")
 def test_the_examples_are_short_and_pass_their_tests():
     for name in ("counter", "election", "swim"):
         assert len((FOLDER / f"{name}.py").read_text("utf-8").splitlines()) < 60

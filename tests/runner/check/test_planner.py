@@ -56,6 +56,7 @@ def sample_utilities(seed, agents, goods):
     return specs
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(4))
 def test_two_solvers_agree_on_the_optimum_of_every_family(seed):
     specs = sample_utilities(seed, 6, 2)
@@ -77,6 +78,7 @@ def test_two_solvers_agree_on_the_optimum_of_every_family(seed):
     assert error_bounds.public_good_error_bound(x, utilities) <= 1e-6
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=30, deadline=None)
 @given(st.integers(0, 10_000), st.floats(1e-9, 10.0))
 def test_bound_on_the_distance_to_the_optimum_holds(seed, size):

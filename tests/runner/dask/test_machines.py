@@ -31,6 +31,7 @@ def vicinal(machines, pool, folder, *arguments):
     return machines.start(0, *command, "--json", **output)
 
 
+@pytest.mark.extended("starts real processes")
 def test_agents_on_two_machines_use_the_broker_of_a_third(tmp_path):
     with Machines(3, DELAY) as machines:
         pool = Pool(machines, 3, tmp_path)

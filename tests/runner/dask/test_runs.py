@@ -50,6 +50,7 @@ def gate(tmp_path, monkeypatch):
     return gate
 
 
+@pytest.mark.extended("starts real processes")
 def test_server_on_each_machine_gives_the_same_run(url, expected, capsys, tmp_path):
     assert main(["run", *SCENARIO, "--workers", url, "--listen", "workers", "--hosts", "2", "--json"]) == 0
     printed = capsys.readouterr()
@@ -67,6 +68,7 @@ def test_workers_on_one_machine_share_a_single_server(url, expected, capsys, mon
     assert {key: found[key] for key in SAME} == {key: expected[key] for key in SAME}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_agents_of_a_worker_that_is_lost_start_on_another(url, cluster, expected, gate):
     said, playing = [], set()
 
@@ -87,6 +89,7 @@ async def test_agents_of_a_worker_that_is_lost_start_on_another(url, cluster, ex
     assert result.prices == expected["prices"]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_cancelled_run_leaves_nothing_on_the_workers(url, gate):
     loaded, begun, said = load_scenario("star-9", ["record.plot=false"]), asyncio.Event(), []
     options = api.Options(hosts=1, watch=lambda agent, progress: begun.set(), warn=said.append)
@@ -148,6 +151,13 @@ def test_a_worker_with_another_version_is_named(url, capsys, monkeypatch):
     assert f"has vicinal {version('vicinal')}; expected 9.9" in refused(capsys, "--workers", url)
 
 
+@pytest.mark.further_cases(
+    core=[
+        "arguments1-expected dask://HOST:PORT",
+        "arguments4-run in one process",
+        "arguments5-expected 1 to 9",
+    ]
+)
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -167,6 +177,7 @@ def test_incompatible_options_are_refused(capsys, arguments, expected):
     assert expected in refused(capsys, *arguments)
 
 
+@pytest.mark.extended("starts real processes")
 def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, monkeypatch, capsys):
     monkeypatch.setenv("OPENBLAS_NUM_THREADS", "2")
     Path("on_workers.py").write_text(

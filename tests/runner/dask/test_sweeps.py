@@ -100,6 +100,7 @@ def call_after_first_row(monkeypatch, action):
     monkeypatch.setattr(FinishedCells, "add", add_and_act)
 
 
+@pytest.mark.extended("starts real processes")
 def test_rows_equal_those_of_a_local_sweep_with_their_curves_and_errors(url, scenario):
     grid = {"mechanism.rules.fault": ["", "raise"], "faults.loss": [0.0, 0.2]}
     remote = sweep(scenario, grid, seeds=2, curves=True, workers=url, out="remote")
@@ -109,12 +110,14 @@ def test_rows_equal_those_of_a_local_sweep_with_their_curves_and_errors(url, sce
     assert len(remote[0]["curve.error"]) > 1
 
 
+@pytest.mark.extended("starts real processes")
 def test_a_run_that_ends_its_process_twice_is_an_error_and_spares_the_worker(url, cluster, scenario):
     (row,) = sweep(scenario, {"mechanism.rules.fault": ["crash"]}, workers=url)
     assert row["error"] == "the worker process was killed twice during this run"
     assert len(cluster.scheduler.workers) == len(cluster.workers)
 
 
+@pytest.mark.extended("starts real processes")
 def test_an_interrupted_sweep_stops_its_runs_and_resumes(url, scenario, monkeypatch, capsys):
     def interrupt():
         raise KeyboardInterrupt
@@ -144,6 +147,7 @@ def test_a_worker_whose_files_changed_after_its_start_is_refused(url, scenario, 
     assert "expected build newer" in capsys.readouterr().err
 
 
+@pytest.mark.further_cases(core=["options1-omit --jobs or --workers"])
 @pytest.mark.parametrize(
     ("options", "message"),
     [
@@ -156,6 +160,7 @@ def test_unusable_options_are_refused(scenario, options, message, capsys):
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.further_cases(core=["60.0-2"])
 @pytest.mark.parametrize(("timeout", "code"), [(60.0, 2), (0.0, 1)])
 def test_a_silent_scheduler_ends_the_sweep_only_after_a_while(
     url, scenario, monkeypatch, capsys, timeout, code
@@ -168,6 +173,7 @@ def test_a_silent_scheduler_ends_the_sweep_only_after_a_while(
     assert ("the next answer" if timeout else "repeat the command to resume") in capsys.readouterr().err
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_runs_of_a_lost_worker_start_again_on_another(url, cluster, scenario, monkeypatch):
     notices = []
 

@@ -47,6 +47,7 @@ def virtual(tmp_path_factory):
     return out
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_recorder_judges_the_run_as_vicinal_run_does(judged, recorded, virtual):
     found = json.loads((recorded / "result.json").read_text())
     expected = json.loads((virtual / "result.json").read_text())
@@ -69,6 +70,7 @@ def test_the_recorder_judges_the_run_as_vicinal_run_does(judged, recorded, virtu
     assert "delta" not in printed
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_record_is_that_of_a_run_in_virtual_time(judged, recorded, virtual):
     found, expected = record.read_record(recorded), record.read_record(virtual)
     assert len(found) == len(expected)
@@ -79,6 +81,7 @@ def test_the_record_is_that_of_a_run_in_virtual_time(judged, recorded, virtual):
     assert "incomplete" not in judged.err("recorder")
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_page_shows_the_run_and_its_end(judged, recorded):
     url = f"http://127.0.0.1:{judged.ports[8230]}/run"
     deadline = time.monotonic() + WAIT
@@ -91,22 +94,26 @@ def test_the_page_shows_the_run_and_its_end(judged, recorded):
     assert not (recorded / "live.json").exists()
 
 
+@pytest.mark.extended("starts real processes")
 def test_containers_are_healthy_by_their_own_checks(judged):
     for service in judged.document["services"]:
         if service != "recorder":
             judged.healthy(service)
 
 
+@pytest.mark.extended("starts real processes")
 def test_finished_agents_stay_up_and_are_silent(judged):
     for k in range(7):
         assert judged.processes[f"agent-a0{k}"].poll() is None
         assert judged.out(f"agent-a0{k}") == judged.err(f"agent-a0{k}") == ""
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_broker_does_not_run_as_root(judged):
     assert Path(f"/proc/{judged.processes['broker'].pid}").stat().st_uid == judged.project.owner[0] != 0
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_broker_finds_nothing_wrong_with_its_files(judged):
     said = judged.err("broker").lower()
     assert "mosquitto version" in said
@@ -117,18 +124,21 @@ def test_the_broker_finds_nothing_wrong_with_its_files(judged):
 # -- Test that the broker lets only neighbours communicate. The neighbours of a01 are a00, a03 and a04 --
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_agent_cannot_read_a_non_neighbour(emptied, channel):
     topic = topic_of("a02", channel, emptied.project.run)
     await reaches_the_recorder_only(emptied, "a02", topic, topic)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("channel", ["telemetry", "report"])
 async def test_an_agent_cannot_read_what_a_neighbour_measures_and_reports(emptied, channel):
     topic = topic_of("a03", channel, emptied.project.run)
     await reaches_the_recorder_only(emptied, "a03", topic, topic)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("wildcard", ["#", "{run}/#", "{run}/+/say", "+/+/say", "{run}/a02/#"])
 async def test_wildcards_give_an_agent_no_messages_from_non_neighbours(emptied, wildcard):
     topic = topics.say(emptied.project.run, "a02")
@@ -174,6 +184,7 @@ async def test_an_agent_cannot_write_as_another(emptied, channel, victim):
         assert witness.heard.get(topic) != b"forged"
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize(("mute", "witness"), [("recorder", "judge"), ("judge", "recorder")])
 async def test_user_that_reads_all_agents_cannot_publish(emptied, mute, witness):
     forged = topics.report(emptied.project.run, "a01")
@@ -193,6 +204,7 @@ async def test_user_that_reads_all_agents_cannot_publish(emptied, mute, witness)
         assert hearing.heard.get(forged) != b"forged"
 
 
+@pytest.mark.extended("starts real processes")
 async def test_judge_does_not_receive_messages_between_agents(emptied):
     run_id = emptied.project.run
     async with (
@@ -206,6 +218,7 @@ async def test_judge_does_not_receive_messages_between_agents(emptied):
         assert topics.say(run_id, "a02") not in judge.heard
 
 
+@pytest.mark.extended("starts real processes")
 async def test_client_id_of_an_agent_cannot_be_taken_over(emptied):
     async with RecordingClient(address_of(emptied, "agent-a05")) as victim:
         async with RecordingClient(address_of(emptied, "agent-a06"), client_id="agent-a05"):
@@ -213,6 +226,7 @@ async def test_client_id_of_an_agent_cannot_be_taken_over(emptied):
         assert victim.lost == []
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize(("user", "password"), [(None, None), ("agent-a01", "wrong"), ("nobody", "wrong")])
 async def test_unknown_users_are_refused(emptied, user, password):
     stranger = RecordingClient(
@@ -222,6 +236,7 @@ async def test_unknown_users_are_refused(emptied, user, password):
         await stranger.transport.open()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_no_traffic_is_unencrypted(emptied):
     plain = RecordingClient(replace(address_of(emptied, "agent-a01"), tls=False))
     with pytest.raises(BrokerError):

@@ -53,6 +53,7 @@ def read_all_client(deployment):
     return RecordingClient(address_of(deployment, "recorder", "recorder"))
 
 
+@pytest.mark.extended("starts real processes")
 async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     """Test that the run fails if one agent was given different mechanism rules than the others. The first
     process to notice the mismatch reports it.
@@ -81,6 +82,7 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     assert deployment.err("agent-a02").startswith("vicinal agent: agent a02: neighbour ")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_killed_agent_is_named_when_docker_ends_the_others(deployment):
     agent = deployment.up("agent-a01")  # the agent waits, since its neighbours never start
     until(lambda: "as agent-a01" in deployment.err("broker"))
@@ -100,6 +102,7 @@ async def test_a_killed_agent_is_named_when_docker_ends_the_others(deployment):
     assert said == "vicinal: the connection of agent a01 was lost before it had a result"
 
 
+@pytest.mark.extended("starts real processes")
 async def test_agent_restarted_without_state_finds_the_others_still_running(deployment):
     topic = topics.report(deployment.project.run, "a01")
 
@@ -125,6 +128,7 @@ async def test_agent_restarted_without_state_finds_the_others_still_running(depl
     assert second["result"] == first["result"]
 
 
+@pytest.mark.extended("starts real processes")
 def test_run_that_never_starts_times_out(broker, tmp_path, capsys):
     access, out = broker.folder("recorder") / "secrets" / "recorder.json", str(tmp_path / "run")
     asked = ["record", str(TREE), "--set=topology.agents=3", "--access", str(access), "--out", out]
@@ -132,6 +136,7 @@ def test_run_that_never_starts_times_out(broker, tmp_path, capsys):
     assert "no progress for 0.1 s: no agent has reported" in capsys.readouterr().err
 
 
+@pytest.mark.extended("starts real processes")
 def test_recorder_reports_a_missing_broker_or_wrong_config_file(compose, tmp_path, capsys):
     with Deployment(compose()) as deployment:
         access = deployment.folder("recorder") / "secrets" / "recorder.json"
@@ -150,6 +155,7 @@ def test_recorder_reports_a_missing_broker_or_wrong_config_file(compose, tmp_pat
             assert not out.exists()
 
 
+@pytest.mark.extended("starts real processes")
 def test_a_second_recorder_says_that_it_repeats_a_finished_run(mosquitto, compose):
     notice = "had finished before this recorder started"
     with Deployment(compose("topology.agents=3", "record.plot=false")) as deployment:

@@ -16,6 +16,7 @@ SMALL = "topology.agents=3"
 DURABLE = (SMALL, "recovery.restart=true", "recovery.durable=snapshot", "record.plot=false")
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.mosquitto
 @pytest.mark.broker
 @pytest.mark.processes

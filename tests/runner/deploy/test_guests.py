@@ -66,6 +66,7 @@ def url_of(address, host="localhost"):
     return f"mqtts://{address.user}:{address.password}@{host}:{address.port}"
 
 
+@pytest.mark.extended("starts real processes")
 @clients
 def test_a_run_with_a_password_and_an_authority(emptied, vicinal_run, client):
     guest = guest_address(emptied)
@@ -73,6 +74,7 @@ def test_a_run_with_a_password_and_an_authority(emptied, vicinal_run, client):
     assert vicinal_run(*asked) == (0, "")
 
 
+@pytest.mark.extended("starts real processes")
 def test_scenario_tls_keys_are_resolved_relative_to_its_file(emptied, tmp_path):
     guest = guest_address(emptied)
     (tmp_path / "ca.pem").write_bytes((emptied.project.out / "secrets" / "ca.pem").read_bytes())
@@ -90,6 +92,7 @@ def test_scenario_tls_keys_are_resolved_relative_to_its_file(emptied, tmp_path):
     assert not any(guest.password in text for text in kept)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_guest_can_neither_read_nor_publish_agent_messages(emptied):
     words = topics.say(emptied.project.run, "a01")
     async with (
@@ -110,12 +113,14 @@ async def test_guest_can_neither_read_nor_publish_agent_messages(emptied):
         assert set(guest.heard) == {"other/a01/say"}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_agent_credentials_are_refused_on_the_guest_listener(emptied):
     agent = RecordingClient(replace(address_of(emptied, "agent-a01"), port=emptied.ports[8884]))
     with pytest.raises(BrokerRefused):
         await agent.transport.open()
 
 
+@pytest.mark.extended("starts real processes")
 @clients
 def test_missing_or_wrong_ca_is_refused(emptied, refused, tmp_path, client):
     guest = guest_address(emptied)
@@ -138,6 +143,7 @@ def test_ca_for_the_embedded_broker_is_refused(refused):
     assert "the embedded broker does not support TLS" in refused("--ca", "ca.pem")
 
 
+@pytest.mark.extended("starts real processes")
 def test_message_faults_cannot_be_injected_under_tls(emptied, vicinal_run):
     guest = guest_address(emptied)
     code, said = vicinal_run("--broker", url_of(guest), "--ca", guest.ca, "--set=faults.loss=0.1")
@@ -182,6 +188,7 @@ def pair(folder, issued):
     return "--cert", cert, "--key", key
 
 
+@pytest.mark.extended("starts real processes")
 def test_only_a_matching_client_certificate_is_accepted(
     mosquitto, compose, vicinal_run, refused, tmp_path, monkeypatch
 ):
@@ -203,6 +210,7 @@ def test_only_a_matching_client_certificate_is_accepted(
         assert "expected a certificate that is valid today" in refused(*asked, *expired)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize(
     ("authority", "name", "said"),
     [

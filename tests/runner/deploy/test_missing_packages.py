@@ -41,6 +41,7 @@ def warnings_of(tmp_path, monkeypatch):
     return generate
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_imported_package_is_named_until_the_images_may_have_it(warnings_of, tmp_path):
     needs = tmp_path / "needs.txt"
     needs.write_text("tabulate\n")
@@ -62,6 +63,7 @@ def test_a_failed_import_inside_a_module_says_how_containers_get_packages(tmp_pa
         import_object("absent_package.module:greet")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("minor", "warned"), [(12, False), (14, True)])
 def test_another_python_than_the_images_have_is_named(warnings_of, tmp_path, monkeypatch, minor, warned):
     monkeypatch.delenv("VICINAL_PYTHON_IMAGE")

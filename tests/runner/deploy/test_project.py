@@ -63,11 +63,13 @@ def schema():
     return jsonschema.validators.validator_for(schema)(schema)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @kinds
 def test_the_file_follows_the_compose_specification(compose, schema, overrides, wishes):
     schema.validate(document_of(compose(*overrides, **wishes)))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_schema_refuses_keys_outside_the_specification(compose, schema):
     document = document_of(compose())
     document["services"]["broker"]["read_only"] = ["yes"]
@@ -87,6 +89,7 @@ def docker_compose():
     return binary
 
 
+@pytest.mark.extended("starts another program")
 @kinds
 def test_docker_compose_resolves_the_file_to_what_was_meant(compose, docker_compose, overrides, wishes):
     project = compose(*overrides, **wishes)
@@ -117,6 +120,7 @@ def test_docker_compose_asks_for_the_secrets_where_there_are_none(compose, docke
     assert "run vicinal compose first" in done.stderr
 
 
+@pytest.mark.further_cases(core=["harmed"])
 @kinds
 def test_yaml_reads_back_as_the_document_that_was_meant(compose, monkeypatch, overrides, wishes):
     dumped = []
@@ -255,6 +259,7 @@ class Mine(Cournot):
 """
 
 
+@pytest.mark.extended("starts another program")
 def test_a_class_of_the_user_s_goes_to_every_container_that_needs_it(compose, tmp_path):
     (tmp_path / "my_own_dynamics.py").write_text(OWN)
     scenario = tmp_path / "mine.toml"
@@ -279,6 +284,7 @@ def test_a_class_of_the_user_s_goes_to_every_container_that_needs_it(compose, tm
         compose(scenario=scenario, out="another")
 
 
+@pytest.mark.further_cases(core=["plain"])
 @kinds
 def test_every_container_has_resource_limits_and_no_privileges(compose, overrides, wishes):
     project = compose(*overrides, **wishes)

@@ -29,6 +29,7 @@ def assert_refused_without_writing(generate, command, file, folder, capsys):
     assert read_files(folder) == before
 
 
+@pytest.mark.further_cases(core=["compose-.env/pyvenv.cfg"])
 @pytest.mark.parametrize(
     ("command", "name"),
     [
@@ -41,6 +42,7 @@ def test_a_foreign_file_is_refused_before_anything_is_written(generate, command,
     assert_refused_without_writing(generate, command, tmp_path / name, tmp_path, capsys)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["secrets/token", "build-context/notes.txt"])
 def test_a_file_added_to_a_generated_folder_is_not_deleted(generate, name, tmp_path, capsys):
     assert generate(COMPOSE, "--with-dockerfile") == 0
@@ -61,6 +63,7 @@ def test_only_vicinal_s_variables_are_set_also_when_regenerating(generate, tmp_p
     assert (tmp_path / ".env").stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.further_cases(core=["compose-/.env\\n/secrets/\\n"])
 @pytest.mark.parametrize(("command", "added"), [(COMPOSE, "/.env\n/secrets/\n"), (DEPLOY, "/secrets/\n")])
 def test_gitignore_gains_only_the_missing_lines(generate, command, added, tmp_path):
     (tmp_path / ".gitignore").write_text("/runs/\n*.log")

@@ -117,6 +117,7 @@ def test_files_that_cannot_be_written(refused, grants, option):
     assert "/nowhere/file" in refused(start, option, "/nowhere/file")
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.broker
 async def test_a_password_that_is_wrong(tmp_path, grants):
     async with EmbeddedBroker(list(grants.values())) as broker:
@@ -130,6 +131,7 @@ async def test_a_password_that_is_wrong(tmp_path, grants):
     assert err.count(b"\n") == 1
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 async def test_agents_exit_with_the_process_that_configured_them(grants):
     start = start_of(Address("127.0.0.1", 1).place(), STAR.agents[:1], grants)
@@ -143,6 +145,7 @@ async def test_agents_exit_with_the_process_that_configured_them(grants):
 # -- Contents of the agent image --
 
 
+@pytest.mark.extended("starts another program")
 def test_the_agent_s_requirements_are_what_it_imports_and_the_project_s_own():
     """Test that `docker/requirements-agent.txt` lists exactly the packages that a running agent imports.
 
@@ -214,6 +217,7 @@ def test_image_pins_satisfy_the_project_and_cover_all_dependencies():
     assert set(pinned) == set(map(canonicalize_name, seen))
 
 
+@pytest.mark.extended("starts another program")
 def test_the_dockerfile_has_no_findings():
     hadolint = Path(sys.executable).with_name("hadolint")
     if not hadolint.exists():
@@ -282,6 +286,7 @@ async def started(folder, name, start, *options):
     )
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_agents_leave_by_themselves_and_leave_their_results_behind(tmp_path, grants):

@@ -203,6 +203,7 @@ def test_what_is_malformed_is_counted_by_kind(heard, topic, payload, kind):
     assert heard.progress == {}
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.binary(max_size=200))
 def test_no_exception_propagates_into_the_judge(payload):
     heard = LoggedCollector()
@@ -218,6 +219,7 @@ values = st.recursive(
 )
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.sampled_from(["progress", "result", "failed"]), st.data())
 def test_what_is_read_can_be_shown(what, data):
     """Test that an agent's report with an arbitrary value in one field is either rejected as malformed or can

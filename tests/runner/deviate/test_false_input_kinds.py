@@ -35,11 +35,13 @@ def search(mechanism, private, runs=None):
     return vicinal.search_false_inputs(load(mechanism, private), ["a"], runs)[0]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_search_finds_demand_reduction():
     found = search(textbook.FallingBids, BIDS)
     assert (found.gain, found.relative_gain, found.input) == (3, 0.5, {"value": [10, 0, 0]})
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(3))
 def test_the_search_finds_the_best_number_of_units_in_a_random_auction(seed):
     rng = random.Random(seed)
@@ -61,6 +63,7 @@ def test_a_stated_limit_holds_and_says_what_it_left_out(caplog):
     assert "not checked: the limit of 5 runs left none for a to reorder" in caplog.text
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", [str, "ABCD".index])
 def test_the_search_buries_a_rival_in_a_ranking_of_words_or_numbers(name):
     found = search(textbook.Borda, {i: list(map(name, ballot)) for i, ballot in BALLOTS.items()})
@@ -73,6 +76,7 @@ def test_any_exception_from_a_false_input_makes_it_unusable():
     assert not found.pays  # every lie that pays ends in 0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("in_thread", [False, True])
 def test_an_endless_trial_is_cut_off_and_unusable(in_thread, monkeypatch, caplog):
     monkeypatch.setattr(input_trials, "MIN_CUT_OFF_SECONDS", 0.2)
@@ -86,6 +90,7 @@ def test_an_endless_trial_is_cut_off_and_unusable(in_thread, monkeypatch, caplog
     assert caplog.text.count("a reports value = -") == 1
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_lie_with_a_foreign_sign_comes_with_the_best_without(tmp_path, capsys):
     values = {"a": 14.0, "b": 10.0, "c": 6.0}
     scenario = {"topology": {"edges": PATH}, "environment": {"values": values}}
@@ -105,6 +110,7 @@ def test_a_search_without_a_usable_run_logs_that_nothing_was_checked(caplog):
     assert "not checked: no false input was usable" in caplog.text
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("mechanism", "private", "reason"),
     [
@@ -121,6 +127,7 @@ def bid_for(room):
     return {i: {"value": value, "room": room} for i, value in zip("abc", (10.0, 7.0, 2.0), strict=True)}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_the_kit_gives_no_verdict_on_a_field_that_may_be_public(caplog):
     with caplog.at_level(logging.WARNING):
@@ -145,16 +152,19 @@ def test_the_numbers_of_a_list_may_be_public_unless_they_are_a_ranking(entry, ma
     assert has_several_fields(entry) is may_be_public
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_list_of_words_stays_in_a_record_with_numbers():
     assert not search(unguarded.RoomAuction, bid_for(["north", "upstairs"])).pays
     student = {"side": "student", "ranking": ["x", "y"]}
     assert student | {"ranking": ["y", "x"]} in reshape_input(student, [student])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_kit_accepts_a_misreport_that_is_an_array():
     assert not check_scenario(load(unguarded.ArrayBids, BIDS), storms=0)["no lie pays"].broken
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_the_kit_says_so_if_no_report_was_changed(caplog):
     with caplog.at_level(logging.WARNING):
@@ -167,6 +177,7 @@ def test_the_kit_says_so_if_no_report_was_changed(caplog):
     assert finding.reason in caplog.text
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("mechanism", "broken"), [(textbook.SerialDictatorship, False), (unguarded.DictatorshipWithFee, True)]
 )
@@ -197,6 +208,7 @@ def test_signs_and_rankings_are_judged_by_the_true_values_under_the_same_key():
     assert not breaks_ranking([3, 0, 0], [[3, 2, 1], [3, 2, 1]])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_report_on_which_the_mechanism_exits_is_unusable():
     assert not check_scenario(load(unguarded.Exits, VALUES), storms=0).broken
     found = search(unguarded.Exits, VALUES)
@@ -218,6 +230,7 @@ def exit_without_arguments(number, frame):
     sys.exit("terminated")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     "handler",
     [exit_once, exit_without_arguments, functools.partial(lambda text, *_: sys.exit(text), "terminated")],

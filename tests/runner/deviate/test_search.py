@@ -43,6 +43,7 @@ def payoff_of_ann(theta, sigma):
     return -0.5 * share**2 + SIGMAS["ann"] * share - price * (share - 3)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_printed_false_input_gains_what_the_search_says(market, capsys):
     assert main(["deviate", market, "--search", "--agent", "ann", "--json", "--quiet"]) == 0
     found = json.loads(capsys.readouterr().out)
@@ -55,6 +56,7 @@ def test_the_printed_false_input_gains_what_the_search_says(market, capsys):
     assert found["runs"] <= 40
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_output_names_the_liar_and_calls_the_gain_a_lower_bound(capsys):
     assert main(["deviate", "network-corn-5", "--search", "--agent", "a3", "--runs", "4", "--quiet"]) == 0
     first, last = capsys.readouterr().out.splitlines()
@@ -63,6 +65,7 @@ def test_the_output_names_the_liar_and_calls_the_gain_a_lower_bound(capsys):
     assert "lower bounds" in last
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_compare_finds_the_gain_in_a_users_own_mechanism():
     arguments = {"utilities": {"ann": 10.0, "ben": 4.0}, "lockstep": True, "library": "pandas"}
     table = vicinal.compare([("ann", "ben")], [FirstPrice], gain=True, **arguments)
@@ -70,6 +73,7 @@ def test_compare_finds_the_gain_in_a_users_own_mechanism():
     assert "gain" not in vicinal.compare([("ann", "ben")], [FirstPrice], **arguments)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_sweep_measures_the_gain_also_of_runs_that_it_has_stored(tmp_path, capsys):
     graph, problem = [("ann", "ben")], {"mechanism": FirstPrice, "private": {"ann": 10.0, "ben": 4.0}}
     options = {"grid": {"environment.values.ben": [4.0, 7.0]}, "lockstep": True, "out": tmp_path / "sweep"}
@@ -103,6 +107,7 @@ def test_a_household_spends_no_run_on_its_fixed_load():
     assert (found.pays, found.skipped, list(found.input)) == (True, 0, ["1.quadratic"])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_types_that_only_the_mechanism_lists_are_tried():
     (found,) = search_false_inputs(load_scenario("fair-unequal-3"), ["a01"])
     assert found.runs == 2  # its true type is 5, and it may also claim 2 or 8
@@ -149,6 +154,7 @@ def test_mistakes_exit_with_2(arguments, message, capsys):
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_strategy_finds_the_small_lie_between_its_default_sizes(market, tmp_path, capsys):
     arguments = ["--agent", "cem", "--strategy", "scale", "--set", "record.plot=false", "--json"]
     assert main(["deviate", market, *arguments, "--out", str(tmp_path / "out")]) == 0
@@ -157,6 +163,7 @@ def test_a_strategy_finds_the_small_lie_between_its_default_sizes(market, tmp_pa
     assert 0.9 < gaining["size"] < 1.1
 
 
+@pytest.mark.extended("draws figures")
 def test_a_broken_claim_is_named_by_the_search_and_marks_the_mean_of_a_sweep(tmp_path, capsys):
     path = tmp_path / "auction.toml"
     path.write_text(

@@ -43,6 +43,7 @@ packets = st.builds(
 )
 
 
+@pytest.mark.extended("tries many random examples")
 @given(sent=st.lists(packets, max_size=6), data=st.data())
 def test_packets_are_independent_of_how_the_bytes_are_split(sent, data):
     stream = b"".join(sent)

@@ -76,12 +76,14 @@ async def publish_through_proxy(net: Net, count: int, last: bytes = b"end") -> l
     return [payload for topic, payload in b.received if topic == SAY]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_without_faults_everything_passes_in_its_order():
     async with net() as n:
         assert await publish_through_proxy(n, 500) == [b"%d" % k for k in range(500)]
         assert n.proxy.counts["lost"] == 0
 
 
+@pytest.mark.extended("starts real processes")
 async def test_lost_messages_are_drawn_from_the_seed():
     heard = []
     for _ in range(2):
@@ -91,17 +93,20 @@ async def test_lost_messages_are_drawn_from_the_seed():
     assert 200 < len(heard[0]) < 360
 
 
+@pytest.mark.extended("starts real processes")
 async def test_messages_to_the_broker_are_lost_too():
     async with net(fate=lambda rng, client, up, topic: () if up and topic == SAY else NO_DELAY) as n:
         assert await publish_through_proxy(n, 20) == []
         assert n.proxy.counts["lost"] == 20
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_duplicate_comes_twice():
     async with net(fate=only_down(LinkFaultRates(duplicate=1.0))) as n:
         assert await publish_through_proxy(n, 3) == [b"0", b"0", b"1", b"1", b"2", b"2"]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_delayed_messages_overtake_one_another_and_all_arrive():
     async with net(fate=only_down(LinkFaultRates(delay=(0.0, 0.05))), seed=3) as n:
         b = await n.connect(READER, SAY)
@@ -161,6 +166,7 @@ async def test_a_cut_connection_is_seen_on_both_sides():
         await b.until_received(STATUS, b"down")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_killed_broker_is_seen_through_the_proxy_and_found_again():
     async with net() as n:
         a = await n.connect(SPEAKER)
@@ -173,6 +179,7 @@ async def test_a_killed_broker_is_seen_through_the_proxy_and_found_again():
         assert await publish_through_proxy(n, 3) == [b"0", b"1", b"2"]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("keep", [True, False])
 async def test_a_broker_comes_back_with_its_store_or_without(keep):
     async with net() as n:
@@ -204,6 +211,7 @@ async def open_raw_connection(
             await writer.wait_closed()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_client_that_pauses_before_its_first_packet_is_accepted():
     user, password = SPEAKER.user.encode(), SPEAKER.password.encode()
     fields = b"".join(len(field).to_bytes(2, "big") + field for field in (b"late", user, password))
@@ -234,6 +242,7 @@ async def test_buffer_of_delayed_messages_is_bounded(monkeypatch):
         assert n.proxy.counts["overflow"] == 500 - n.proxy.counts["delayed"]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_stalled_reader_applies_backpressure_to_the_sender():
     acknowledgements = b"\x40\x02\x00\x00" * 16384  # MQTT PUBACK packets, which the proxy forwards unchanged.
     pong = b"\xd0\x00"

@@ -39,6 +39,7 @@ async def expected(tmp_path: Path) -> dict[tuple[str, int, str], float]:
     return rows(tmp_path / "virtual")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_record_is_complete_although_agents_and_twice_the_broker_were_killed(
     spy: Spy, tmp_path: Path, expected: Any
 ):
@@ -56,6 +57,7 @@ async def test_record_is_complete_although_agents_and_twice_the_broker_were_kill
     assert not [text for text in live.warnings if "record" in text]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_record_of_the_last_epoch_is_complete_if_memory_was_lost(
     spy: Spy, tmp_path: Path, expected: Any
 ):
@@ -70,6 +72,7 @@ async def test_record_of_the_last_epoch_is_complete_if_memory_was_lost(
     assert before == {key: expected[key] for key in before}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_record_is_complete_although_the_recorder_was_killed(spy: Spy, tmp_path: Path, expected: Any):
     async with Live(RING, BACK, SLOWLY, out=tmp_path / "run") as live:
         await live.until_playing(12, 40)

@@ -56,6 +56,7 @@ async def disturbed(scenario: str, *overrides: str) -> tuple[Any, list[str]]:
         return outcome(await live.result()), live.warnings
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 async def test_kills_pauses_and_state_loss_do_not_change_the_result(spy: Spy, tmp_path: Path, made):
     kinds = (
@@ -71,6 +72,7 @@ async def test_kills_pauses_and_state_loss_do_not_change_the_result(spy: Spy, tm
     assert sum("killed by signal 9" in text for text in warnings) == 5
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_broker_killed_with_and_without_its_store_does_not_change_the_answer(
     spy: Spy, tmp_path: Path, made
 ):
@@ -84,6 +86,7 @@ async def test_a_broker_killed_with_and_without_its_store_does_not_change_the_an
     assert len(made[0].done) == len(kills)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_lost_late_repeated_and_cut_messages_do_not_change_the_answer(spy: Spy, tmp_path: Path, made):
     told, _ = await disturbed(
         RING,
@@ -106,6 +109,7 @@ async def test_lost_late_repeated_and_cut_messages_do_not_change_the_answer(spy:
     assert made[0].weather.lost_on_cuts
 
 
+@pytest.mark.extended("starts real processes")
 async def test_all_agents_killed_at_once_come_back_to_the_same_answer(spy: Spy, tmp_path: Path):
     everybody = {"kind": "crash", "at": 40, "agents": [f"a{k:02}" for k in range(12)], "down": 0.1}
     told, warnings = await disturbed(RING, *BACK, "recovery.durable=round", SLOWLY, events(everybody))
@@ -113,6 +117,7 @@ async def test_all_agents_killed_at_once_come_back_to_the_same_answer(spy: Spy, 
     assert sum("killed by signal 9" in text for text in warnings) == 12
 
 
+@pytest.mark.extended("starts real processes")
 async def test_asynchronous_run_tolerates_crashes_loss_and_a_slow_agent(spy: Spy):
     kills = (
         {"kind": "crash", "at": 10, "agents": ["a00"], "down": 0.2},
@@ -148,6 +153,7 @@ async def test_unsupported_faults_are_refused_before_the_run(tmp_path: Path, ove
         await run_async(RING, overrides=(*PLAIN, *overrides), plot=False, out=tmp_path / "run")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_client_reconnects_after_losing_its_first_connection(
     spy: Spy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
@@ -167,12 +173,14 @@ async def test_client_reconnects_after_losing_its_first_connection(
     assert warnings == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_faults_scheduled_after_the_end_of_the_run_are_reported(spy: Spy):
     late = events({"kind": "pause", "at": 500.0, "agents": ["a00"], "lasts": 1.0})
     _, warnings = await disturbed("star-9", late)
     assert warnings == ["the run ended before 1 of its 1 faults could happen"]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy: Spy, tmp_path: Path):
     loaded = load_scenario("star-9", PLAIN)
     # Flood the star's central agent with malformed messages, using the credentials of one of its neighbours.

@@ -283,6 +283,18 @@ def as_parameter(case):
     return pytest.param(*case[1:], id=f"{verdict}: {notice}", marks=marks)
 
 
+@pytest.mark.further_cases(
+    core=[
+        "Simulation: returned None, which counts as true",
+        "check_linearizable: no operation returned",
+        "Network.run_until: returned a generator",
+        "Trace.assert_only_along: no message was delivered",
+        "run: is_feasible()",
+        "compare: efficiency",
+        "vicinal simulate: before any of its fault events",
+        "vicinal deviate: changed a report",
+    ]
+)
 @pytest.mark.parametrize(("ask", "empty", "sound", "notice"), list(map(as_parameter, CASES)))
 def test_only_the_empty_case_says_not_checked(ask, empty, sound, notice, tmp_path_factory, caplog, capsys):
     def list_notices(argument):

@@ -104,6 +104,7 @@ def test_broker_that_refuses_the_connection(refused, closed):
     assert "refused" in message.lower() or "connect call failed" in message.lower()
 
 
+@pytest.mark.extended("starts real processes")
 def test_server_that_accepts_and_closes(refused):
     with server(lambda connection: connection.close()) as port:
         message = refused("--broker", f"mqtt://127.0.0.1:{port}")
@@ -143,13 +144,12 @@ def test_broker_that_denies_is_found_out_before_the_launch(refused, foreign, use
     assert "open-sesame" not in message
 
 
-@pytest.mark.further_cases(core=["127.0.0.1:1883"])
+@pytest.mark.further_cases(core=["mqtt://h:port"])
 @pytest.mark.parametrize("url", ["", "127.0.0.1:1883", "http://127.0.0.1", "mqtt://", "mqtt://h:port"])
 def test_invalid_broker_url_is_refused(refused, url):
     assert "broker URL" in refused("--broker", url)
 
 
-@pytest.mark.extended("starts real processes")
 def test_password_of_a_malformed_url_is_not_repeated(refused):
     assert "open-sesame" not in refused("--broker", "mqtt://guest:open-sesame@127.0.0.1:1883/path")
 
@@ -188,7 +188,7 @@ def test_run_directory_that_cannot_be_made(refused, tmp_path):
     assert str(tmp_path / "file" / "run") in refused("--out", str(tmp_path / "file" / "run"))
 
 
-@pytest.mark.extended("starts real processes")
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("hosts", ["0", "-1", "10"])
 def test_impossible_number_of_hosts(refused, hosts, tmp_path):
     message = refused("--hosts", hosts)
@@ -197,12 +197,10 @@ def test_impossible_number_of_hosts(refused, hosts, tmp_path):
     assert list(tmp_path.iterdir()) == []  # refused before any file was created
 
 
-@pytest.mark.extended("starts real processes")
 def test_hosts_that_is_no_number(refused):
     assert "--hosts" in refused("--hosts", "many")
 
 
-@pytest.mark.extended("starts real processes")
 def test_unknown_key(refused, tmp_path):
     assert "mechanism.flavour" in refused("--set", "mechanism.flavour=vanilla")
     assert list(tmp_path.iterdir()) == []
@@ -232,7 +230,6 @@ async def test_refused_run_leaks_nothing_in_a_running_event_loop(tmp_path, monke
     nothing_left()
 
 
-@pytest.mark.extended("starts real processes")
 async def test_unreachable_broker_leaks_nothing_in_a_running_event_loop(
     tmp_path, monkeypatch, nothing_left, closed
 ):

@@ -53,7 +53,7 @@ LIMITS = (
 )
 
 
-@pytest.mark.further_cases(core=["nothing"])
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("moment", MOMENTS)
 async def test_cancelling_while_it_starts_leaves_nothing(spy, moment, monkeypatch):
     for limit in LIMITS:

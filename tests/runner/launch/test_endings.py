@@ -164,6 +164,7 @@ def test_runner_killed_while_the_processes_start(vicinal, tmp_path, role):
     assert command.wait().err == ""
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("role", ["fork-server", "host"])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_runner_ended_while_processes_are_spawned(vicinal, tmp_path, monkeypatch, role, number):
@@ -231,6 +232,7 @@ def test_killed_broker_is_named(endless):
     assert_readable(out)
 
 
+@pytest.mark.extended("starts real processes")
 def test_killed_server_of_the_launcher_ends_everything(launcher, endless):
     command, out, roles = endless
     os.kill(roles["fork-server"][0], signal.SIGKILL)

@@ -88,7 +88,6 @@ def test_large_messages_survive_loss():
     assert result.retransmissions > 0
 
 
-@pytest.mark.extended("starts real processes")
 def test_large_retransmissions_back_off_for_each_neighbour_until_the_next_round():
     throttle, size = LargeRetransmissionThrottle(), LARGE_BYTES_PER_SECOND
     sent = [now / 4 for now in range(24) if throttle.admit("a", 0, size, now / 4)]
@@ -97,7 +96,6 @@ def test_large_retransmissions_back_off_for_each_neighbour_until_the_next_round(
     assert [throttle.admit("a", 1, size, now) for now in (9, 9.5, 10)] == [True, False, True]
 
 
-@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_the_error_about_a_large_message_names_the_key(mode):
     with pytest.raises(
@@ -106,14 +104,12 @@ def test_the_error_about_a_large_message_names_the_key(mode):
         run(PAIR, workloads.average_and_crash, rules={"size": 300_000}, **{mode: True})
 
 
-@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("key", ["max_message_mib=8", "typed_arrays=true"])
 def test_a_bundled_mechanism_refuses_the_keys(key):
     with pytest.raises(ScenarioError, match=key.partition("=")[0]):
         load_scenario("star-9", [f"mechanism.{key}"])
 
 
-@pytest.mark.extended("starts real processes")
 def test_async_agents_get_typed_arrays_only_on_request():
     def types(**options):
         return Simulation(PAIR, workloads.echo_types, rules={"size": 3}, **options).run().results["0"]
@@ -139,13 +135,11 @@ def test_a_stall_names_the_silent_agent_and_the_key():
         run(nx.path_graph(3), workloads.hang, {"synchrony.step_timeout": 4})
 
 
-@pytest.mark.extended("starts real processes")
 def test_the_step_timeout_limits_an_async_agent_s_cpu_time():
     with pytest.raises(Failure, match=r"computed for 0\.05 CPU seconds.*step_timeout sets"):
         Simulation(PAIR, workloads.compute_forever, step_timeout=0.05).run()
 
 
-@pytest.mark.extended("starts real processes")
 def test_the_keepalive_outlasts_a_step_that_begins_just_before_a_ping():
     keepalive = Workload(step_seconds=75).keepalive(30)
     assert keepalive + 75 <= 1.5 * keepalive
@@ -160,7 +154,6 @@ def test_agents_share_libraries_but_neither_their_module_nor_random_numbers():
     assert all(imported_here for _, imported_here, _ in results)
 
 
-@pytest.mark.extended("starts real processes")
 def test_only_known_libraries_at_the_top_of_the_user_s_modules_are_preloaded(tmp_path, monkeypatch):
     (tmp_path / "preload_helper.py").write_text("from scipy import linalg\nimport preload_agent\n")
     text = '"""Doc."""\nimport json, networkx, preload_helper, yaml\nx = 1\nimport pydantic\n'

@@ -106,6 +106,7 @@ async def test_secrets_are_in_no_command_line_or_environment(monkeypatch):
     assert not any(secret.encode() in text for secret in secrets for text in shown)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_host_that_fails_in_its_imports_is_reported(monkeypatch, tmp_path, capfd):
     (tmp_path / "failing_library.py").write_text("raise RuntimeError('cannot be loaded')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
@@ -156,6 +157,7 @@ async def test_imports_of_a_restarted_host_are_no_stall(monkeypatch):
         assert not hosts.are_starting()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_sockets_stay_open_until_the_fork_server_has_received_them(monkeypatch):
     sent = []
 

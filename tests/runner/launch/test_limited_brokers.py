@@ -142,7 +142,6 @@ async def test_agents_report_a_size_limit_that_the_probe_missed(oversized, tmp_p
             await run_async("vote.toml", broker=str(broker.address), plot=False)
 
 
-@pytest.mark.extended("starts real processes")
 @both_clients
 async def test_repeated_losses_are_reported_with_the_message_size(client):
     async with LimitedBroker(payload=1500) as broker, asyncio.timeout(60), asyncio.TaskGroup() as tasks:

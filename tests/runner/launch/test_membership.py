@@ -20,6 +20,7 @@ EVENTS = (
 )
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 def test_remaining_agents_find_their_own_optimum(monkeypatch, tmp_path):
     strike_in_rounds(monkeypatch)
@@ -56,7 +57,6 @@ async def test_whoever_is_ended_by_sigterm_or_killed_does_not_end_the_run(monkey
     assert "agent c has left permanently; the others continue without it" in live.warnings
 
 
-@pytest.mark.extended("starts real processes")
 def test_process_shared_with_other_agents_is_not_killed_permanently(tmp_path):
     with pytest.raises(UserError, match=r"its process has other agents"):
         run("ring-12", overrides=[*SIX, EVENTS], hosts=2, out=tmp_path / "run")

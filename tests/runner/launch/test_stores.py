@@ -91,7 +91,6 @@ async def test_agents_report_a_full_disk_and_the_result_is_the_same(spy, tmp_pat
     assert all("File too large" in text for text in warnings if "durable" in text)
 
 
-@pytest.mark.extended("starts real processes")
 async def test_unwritable_store_folder_is_a_usage_error(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "absent"))
     with pytest.raises(UserError, match=r"recovery\.durable: no store .* the agents: No such file .*TMPDIR"):
@@ -99,7 +98,6 @@ async def test_unwritable_store_folder_is_a_usage_error(tmp_path, monkeypatch):
     assert not (tmp_path / "run").exists()
 
 
-@pytest.mark.extended("starts real processes")
 async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp_path, monkeypatch):
     def full(*_: Any, **__: Any) -> None:
         raise OSError(28, os.strerror(28))

@@ -18,7 +18,7 @@ SCENARIOS = {
 SAME = ("allocation", "prices", "taxes", "rounds", "play_rounds", "parameters", "messages")
 
 
-@pytest.mark.further_cases(core=["private"])
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_two_hosts_over_a_broker_match_lockstep_bit_for_bit(name, tmp_path):
     scenario, *overrides = SCENARIOS[name]

@@ -19,6 +19,7 @@ SCENARIO = {
 }
 
 
+@pytest.mark.further_cases(core=["True-<lambda>-abc", "True-<lambda>-acc"])
 @pytest.mark.parametrize(
     ("fault", "leaders"),
     [
@@ -70,6 +71,7 @@ def test_only_rejoining_keeps_the_state_of_the_others(virtual_network, on_state_
     assert {agent.epoch for agent in net.agents.values()} == {epoch}
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.asyncio
 async def test_processes_take_faults(process_network):
     rules = {"ticks": 30, "timeout": 20}
@@ -78,6 +80,7 @@ async def test_processes_take_faults(process_network):
     assert all(report["rejected"]["duplicate"] >= 20 for report in reports.values())
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.asyncio
 @pytest.mark.parametrize(("heals", "leaders"), [(False, "abc"), (True, "ccc")])
 async def test_links_between_processes_stay_down_until_they_heal(process_network, heals, leaders):
@@ -113,6 +116,7 @@ async def test_fixtures_refuse_an_async_agent(virtual_network, process_network):
         await process_network(PATH, agent)
 
 
+@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("as_class", [False, True])
 def test_scenarios_run_check_and_simulate(tmp_path, as_class):
     election = {

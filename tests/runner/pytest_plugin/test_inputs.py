@@ -63,6 +63,7 @@ def test_array_results_are_compared_with_lockstep(virtual_network):
         net.assert_equals_lockstep()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_processes_take_a_function_that_returns_plain_values(process_network):

@@ -26,6 +26,7 @@ def test_everybody_knows_the_oldest(virtual_network):
     assert set(map(str, net.run().values())) == {"Oldest(age=77, name='dan')"}
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(20))
 def test_result_survives_random_faults(virtual_network, seed):
     net = virtual_network(RING, oldest, seed, STORM, **RULES)
@@ -36,6 +37,7 @@ def test_result_survives_random_faults(virtual_network, seed):
     net.trace.assert_kinds("oldest")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_virtual_time_can_be_advanced(virtual_network):
     net = virtual_network(RING, oldest, contract={"rounds": 1000}, private=AGES)
     net.run_until(lambda: net.agents["ann"].round >= 10)
@@ -77,6 +79,7 @@ def test_assertions_on_traces_can_fail(virtual_network):
         net.assert_equals_lockstep()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_the_same_protocol_over_real_processes(process_network, virtual_network):
@@ -85,6 +88,7 @@ async def test_the_same_protocol_over_real_processes(process_network, virtual_ne
     assert {name: Oldest(**report["result"]) for name, report in reports.items()} == virtual
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_two_agents_run_over_real_processes(process_network):
@@ -112,6 +116,7 @@ async def test_test_can_start_its_own_broker(embedded_broker):
         await transport.close()
 
 
+@pytest.mark.extended("starts another program")
 def test_the_plugin_costs_nothing_until_it_is_used():
     code = (
         "import sys, vicinal.runner.pytest_plugin\n"
@@ -121,6 +126,7 @@ def test_the_plugin_costs_nothing_until_it_is_used():
     assert run.stdout.strip() == "[]"
 
 
+@pytest.mark.extended("starts another program")
 def test_the_fixtures_are_there_without_any_configuration(tmp_path):
     (tmp_path / "test_it.py").write_text(
         "def test_it(virtual_network, embedded_broker, process_network):\n    assert virtual_network\n"
@@ -149,6 +155,7 @@ def mean(part, resume=None):
     )
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(3))
 def test_agents_can_run_asynchronously(virtual_network, seed):
     net = virtual_network(
@@ -167,6 +174,7 @@ def test_unknown_synchrony_is_refused(virtual_network):
         virtual_network(RING, mean, private=AGES, synchrony="fre")
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_asynchronous_agents_run_in_real_processes(process_network):
@@ -176,6 +184,7 @@ async def test_asynchronous_agents_run_in_real_processes(process_network):
     assert all(abs(report["result"]["estimate"] - 47.5) <= 1e-5 for report in reports.values())
 
 
+@pytest.mark.extended("starts another program")
 def test_project_without_configuration_gets_no_warnings_from_other_plugins(tmp_path):
     (tmp_path / "test_mine.py").write_text("def test_mine(virtual_network):\n    assert virtual_network\n")
     done = subprocess.run(

@@ -48,6 +48,7 @@ def test_lockstep_and_virtual_runs_give_the_same_report(wrong, report):
         run_virtual(configs, 0, limit=10.0, protocol=bid)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.parametrize(("wrong", "report"), CASES[:2])

@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 TESTS = """
 import pytest
 from vicinal.agents import Simulation
@@ -38,6 +40,7 @@ def run_pytest(folder, *options):
     return done.returncode, done.stdout.splitlines()
 
 
+@pytest.mark.extended("starts another program")
 def test_the_summary_lists_only_the_test_that_checked_nothing(tmp_path):
     code, (*_, heading, test, notice, total) = run_pytest(tmp_path)
     assert code == 0
@@ -46,6 +49,7 @@ def test_the_summary_lists_only_the_test_that_checked_nothing(tmp_path):
     assert total.startswith("3 passed")
 
 
+@pytest.mark.extended("starts another program")
 def test_the_strict_option_fails_that_test(tmp_path):
     code, lines = run_pytest(tmp_path, "--vicinal-strict")
     assert code == 1

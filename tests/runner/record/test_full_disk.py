@@ -29,6 +29,7 @@ sys.exit(main(["new", "new.toml"]))
 """
 
 
+@pytest.mark.extended("starts another program")
 def test_a_run_on_a_full_disk_is_judged_and_leaves_only_complete_files(tmp_path):
     (tmp_path / "earlier.csv").write_text("kept")
     done = subprocess.run([sys.executable, "-c", PROGRAM], cwd=tmp_path, capture_output=True, text=True)

@@ -73,6 +73,7 @@ def play(problem, out, *overrides, mode="lockstep"):
     return result, parquet.read_record(out)
 
 
+@pytest.mark.further_cases(core=["3"])
 @pytest.mark.parametrize("seed", range(4))
 def test_merging_and_sampling_in_pieces_match_a_literal_implementation(tmp_path, seed):
     expected = write_disorderly(tmp_path, seed)
@@ -89,6 +90,7 @@ def test_merging_and_sampling_in_pieces_match_a_literal_implementation(tmp_path,
     assert list(torn.parent.iterdir()) == [torn]
 
 
+@pytest.mark.further_cases(core=["problem0"])
 @pytest.mark.parametrize("problem", [CONSENSUS, GOODS])
 def test_a_long_run_is_thinned_and_says_so_unless_a_period_is_given(tmp_path, problem):
     full, every_round = play(problem, tmp_path / "full", "record.every=1")
@@ -100,6 +102,7 @@ def test_a_long_run_is_thinned_and_says_so_unless_a_period_is_given(tmp_path, pr
     assert main(["check", str(tmp_path / "thin")]) == 0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_a_record_is_thinned_only_above_the_given_size(tmp_path, mode):
     _, full = play(CONSENSUS, tmp_path / "full", "record.every=1")
@@ -109,6 +112,7 @@ def test_a_record_is_thinned_only_above_the_given_size(tmp_path, mode):
     assert rows_of(record) == thin_literally(rows_of(full))
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.parametrize("mode", ["virtual", "hosts"])
 def test_every_execution_mode_keeps_the_same_rounds(tmp_path, mode):
     expected, reference = play(CONSENSUS, tmp_path / "lockstep")
@@ -118,6 +122,7 @@ def test_every_execution_mode_keeps_the_same_rounds(tmp_path, mode):
     assert result.numbers == expected.numbers
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_judge_and_the_page_read_every_round_of_a_sampled_record(tmp_path, monkeypatch):
     def save_page(name):
         assert main(["page", str(tmp_path / "sampled"), "--save", str(tmp_path / name)]) == 0
@@ -131,6 +136,7 @@ def test_the_judge_and_the_page_read_every_round_of_a_sampled_record(tmp_path, m
     assert page == save_page("whole.html")
 
 
+@pytest.mark.further_cases(core=["overrides0-True"])
 @pytest.mark.parametrize(
     ("overrides", "thins"),
     [
@@ -148,6 +154,7 @@ def test_a_resolved_scenario_is_thinned_like_its_original(tmp_path, overrides, t
     assert not thins or resolved._thin_above == original._thin_above
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_merging_ten_times_the_rounds_takes_no_more_memory(tmp_path, monkeypatch):
     monkeypatch.setattr(arrow, "ROW_GROUP_SIZE", 10_000)
     monkeypatch.setattr(parquet, "MERGE_ROWS", 20_000)

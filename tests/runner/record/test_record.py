@@ -118,6 +118,7 @@ def test_a_wrong_batch_is_refused_by_kind(wrong: bytes, kind: str):
     assert caught.value.kind == kind
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.binary(max_size=300), st.integers(0, 200))
 def test_garbage_raises_nothing_but_malformed(garbage: bytes, cut: int):
     for wrong in (garbage, payload()[:cut], payload()[:cut] + garbage):
@@ -567,6 +568,7 @@ async def test_a_directory_that_is_not_there_is_reported(tmp_path: Path):
     assert "No such file" in one.events[-1]["error"]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 async def test_the_process_refuses_a_configuration_it_cannot_read():
     process = await asyncio.create_subprocess_exec(
@@ -628,6 +630,7 @@ async def next_event(process: asyncio.subprocess.Process, kind: str | None = Non
             return event
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_a_recorder_process_writes_what_an_agent_publishes_and_ends_with_it(tmp_path: Path):
@@ -642,6 +645,7 @@ async def test_a_recorder_process_writes_what_an_agent_publishes_and_ends_with_i
     assert read_record(tmp_path).series("price")[0].tolist() == list(range(50))
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.parametrize("how", ["stop", "end of stdin", "SIGTERM after progress"])
@@ -663,6 +667,7 @@ async def test_a_recorder_process_keeps_what_came_before_it_was_ended(tmp_path: 
     assert len(read_record(tmp_path)) == 4
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_a_recorder_process_listens_again_when_its_broker_was_killed_and_is_back(tmp_path: Path):
@@ -684,6 +689,7 @@ async def test_a_recorder_process_listens_again_when_its_broker_was_killed_and_i
     assert read_record(tmp_path).series("price")[0].tolist() == [3, 4, 5, 6]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_a_recorder_process_without_a_broker_ends_with_its_rows_when_told_to(tmp_path: Path):

@@ -27,6 +27,7 @@ def export(capsys, *arguments):
     return list(csv.DictReader(io.StringIO(capsys.readouterr().out)))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_goods_and_nodes_keep_their_names(run, tmp_path, capsys):
     nodes = ["=1+1", "Köln", (0, 1)]
     utilities = {node: {"theta": -0.5, "sigma": 4.0 + k} for k, node in enumerate(nodes)}
@@ -65,6 +66,7 @@ def test_partners_and_their_chances_are_mutual(run):
             assert row[other] == pytest.approx(chance.row(other)[agent])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_actions_are_named_also_in_a_run_stored_without_names(run, tmp_path):
     result = run("contribution-ring-5")
     assert "abstain in stage 1, contribute in stages 2 to 7" in format_outcome(result, 10).rows[1]
@@ -75,6 +77,7 @@ def test_actions_are_named_also_in_a_run_stored_without_names(run, tmp_path):
     assert open_runs([path.parent])[0].result.outcome_table == result.outcome_table
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("scenario", ["network-microgrid-7", "network-multicast-9"])
 def test_links_have_the_quoted_price(run, capsys, scenario):
     rows = export(capsys, run(scenario).run_dir, "--table", "links")
@@ -82,6 +85,7 @@ def test_links_have_the_quoted_price(run, capsys, scenario):
     assert [float(row["link_price"]) for row in rows] == pytest.approx(optimal, abs=1e-3)
 
 
+@pytest.mark.extended("draws figures")
 def test_a_one_shot_allocation_is_drawn_as_bars(run):
     result = run("fair-weather-9")
     (axes,) = result.plot("allocations").axes

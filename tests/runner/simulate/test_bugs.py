@@ -40,6 +40,7 @@ def first_failure(driver, first=0, free=False):
     return None, None
 
 
+@pytest.mark.further_cases(core=["AcknowledgesReceipt----", "SendsBeforeSaving----"])
 @pytest.mark.parametrize(
     # The test tries consecutive seeds, starting at `first`, until one exposes the bug. The values of `first`
     # are chosen so that few seeds are needed.
@@ -60,6 +61,7 @@ def test_buggy_driver_fails_on_some_seed_and_the_correct_one_does_not(driver, fi
     assert simulate_case(case, make_agent=AgentDriver).violations == []
 
 
+@pytest.mark.further_cases(core=["ForgetsPrevious----"])
 @pytest.mark.parametrize(
     ("driver", "first", "every"),
     [(bugs.ForgetsPrevious, 140, 0.11), (bugs.LeavesEarly, 113, None)],
@@ -83,6 +85,7 @@ def test_single_round_bug_fails_when_every_round_has_losses(driver, first, every
     assert simulate_case(case, make_agent=AgentDriver).violations == []
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("driver", "first", "said"),
     [
@@ -119,6 +122,7 @@ def stop_with_small_diameter(diameter, resume=None):
     return counters(1, resume)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("counters", "said"), [(hasty, "early stop"), (stop_with_small_diameter, "Misaligned")]
 )
@@ -139,6 +143,7 @@ def test_failing_lockstep_run_is_reported_as_a_violation(monkeypatch):
     assert simulate_case(case).violations == ["fails even in lockstep: Misaligned: round 3"]
 
 
+@pytest.mark.further_cases(core=["ForgetsWhoDidNotJoin----"])
 @pytest.mark.parametrize(
     ("driver", "first", "said"),
     [

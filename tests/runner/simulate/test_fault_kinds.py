@@ -49,6 +49,7 @@ def test_an_event_that_names_a_stranger_is_refused(kind):
         load_ring(build_event(kind, "stranger"))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", EVENTS)
 def test_an_event_changes_the_course_of_a_virtual_run(kind, tmp_path):
     def measure(*events):

@@ -13,6 +13,7 @@ from vicinal.topologies import load_scenario
 pytestmark = pytest.mark.processes
 
 
+@pytest.mark.extended("starts real processes")
 def test_every_seed_is_simulated_although_a_worker_is_killed():
     others = set(multiprocessing.active_children())
     results = simulate_seeds(range(6), 2, [load_scenario("ring-12", ["topology.agents=4"])])

@@ -11,6 +11,7 @@ from vicinal._cli.sweep_command import format_confidence_interval
 from vicinal.runner._sweep.statistics import MeanEstimate
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_graph_is_swept_and_other_utilities_do_not_resume_it(tmp_path):
     def sweep(sigma):
         utilities = {i: {"theta": -0.5, "sigma": sigma} for i in (0, 1)}
@@ -26,6 +27,7 @@ def test_a_graph_is_swept_and_other_utilities_do_not_resume_it(tmp_path):
         sweep(6.0)
 
 
+@pytest.mark.extended("draws figures")
 def test_the_command_resumes_and_plots_a_sweep_from_python(tmp_path, capsys):
     grid = {"mechanism.name": ["summary"], "topology.agents": [3, 4]}
     frame = vicinal.sweep("star-9", grid, seeds=2, overrides={"record.plot": False}, out=tmp_path)

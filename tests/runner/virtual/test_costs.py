@@ -54,6 +54,7 @@ def send_various(config):
     yield Say(7, to=dict.fromkeys(config.out_neighbours[:1], (1, 2)))  # 1 byte, and 3
 
 
+@pytest.mark.further_cases(core=["mode0"])
 @pytest.mark.parametrize(
     "mode",
     [
@@ -79,6 +80,7 @@ def send_growing(config, resume=None):
         yield Say(bytes(done), snapshot=done, takes=0.1)  # 2 bytes for the length
 
 
+@pytest.mark.further_cases(core=["crash-8.0"])
 @pytest.mark.parametrize(("kind", "at"), [("crash", 2.0), ("crash", 8.0), ("amnesia", 2.0)])
 def test_a_restart_counts_no_round_twice_and_loses_none(kind, at):
     # A round takes 0.10 to 0.12 s, so at 8 s the agent has saved its snapshot of round 64.
@@ -141,6 +143,7 @@ def assert_rounds_end_at(result, agent, expected):
     assert (lateness < LATEST_START + 3 * LONGEST_DELAY).all(), lateness
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_straggler_sets_the_pace_and_changes_no_result():
     # The steps of a are longer than the time after which a silent agent would be left out.
     steps = {"a": 20, "b": 1.0, "c": 0.0}
@@ -151,6 +154,7 @@ def test_a_straggler_sets_the_pace_and_changes_no_result():
     assert result.values == run(average, private=steps, lockstep=True).values
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_step_delays_the_next_tick_in_asynchronous_mode():
     overrides = {"synchrony.mode": "free", "synchrony.tick": 0.001}
     result = run(average, private={"a": 2.0, "b": 1.0, "c": 0.0}, virtual=True, overrides=overrides)
@@ -169,6 +173,7 @@ def test_a_message_takes_its_bytes_divided_by_the_bandwidth():
     assert_rounds_end_at(result, "b", [2, 4, 6])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_slow_link_delays_its_direction_and_changes_no_result():
     link = {"links": [["a", "b"]], "bandwidth": AVERAGE_BYTES / 20}
     result = run(average, virtual=True, overrides={"faults.link": [link], "recovery.on_down": "continue"})
@@ -219,6 +224,7 @@ def record_much(config):
         yield Say(record={"x": np.full(64, float(k))})
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_short_latency_loses_no_recorded_round():
     result = run(record_much, [("a", "b")], virtual=True, overrides={"faults.latency": 1e-6})
     assert np.unique(read_record(Path(result.run_dir)).round).size == 2999

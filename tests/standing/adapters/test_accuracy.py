@@ -188,7 +188,7 @@ class Log:
         return self.w / (1 + y) * (1 - (x - y) / (1 + y))
 
 
-@pytest.mark.further_cases(core=["inputs1-shares1-0.3"])
+@pytest.mark.further_cases(core=["inputs2-shares2-0"])
 @pytest.mark.parametrize(
     ("inputs", "shares", "price"),
     [

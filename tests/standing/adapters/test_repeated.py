@@ -110,7 +110,7 @@ def test_the_cases_cover_every_mechanism():
     assert set(plugins.mechanism_names()) <= set(CASES)
 
 
-@pytest.mark.further_cases(core=["apex-voting", "consensus", "dynamic-game", "peak-price"])
+@pytest.mark.further_cases(core=["fair-bayesian"])
 @pytest.mark.parametrize("name", CASES)
 def test_two_decisions_equal_single_runs(name, tmp_path, monkeypatch):
     source, overrides = CASES[name]

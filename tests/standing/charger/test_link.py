@@ -164,7 +164,7 @@ async def test_the_test_stays_within_the_members_limit(bench):
     assert {limit for _, limit in charger.profile} == {0}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["fault3-it rejected a profile with 6 periods"])
 @pytest.mark.parametrize(
     ("fault", "cause"),
     [
@@ -184,6 +184,7 @@ async def test_a_charger_that_cannot_keep_the_guarantee_is_refused(bench, fault,
     assert [limit for _, limit in charger.profile] == [0]
 
 
+@pytest.mark.further_cases(core=["fault0-did not show the car charge"])
 @pytest.mark.parametrize(
     ("fault", "cause"),
     [
@@ -216,6 +217,7 @@ async def test_turns_need_a_new_test_with_a_day_of_periods(bench):
     assert [charger.amperes(bench.now + 3600 * hour) for hour in (21, 22, 23, 24)] == [0, 10.6, 0, 0]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_too_few_declared_phases_fail_the_test(bench):
     await bench.link.close()
     await bench.start(phases=1)
@@ -317,6 +319,7 @@ async def test_wrong_and_late_registers_are_not_counted(bench):
     assert bench.metered() == pytest.approx(0.3)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_silent_meter_is_reported_and_an_overtaken_status_is_ignored(bench):
     charger = await bench.commission()
     await charger.send_status()

@@ -67,6 +67,7 @@ async def test_a_charger_that_calls_its_own_meter_the_inlet_passes_the_first_tes
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_charger_that_meters_at_its_inlet_is_asked_for_one_reading_after_an_outage(bench):
     charger = await bench.commission(location="Inlet")
     charger.requests.clear()

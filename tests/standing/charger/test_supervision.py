@@ -175,7 +175,6 @@ async def test_a_wrong_clock_gets_a_pause_that_it_understands_and_no_acknowledge
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_charging_car_without_readings_gets_no_acknowledgement(bench):
     await bench.commission()
     await report_status(bench)

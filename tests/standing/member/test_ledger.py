@@ -45,6 +45,7 @@ def test_member_continues_from_a_stored_ledger_of_format_1(tmp_path):
         assert (street.entry("a", 101).tag, street.entry("a", 101).share) == ("stored", (8, 16))
 
 
+@pytest.mark.extended("starts another program")
 def test_readers_see_writes_from_another_thread(ledger, path):
     with Ledger.read(path) as reader, ThreadPoolExecutor(1) as writer:
         assert (reader.network, reader.member, reader.latest()) == ("street", "a", [])

@@ -225,7 +225,13 @@ def all_clocks_are_set_back(street):
     street.run(4)
 
 
-@pytest.mark.further_cases(core=["clocks_differ_by_more_than_the_guard"])
+@pytest.mark.further_cases(
+    core=[
+        "clocks_differ_by_more_than_the_guard",
+        "only_the_buyer_learns_the_outcome",
+        "disk_fills_up_during_the_vote",
+    ]
+)
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_is_safe(street, name):
     SCENARIOS[name](street)
@@ -233,7 +239,7 @@ def test_scenario_is_safe(street, name):
     assert list(street.audit.find_violations()) == []
 
 
-@pytest.mark.further_cases(core=["buyers_clock_is_ahead-build_schedule_steps"])
+@pytest.mark.further_cases(core=["sellers_device_misses_its_schedule-_vote"])
 @pytest.mark.parametrize(("scenario", "method", "rule", "replacement", "guarantee"), MUTATIONS)
 def test_rule_is_needed(request, monkeypatch, scenario, method, rule, replacement, guarantee):
     source = textwrap.dedent(inspect.getsource(method))

@@ -93,7 +93,7 @@ def test_new_ledger_regains_its_share_while_somebody_is_absent(street):
     assert held(street) == [6, 6, 6]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["lost-c"])
 @pytest.mark.parametrize("absent", ["", "c"])
 @pytest.mark.parametrize("ledger", ["lost", "restored"])
 def test_old_file_gives_no_share_that_has_moved(street, tmp_path, ledger, absent):
@@ -116,6 +116,7 @@ def test_old_file_suffices_for_a_share_that_has_not_changed(street):
     assert held(street) == [0, 6, 12]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_most_members_lose_their_ledgers_and_hear_from_one_that_knows_better(street):
     move_share(street)
     street.reload("c", replace(MOVED, rules={"other": 1}))
@@ -138,6 +139,7 @@ def test_old_file_that_omits_the_taker_does_not_look_complete(street):
     assert held(street) == [0, 6, 6, 6]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_backup_copied_by_hand_is_recognised_only_once_a_neighbour_is_heard(tmp_path):
     with Street() as street:
         street.run(2)

@@ -68,6 +68,7 @@ def render(text, states, now=0, **names):
     return rendered.strip()
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_home_assistant_follows_the_newest_schedule_in_amperes():
     keep, follow = home_assistant_blocks()[0]["template"]
     states = {("number.charger_limit", "min"): 6, ("number.charger_limit", "max"): 16}
@@ -86,6 +87,7 @@ def test_home_assistant_follows_the_newest_schedule_in_amperes():
     assert limits(5, 69, 70, 119, 120, 1e9) == [6, 6, 11, 11, 0, 16]
 
 
+@pytest.mark.further_cases(core=["10-10-on-True"])
 @pytest.mark.parametrize(
     ("limit", "current", "switch", "acknowledged"),
     [

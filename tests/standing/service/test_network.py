@@ -41,6 +41,7 @@ async def test_secrets_are_private_and_all_different(make_garage):
     assert readable == {"network.toml", "ca.pem"}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(make_garage):
     garage = make_garage()
     before = contents(garage.folder / "logins")
@@ -50,7 +51,7 @@ async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(ma
     assert changed == {"c.login", "c.owner.login"}
 
 
-@pytest.mark.further_cases(core=["abc-remaining0-change0"])
+@pytest.mark.further_cases(core=["bc-None-change1"])
 @pytest.mark.parametrize("change", [("share", "c=0"), ("remove", "c", "--device-off")])
 @pytest.mark.parametrize(("group", "remaining"), [("abc", {"groups": [["a", "b"]]}), ("bc", None)])
 async def test_a_member_that_gives_up_its_share_leaves_its_turns(
@@ -68,6 +69,7 @@ async def test_a_member_that_gives_up_its_share_leaves_its_turns(
     assert ("No longer taking turns: b" in said) == (remaining is None)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_an_edited_copy_applies_unless_it_is_outdated(make_garage, capsys):
     garage = make_garage(scheme="mqtts")
     garage.source.write_text(garage.source.read_text().replace("18.0", "30.0"))

@@ -120,7 +120,6 @@ def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run
     ]
 
 
-@pytest.mark.further_cases(core=["delete from decisions-denied0-version 0.2"])
 @pytest.mark.parametrize("roster", [{}, {"roster": None}], ids=["roster", "version 0.2"])
 @pytest.mark.parametrize(
     ("command", "denied"),
@@ -171,6 +170,7 @@ def test_members_without_statements_are_named(tmp_path, settle, run):
     assert (code, due, found["joint"]) == (1, {"a": 3.5, "b": -1}, [{"members": ["b", "c"], "due": -2.5}])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_records_of_one_member_merge(tmp_path, settle):
     write_ledgers(tmp_path)
     shutil.copytree(tmp_path / "a", tmp_path / "a-backup")

@@ -11,7 +11,7 @@ from tests.standing.service.conftest import confirmed, needs_clients
 pytestmark = [pytest.mark.broker, pytest.mark.processes, needs_clients]
 
 
-@pytest.mark.further_cases(core=["nats"])
+@pytest.mark.extended("starts real processes")
 async def test_only_the_owner_changes_the_input_and_reads_the_results_over_tls(make_garage, server):
     garage = make_garage(scheme="mqtts")
     await garage.serve(server)
@@ -51,7 +51,6 @@ async def test_only_the_owner_changes_the_input_and_reads_the_results_over_tls(m
     assert overheard.items == []
 
 
-@pytest.mark.extended("starts real processes")
 async def test_a_device_on_the_home_broker_must_acknowledge_before_its_member_votes(make_garage):
     garage, home = make_garage(), make_garage("home", scheme="mqtts")
     await garage.serve()

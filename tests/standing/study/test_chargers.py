@@ -20,7 +20,6 @@ def failed(summary):
     return {check["name"]: check["text"] for check in summary["checks"] if not check["passed"]}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_cars_whose_shares_are_below_their_minimum_charge_one_after_another(study):
     network = CAPPED | {"topology": ring("abc"), "fallback": dict.fromkeys("abc", 3.333)}
     code, summary = study(
@@ -52,6 +51,7 @@ def test_three_phase_cars_do_not_displace_a_single_phase_car_within_its_share(st
     assert min(charged["a"], charged["b"]) > 3 * 1.14 * 4 - 4.14 * interval / 3600
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_impossible_request_falls_short_alone_and_pays(study):
     table = f"{HEADER}\n18:00,a,vehicle,1000,4.14,9000,22:00\n18:00,b,vehicle,11,4.14,10,22:00"
     code, summary = study(CAPPED, table)
@@ -100,6 +100,7 @@ def test_a_misspelt_minimum_is_refused_where_it_could_apply(study):
     assert "expected the name min_power" in error
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_column_that_resembles_min_power_is_ignored_without_a_cap(study):
     table = "time,agent,device,power,max_power,energy\n18:00,a,vehicle,11,22,0\n18:00,b,vehicle,11,22,0"
     assert study(CARS, table)[0] == 0

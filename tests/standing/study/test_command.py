@@ -125,6 +125,7 @@ def test_a_decision_that_does_not_finish_fails_the_study(study):
     assert (code, list(list_failures(summary))) == (1, ["progress"])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_device_that_keeps_its_limit_too_long_fails_the_capacity_check(study, monkeypatch):
     limit_of = UsageLimits.limit_in_interval
     monkeypatch.setattr(
@@ -134,7 +135,7 @@ def test_a_device_that_keeps_its_limit_too_long_fails_the_capacity_check(study, 
     assert (code, list_failures(summary)) == (1, {"capacity": "the devices' limits peaked at 12 of 10"})
 
 
-@pytest.mark.further_cases(core=["agreement-<lambda>"])
+@pytest.mark.further_cases(core=["accuracy-<lambda>"])
 @pytest.mark.parametrize(
     ("check", "change"),
     [

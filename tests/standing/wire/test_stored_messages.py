@@ -14,7 +14,18 @@ ADVICE = (
 )
 
 
-@pytest.mark.further_cases(core=["envelope"])
+@pytest.mark.further_cases(
+    core=[
+        "envelope",
+        "pooled-goods-masks",
+        "repeated-apex-allocation",
+        "repeated-dynamic-game",
+        "repeated-peak-price",
+        "repeated-proportional-network",
+        "repeated-own-directmechanism",
+        "repeated-own-environment-without-a-table",
+    ]
+)
 @pytest.mark.parametrize("name", NAMES)
 def test_messages_equal_the_stored_ones(name):
     stored = (FOLDER / f"{name}.txt").read_text(encoding="ascii")

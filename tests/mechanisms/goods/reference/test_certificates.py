@@ -36,7 +36,6 @@ def agreed(net, utilities, kind, **rules):
     return compute_parameters_centrally([(routes[i], utilities[i]) for i in sorted(routes)], rules)
 
 
-@pytest.mark.further_cases(core=["tree-private-tuned"])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("kind", ["private", "public"])
 @pytest.mark.parametrize("name", GRAPHS)
@@ -85,7 +84,7 @@ UTILITIES = {
 }
 
 
-@pytest.mark.further_cases(core=["tree-private-woven", "tree-public-quadratic"])
+@pytest.mark.further_cases(core=["one-way-private-woven", "one-way-public-quadratic"])
 @pytest.mark.parametrize("utilities", UTILITIES)
 @pytest.mark.parametrize("kind", ["private", "public"])
 @pytest.mark.parametrize("hears", [samples.binary_tree(5), samples.one_way_ring(4)], ids=["tree", "one-way"])

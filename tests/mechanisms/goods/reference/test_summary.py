@@ -189,6 +189,7 @@ def test_hessian_of_the_own_utility_is_negative_definite(mechanism):
         assert np.linalg.eigvalsh(game.hessian(mechanism, m, i, game.message(mechanism, m, i))).max() < -1e-4
 
 
+@pytest.mark.further_cases(core=["plain-quadratic"])
 @pytest.mark.parametrize("shape", ["quadratic", "log cosh"])
 @pytest.mark.parametrize("kind", VARIANTS)
 def test_nash_message_is_a_fixed_point_and_gives_the_optimum_and_balanced_taxes(kind, shape):
@@ -529,6 +530,7 @@ ANCHORED_TREES = {
 }
 
 
+@pytest.mark.further_cases(extended=["anchored private-tree 1023-0.95", "anchored public-tree 1023-0.95"])
 @pytest.mark.parametrize(
     ("name", "share"),
     [

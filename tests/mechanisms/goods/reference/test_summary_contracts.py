@@ -165,7 +165,6 @@ def unit(literal):
     return 1.0 if isinstance(literal, Weighted) else n**2 / (n - 1)
 
 
-@pytest.mark.further_cases(core=["plain-random-quadratic"])
 def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(instance):
     """Test that the agents' convergence measures (residuals) together cover every entry of every message.
 
@@ -270,7 +269,7 @@ def test_every_variant_passes_all_checks(kind, name, utilities):
     ).raise_if_broken()
 
 
-@pytest.mark.further_cases(core=["anchored private"])
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 def test_two_non_separable_goods_pass_all_checks(kind):
     graph = GRAPHS["path"]

@@ -393,7 +393,7 @@ PROVED = {
 }
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["er-1-54"])
 @pytest.mark.parametrize(
     ("graph", "memory", "median"),
     [

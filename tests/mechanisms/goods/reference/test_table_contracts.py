@@ -59,7 +59,6 @@ def compare(literal, make, seed):
     contracts.compare(literal, mine, hears, literal.random(np.random.default_rng(seed), 20.0))
 
 
-@pytest.mark.further_cases(core=["tree-one good-0"])
 @pytest.mark.parametrize("seed", range(2))
 def test_private_goods_contracts_match_the_reference_implementation(net, v, seed):
     c = C[v.s.shape[1]]
@@ -67,7 +66,6 @@ def test_private_goods_contracts_match_the_reference_implementation(net, v, seed
     compare(literal, lambda r, h, u: PrivateGoods(r, h, u, c.tolist(), 0.95, 40.0), seed)
 
 
-@pytest.mark.further_cases(core=["tree-one good-0"])
 @pytest.mark.parametrize("seed", range(2))
 def test_public_goods_contracts_match_the_reference_implementation(net, v, seed):
     literal = Public(net, v, 0.95, 0.7)

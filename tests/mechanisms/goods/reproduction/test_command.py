@@ -57,7 +57,7 @@ def test_recorded_runs_are_replotted_without_rerunning(few, tmp_path, monkeypatc
     assert picture.startswith(b"\x89PNG")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("draws figures")
 def test_all_figures_are_small_enough_for_a_web_page(tmp_path):
     curves = {case: curve for case, curve in samples.curves().items() if case.seed == 0}
     drawn = figures.plot_all_figures(curves, 0, tmp_path)

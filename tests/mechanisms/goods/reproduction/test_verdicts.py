@@ -41,6 +41,7 @@ def changed(before, after) -> set[tuple[str, str]]:
     return {key for key in before if before[key].verdict != after[key].verdict}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_published_data_matches_every_claim_but_the_known_difference():
     lines = lines_of(samples.curves())
     assert len(lines) == 33
@@ -55,7 +56,7 @@ def test_empty_record_leaves_every_claim_undecided():
     assert {line.verdict for line in check_thesis_claims([], [])} == {"open"}
 
 
-@pytest.mark.further_cases(core=["xi-1 - xi-tree-private-goods"])
+@pytest.mark.further_cases(core=["xi-1 - xi-er-private-goods"])
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 @pytest.mark.parametrize("graph", GRAPHS)
 @pytest.mark.parametrize(("number", "name"), [("xi", "1 - xi"), ("delta", "delta")])

@@ -141,6 +141,7 @@ def copy_as(result, folder, old, new):
     return folder
 
 
+@pytest.mark.extended("draws figures")
 def test_virtual_and_real_seconds_are_never_drawn_alike(halving, asynchronous, tmp_path):
     real = copy_as(asynchronous, tmp_path / "real", '"mode": "virtual"', '"mode": "processes"')
     with pytest.raises(UserError, match="a has virtual seconds and b real ones"):
@@ -166,6 +167,7 @@ def test_a_run_that_lacks_an_axis_says_how_to_get_it(gossip, halving, asynchrono
             draw(source, x=x)
 
 
+@pytest.mark.extended("draws figures")
 def test_a_label_with_several_runs_gets_their_median_and_range(run, gossip):
     axes = draw({"random": [run(random_steps, seed=seed) for seed in range(3)], "exact": gossip})
     errors = [
@@ -186,6 +188,7 @@ def test_a_run_that_overflows_stays_visible_without_flattening_the_others(run, g
     assert axes.get_ylim()[1] < 1e6
 
 
+@pytest.mark.extended("draws figures")
 def test_a_run_above_the_tolerance_is_not_drawn_as_failed(run):
     axes = draw({"short": [run(rounds=3), run(rounds=3)]})
     assert read_legend(axes) == ["short (2 of 2 not converged)"]
@@ -222,6 +225,7 @@ def test_runs_in_another_form_are_refused(runs, complaint):
         vicinal.plot(runs)
 
 
+@pytest.mark.extended("draws figures")
 def test_the_command_draws_a_panel_for_each_axis(gossip):
     assert main(["plot", gossip.run_dir, "--x", "rounds,bytes", "--format", "svg"]) == 0
     drawn = Path(gossip.run_dir, "convergence-rounds-bytes.svg").read_text()

@@ -64,7 +64,6 @@ def test_plot_can_be_limited_to_selected_agents(
     assert "did you mean a03?" in said
 
 
-@pytest.mark.further_cases(core=["tax-taxes"])
 @pytest.mark.parametrize(
     ("what", "meant"),
     [
@@ -82,6 +81,7 @@ def test_unknown_metric_suggests_the_nearest_name(
     assert f"did you mean {meant}?" in said
 
 
+@pytest.mark.extended("draws figures")
 def test_incompatible_options_are_refused(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):
@@ -149,6 +149,7 @@ def test_runs_get_distinct_labels(runs: dict[str, Path], tmp_path: Path):
     assert [run.label for run in open_runs([own, one])] == [own.name, "run"]
 
 
+@pytest.mark.extended("draws figures")
 def test_interrupted_run_is_plotted_as_far_as_recorded(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):

@@ -55,7 +55,7 @@ DRAWN = {
 }
 
 
-@pytest.mark.further_cases(core=["private"])
+@pytest.mark.further_cases(core=["summary"])
 @pytest.mark.parametrize(("kind", "what"), DRAWN.items(), ids=DRAWN)
 def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind: str, what: list[str]):
     path = tmp_path / "all.svg"
@@ -196,7 +196,7 @@ def test_a_path_that_cannot_be_written_leaves_nothing(tmp_path: Path):
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.further_cases(core=["directed-8"])
+@pytest.mark.further_cases(core=["binary-tree-31"])
 @pytest.mark.parametrize(
     "scenario",
     ["binary-tree-31", "ring-12", "directed-8", "erdos-renyi-31", "summary-tree-1023", "summary-er-1023"],
@@ -209,6 +209,7 @@ def test_no_two_agents_share_a_position(scenario: str):
     np.testing.assert_array_equal(spots, lay_out_graph(loaded.graph, loaded.agents))
 
 
+@pytest.mark.extended("draws figures")
 def test_control_characters_in_names_become_blanks_in_an_svg_file(tmp_path):
     figure = create_empty_figure((2.0, 2.0))
     axes = figure.subplots()

@@ -40,6 +40,7 @@ def directory(tmp_path_factory):
     return out
 
 
+@pytest.mark.extended("draws figures")
 def test_the_overview_shows_the_recorded_series_and_the_final_values(directory):
     figure = vicinal.plot(directory)
     assert titles(figure) == ["Level", "Communication graph"]
@@ -56,6 +57,7 @@ def test_the_page_ends_on_results_that_were_never_recorded(directory):
     assert page.frames.values["value"][page.frames.used - 1].tolist() == [3.0, 9.0, 7.0]
 
 
+@pytest.mark.extended("draws figures")
 def test_text_results_give_neither_an_empty_graph_nor_an_empty_table(tmp_path):
     result, text = run(tmp_path / "run", "x", "y", "z"), io.StringIO()
     assert titles(result.plot()) == ["Level"]

@@ -133,6 +133,7 @@ def test_run_that_ends_while_watched_is_not_shown_as_interrupted(
     assert follower.status_to_json()["outcome"]["rounds"] > 30
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 async def test_injected_faults_appear_on_the_timeline(tmp_path: Path) -> None:
     out = tmp_path / "run"

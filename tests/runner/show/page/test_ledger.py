@@ -58,6 +58,7 @@ def test_entries_from_a_clock_that_jumped_ahead_do_not_hide_the_current_ones(led
     assert (shown["last"], shown["totals"]["confirmed"], shown["totals"]["fallback"]) == (today, 1, 10)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_the_browser_reports_deleted_rows(tmp_path, served, eyes):
     write_ledgers(tmp_path)
@@ -75,6 +76,7 @@ def test_a_file_that_is_no_ledger_is_refused_before_the_port_is_opened(tmp_path,
     assert "the ledger cannot be opened" in capsys.readouterr().err
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_the_browser_shows_new_decisions_without_reloading(ledger, served, eyes):
     today = int(time.time() // DAY)

@@ -7,6 +7,7 @@ from tests.mechanisms.convex import instances
 from vicinal._cli.entry_point import main
 
 
+@pytest.mark.extended("drives a browser")
 @pytest.mark.browser
 def test_the_page_shows_convergence_and_a_menu_of_all_limits(tmp_path, eyes):
     environment = instances.fleet(2) | {"limits": {f"<b>{k}": {"upper": 9 + k} for k in range(7)}}
@@ -30,6 +31,7 @@ def show(eyes, folder, *source, **options):
     eyes.open((folder / "run.html").as_uri())
 
 
+@pytest.mark.extended("drives a browser")
 @pytest.mark.browser
 def test_agents_that_prove_infeasibility_have_converged(tmp_path, eyes):
     show(eyes, tmp_path, "convex-street-3", overrides={"environment.limits.transformer.upper": 5})
@@ -39,6 +41,7 @@ def test_agents_that_prove_infeasibility_have_converged(tmp_path, eyes):
     assert "stopped, not converged" not in text
 
 
+@pytest.mark.extended("drives a browser")
 @pytest.mark.browser
 def test_a_relative_tolerance_is_shown_in_the_unit_of_the_values(tmp_path, eyes):
     show(

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from tests.runner.show.page.conftest import WatchedPage
 
 
+@pytest.mark.extended("drives a browser")
 @pytest.mark.browser
 def test_saved_page_opens_from_disk_without_network_requests(
     recorded: Path, tmp_path: Path, eyes: WatchedPage

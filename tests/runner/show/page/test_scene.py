@@ -63,6 +63,7 @@ def test_distance_of_every_round_is_that_from_the_optimum_of_the_result(recorded
     assert not follower.live
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["consensus-ratio-tree-31", "network-corn-5", "directed-8"])
 def test_other_mechanisms_are_shown_with_their_distance(name: str, tmp_path: Path) -> None:
     run(name, lockstep=True, out=tmp_path / "run", plot=False)
@@ -73,6 +74,7 @@ def test_other_mechanisms_are_shown_with_their_distance(name: str, tmp_path: Pat
     assert float(frames.values["error"][frames.used - 1].max()) < 1e-3
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_network_run_is_shown_up_to_its_final_step(tmp_path: Path) -> None:
     result = run("network-microgrid-7", lockstep=True, out=tmp_path / "run", plot=False)
     follower = RunFollower(scene.read_scene(tmp_path / "run"))
@@ -190,6 +192,7 @@ def test_partitioned_consensus_shows_each_agents_distance_within_its_component()
     assert (counted.of, dict(counted.values)) == ("known", {"a": [2.0], "b": [2.0], "c": [1.0]})
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_agents_may_have_the_names_of_observer_users(tmp_path: Path) -> None:
     names = ["broker", "judge", "observer", "page", "recorder"]
