@@ -1,5 +1,5 @@
-"""Test that the learning dynamics follow the formulas in docs/reference/mechanism-limits.md, both on their own
-and when agents use them in a game.
+"""Test that the learning dynamics follow the formulas in docs/reference/mechanism-limits.md, both on their
+own and when agents use them in a game.
 """
 
 from __future__ import annotations
