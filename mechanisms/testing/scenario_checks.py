@@ -137,7 +137,7 @@ def _check_same_result_under_faults(loaded: LoadedScenario, schedule_count: int)
 
     worst = WorstCase()
     for seed in range(schedule_count):
-        verdict = run_seed(seed, [loaded])
-        if verdict.violations:
-            worst.count(f"vicinal simulate --seeds {seed}: {verdict.violations[0]}")
+        seed_result = run_seed(seed, [loaded])
+        if seed_result.violations:
+            worst.count(f"vicinal simulate --seeds {seed}: {seed_result.violations[0]}")
     return worst.finding("storms change nothing", 0.0)
