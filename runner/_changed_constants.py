@@ -10,7 +10,7 @@ import ast
 import reprlib
 import sys
 from abc import ABCMeta
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from numbers import Number
 from typing import TYPE_CHECKING, Any
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._user_code.bundle import UserCodeBundle
 
 _UNKNOWN = object()
+_IMPORT = "<module>"  # stands for a function's name where code runs during an import
 _LITERAL_NODES = (
     *(ast.Constant, ast.Tuple, ast.List, ast.Set, ast.Dict, ast.Load),
     *(ast.BinOp, ast.operator, ast.UnaryOp, ast.unaryop),
@@ -67,6 +68,7 @@ class _Sources:
     """The syntax trees of the user's modules, and what their code may change in an agent's process.
 
     A plain function that neither an import nor an agent mentions is left out: only a script can run it.
+    ``module.NAME = value`` is how scripts set a constant, so it counts only in a function that is called.
 
     Args:
         entry_points: the names of the functions with which agents start.
@@ -77,23 +79,24 @@ class _Sources:
         imported = bundle.modules.keys() & sys.modules.keys()
         self._trees = {module: ast.parse(contents[bundle.modules[module]]) for module in imported}
         self._bindings: Counter[tuple[str, str]] = Counter()  # (module or module.Class, name) -> statements
-        self._assigned_attributes: set[str] = set()
+        self._assigners: defaultdict[str, set[str]] = defaultdict(set)  # attribute -> functions that set it
         self._passed_on: set[str] = set()  # names whose objects may be changed in place
         self._is_dynamic = False
         self._mentioned = set(entry_points)
+        self._called = {_IMPORT, *entry_points}
         self._unscanned: list[tuple[str, ast.FunctionDef | ast.AsyncFunctionDef]] = []
         for module, tree in self._trees.items():
-            self._scan(tree, module, module)
+            self._scan(tree, module, module, _IMPORT)
         while reached := [entry for entry in self._unscanned if entry[1].name in self._mentioned]:
             for module, function in reached:
                 self._unscanned.remove((module, function))
-                self._scan(function, module, f"{module}.{function.name}")
+                self._scan(function, module, f"{module}.{function.name}", function.name)
 
     def find_imported_value(self, module: str, path: Sequence[str], depth: int = 0) -> object:
         """Return the value that a variable has after an import, or ``_UNKNOWN``."""
         *classes, name = path
         scope = ".".join((module, *classes))
-        if self._is_dynamic or self._bindings[scope, name] != 1 or name in self._assigned_attributes:
+        if self._is_dynamic or self._bindings[scope, name] != 1 or self._assigners[name] & self._called:
             return _UNKNOWN
         if self._bindings[module, "*"] or depth > len(self._trees):
             return _UNKNOWN
@@ -116,36 +119,39 @@ class _Sources:
         is_flat = all(map(_is_immutable, value.values() if isinstance(value, dict) else value))
         return value if is_flat and name not in self._passed_on else _UNKNOWN
 
-    def _scan(self, root: ast.AST, module: str, scope: str) -> None:
-        """Note what the code under a node binds, mentions and may change."""
+    def _scan(self, root: ast.AST, module: str, scope: str, function: str) -> None:
+        """Note what a function or an import binds, mentions and may change."""
         pending = [(root, scope)]
         while pending:
             parent, scope = pending.pop()
             for node in _list_imported_children(parent):
                 self._bindings.update((scope, name) for name in _list_bound_names(node))
-                self._note_effects(node, parent, module)
+                self._note_effects(node, parent, module, function)
                 if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
                     pending.append((node, scope))
                 elif scope == module and not isinstance(node, ast.ClassDef) and not node.decorator_list:
                     self._unscanned.append((module, node))
                 else:
+                    self._called.update(map(_name_of, node.decorator_list))
                     pending.append((node, f"{scope}.{node.name}"))
 
-    def _note_effects(self, node: ast.AST, parent: ast.AST, module: str) -> None:
+    def _note_effects(self, node: ast.AST, parent: ast.AST, module: str, function: str) -> None:
         self._mentioned.add(_name_of(node))
         match node:
             case ast.Global(names):
                 self._bindings.update((module, name) for name in names)
             case ast.alias(name, str()):
                 self._mentioned.add(name)
+                self._called.add(name)
                 self._passed_on.add(name)
-            case ast.Call(ast.Name() | ast.Attribute() as function, arguments):
-                if _name_of(function) in _DYNAMIC_ASSIGNERS:
+            case ast.Call(ast.Name() | ast.Attribute() as callee, arguments):
+                self._called.add(_name_of(callee))
+                if _name_of(callee) in _DYNAMIC_ASSIGNERS:
                     self._is_dynamic |= not arguments or _name_of(arguments[0]) != "self"
             case ast.Attribute(owner, "__dict__"):
                 self._is_dynamic |= _name_of(owner) != "self"
             case ast.Attribute(owner, name, ast.Store() | ast.Del()) if _name_of(owner) != "self":
-                self._assigned_attributes.add(name)
+                self._assigners[name].add(function)
             case ast.Name(name, ast.Load()) | ast.Attribute(_, name) if not _only_reads(parent):
                 self._passed_on.add(name)
 

@@ -194,6 +194,12 @@ def notices_before_launch(module):
             "STEP is 2 here",
         ),
         ("STEP = 1\nif __name__ == '__main__':\n    STEP = 3", "STEP", "STEP = 2", "STEP is 2 here"),
+        (
+            "import sys\nSTEP = 1\ndef tune():\n    sys.modules[__name__].STEP = 2\nSETUPS = [tune]",
+            "STEP",
+            "SETUPS[0]()",
+            "STEP is 2 here",
+        ),
     ],
 )
 def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
@@ -217,6 +223,7 @@ def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
         "X = None\ndef load():\n    global X\n    X = 1\nfor setup in [load]: setup()",
         "X = 1\nglobals().update(X=2)",
         "X = 1\nimport sys\nsys.modules[__name__].X = 2",
+        "X = 1\nimport sys\ndef tune():\n    sys.modules[__name__].X = 2\ntune()",
         "pi = 3\nfrom math import *\ndef X(): return pi",
         "import enum\nclass Phase(enum.Enum):\n    VOTE = 1\ndef X(): return Phase.VOTE",
         "import typing\nclass Point(typing.NamedTuple):\n    x: int = 0\ndef X(): return Point().x",
