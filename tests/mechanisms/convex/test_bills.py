@@ -113,6 +113,17 @@ def test_endowments_decide_who_is_paid_for_unused_rights():
     assert totals(result) == pytest.approx({"car": 0.8, "empty": 0, "van": 2.0}, abs=1e-6)
 
 
+def test_the_energy_that_is_sold_depends_on_the_length_of_a_period():
+    agents = {
+        "ann": {"device": "generator", "high": [6.0, 0.0]},
+        "ben": {"device": "load", "power": [1.0, 1.0]},
+    }
+    environment = {"periods": 2, "hours": 0.25, "tariff": 0.3, "export_price": 0.1, "agents": agents}
+    result = run(instances.scenario({**environment, "limits": {"cable": {"upper": 20}}}, "admm"))
+    assert result.bills["ann"]["sold"] == pytest.approx(1.5, abs=1e-4)
+    assert result.bills["ben"]["bought"] == pytest.approx(0.5, abs=1e-4)
+
+
 @both_rules
 def test_a_household_stores_what_it_could_only_sell_cheaply(rule):
     roof = {"device": "generator", "high": [6.0, 0.0]}

@@ -87,6 +87,12 @@ def test_only_scheduled_edges_mix(average):
     assert not result.passed
 
 
+def test_a_negative_eigenvalue_can_set_the_rate(average):
+    # The matrix is (I + A) / 4, and A has the eigenvalues 3, 0 and -3.
+    result = average(nx.complete_bipartite_graph(3, 3), np.arange(6.0), primitive="metropolis")
+    assert result.second_eigenvalue == pytest.approx(0.5)
+
+
 def test_an_unreachable_tolerance_stalls(average):
     assert "rounding" in average(primitive="metropolis", overrides={"stopping.tolerance": 1e-30}).stalled
 

@@ -74,6 +74,7 @@ def test_trim_drops_at_most_f_on_either_side_of_the_own_value():
     assert drop_extreme_values(0.0, [9.0, 1.0, 4.0], 2) == [1.0]
     assert drop_extreme_values(10.0, [9.0, 1.0], 5) == []
     assert drop_extreme_values(1.0, [2.0, 0.0], 0) == [0.0, 2.0]
+    assert drop_extreme_values(1.0, [1.0, 1.0, 1.0], 1) == [1.0, 1.0, 1.0]
 
 
 def is_not_robust_by_brute_force(listens, r):
