@@ -68,7 +68,8 @@ class _Sources:
     """The syntax trees of the user's modules, and what their code may change in an agent's process.
 
     A plain function that neither an import nor an agent mentions is left out: only a script can run it.
-    ``module.NAME = value`` is how scripts set a constant, so it counts only in a function that is called.
+    ``module.NAME = value`` is how scripts set a constant, so it counts only in a function that is called. An
+    import that calls a variable or an entry of a table may call any function that is mentioned.
 
     Args:
         entry_points: the names of the functions with which agents start.
@@ -91,6 +92,8 @@ class _Sources:
             for module, function in reached:
                 self._unscanned.remove((module, function))
                 self._scan(function, module, f"{module}.{function.name}", function.name)
+        if any(map(_calls_indirectly, self._trees.values())):
+            self._called |= self._mentioned
 
     def find_imported_value(self, module: str, path: Sequence[str], depth: int = 0) -> object:
         """Return the value that a variable has after an import, or ``_UNKNOWN``."""
@@ -162,6 +165,22 @@ def _list_imported_children(node: ast.AST) -> Iterable[ast.AST]:
         case ast.If(ast.Compare(ast.Name("__name__"), [ast.Eq()], [ast.Constant("__main__")]), _, otherwise):
             return otherwise
     return ast.iter_child_nodes(node)
+
+
+def _calls_indirectly(tree: ast.Module) -> bool:
+    """Return whether a module's own statements call a variable or an expression, as in ``SETUPS[0]()``."""
+    variables, callees = {""}, set()  # a callee that is an expression has no name
+    pending: list[ast.AST] = [tree]
+    while pending:
+        match node := pending.pop():
+            case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef() | ast.Lambda():
+                continue
+            case ast.Name(name, ast.Store()):
+                variables.add(name)
+            case ast.Call(callee):
+                callees.add(_name_of(callee))
+        pending.extend(_list_imported_children(node))
+    return not variables.isdisjoint(callees)
 
 
 def _name_of(node: ast.AST) -> str:

@@ -224,6 +224,8 @@ def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
         "X = 1\nglobals().update(X=2)",
         "X = 1\nimport sys\nsys.modules[__name__].X = 2",
         "X = 1\nimport sys\ndef tune():\n    sys.modules[__name__].X = 2\ntune()",
+        "class S: n = 1\ndef X(): return S.n\ndef tune(): S.n = 2\nfor setup in [tune]: setup()",
+        "class S: n = 1\ndef X(): return S.n\ndef tune(): S.n = 2\nPRESETS = {'a': tune}\nPRESETS['a']()",
         "pi = 3\nfrom math import *\ndef X(): return pi",
         "import enum\nclass Phase(enum.Enum):\n    VOTE = 1\ndef X(): return Phase.VOTE",
         "import typing\nclass Point(typing.NamedTuple):\n    x: int = 0\ndef X(): return Point().x",
