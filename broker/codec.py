@@ -208,9 +208,9 @@ def encode_body(body: object, wire: WireFormat) -> bytes:
     return packed
 
 
-def measure_empty_message(src: Prefix, epoch: int, round: int, kind: str) -> int:
+def measure_empty_message(prefix: Prefix, epoch: int, round: int, kind: str) -> int:
     """Return the size of a message whose broadcast and direct message are both None."""
-    return len(src.head) + len(_PACKERS.standard.pack((epoch, round, kind, None, None))) - 1
+    return len(prefix.head) + len(_PACKERS.standard.pack((epoch, round, kind, None, None))) - 1
 
 
 def _explain_not_finite(wire: WireFormat) -> str:
