@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import signal
 import sys
 import time
 from pathlib import Path
@@ -92,6 +93,16 @@ def lock_file(path: Path) -> Iterator[None]:
             code = errno.EAGAIN if error.sqlite_errorcode == sqlite3.SQLITE_BUSY else errno.EIO
             raise OSError(code, str(error), str(path)) from None
         yield
+
+
+def allow_busy_wakeup_socket() -> None:
+    """On Windows, let a signal find the event loop's wakeup socket busy without printing a traceback.
+
+    That loop ignores the bytes on the socket, and whatever keeps the socket busy wakes it too. Call this in
+    the main thread, while the loop runs.
+    """
+    if sys.platform == "win32":
+        signal.set_wakeup_fd(signal.set_wakeup_fd(-1), warn_on_full_buffer=False)
 
 
 def is_running(pid: int) -> bool:
