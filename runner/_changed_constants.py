@@ -168,8 +168,8 @@ def _list_imported_children(node: ast.AST) -> Iterable[ast.AST]:
 
 
 def _calls_indirectly(tree: ast.Module) -> bool:
-    """Return whether a module's own statements call a variable or an expression, as in ``SETUPS[0]()``."""
-    variables, callees = {""}, set()  # a callee that is an expression has no name
+    """Return whether a module's own statements call a variable or an entry of a table."""
+    variables, callees = set(), set()
     pending: list[ast.AST] = [tree]
     while pending:
         match node := pending.pop():
@@ -177,8 +177,10 @@ def _calls_indirectly(tree: ast.Module) -> bool:
                 continue
             case ast.Name(name, ast.Store()):
                 variables.add(name)
-            case ast.Call(callee):
-                callees.add(_name_of(callee))
+            case ast.Call(ast.Name(name)):
+                callees.add(name)
+            case ast.Call(ast.Subscript()):
+                return True
         pending.extend(_list_imported_children(node))
     return not variables.isdisjoint(callees)
 

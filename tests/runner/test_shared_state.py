@@ -200,6 +200,12 @@ def notices_before_launch(module):
             "SETUPS[0]()",
             "STEP is 2 here",
         ),
+        (
+            "class S: n = 1\ndef tune(): S.n = 2\ndef note(setup): return id\nnote(tune)(S)",
+            "S.n",
+            "tune()",
+            "S.n is 2 here",
+        ),
     ],
 )
 def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
