@@ -316,6 +316,7 @@ def test_every_key_of_the_format_says_what_it_expects() -> None:
     silent = [
         f"{model.__name__}.{key}"
         for model in tables(Section)
+        if model.__module__.startswith("vicinal.")  # other tests import the tables of users' mechanisms
         for key, info in model.model_fields.items()
         if info.description is None and key != "generator"
     ]
