@@ -29,8 +29,10 @@ _LITERAL_NODES = (
     *(ast.Constant, ast.Tuple, ast.List, ast.Set, ast.Dict, ast.Load),
     *(ast.BinOp, ast.operator, ast.UnaryOp, ast.unaryop),
 )
-# Code that calls one of these functions may assign any variable.
-_DYNAMIC_ASSIGNERS = frozenset(("globals", "locals", "vars", "exec", "setattr"))
+# Code that calls one of these functions may assign any variable, or run code that does.
+_DYNAMIC_ASSIGNERS = frozenset(
+    ("globals", "locals", "vars", "exec", "setattr", "import_module", "__import__")
+)
 _READING_METHODS = frozenset((*dir(Mapping), *dir(Sequence), "copy"))
 _READING_FUNCTIONS = frozenset(("len", "sum", "min", "max", "sorted", "enumerate", "zip", "list", "dict"))
 
@@ -54,7 +56,8 @@ def list_changed_constants(
         if literal is not _UNKNOWN and not _is_equal(variable.value, literal):
             notices[variable.label] = (
                 f"{variable.label} is {_shorten(variable.value)} here, but other processes import its file "
-                f"anew and see {_shorten(literal)}; pass the value in rules or in the private inputs"
+                f"anew, which assigns {_shorten(literal)}; if your script sets the value, pass it in rules "
+                "or in the private inputs"
             )
     return list(notices.values())
 
@@ -68,8 +71,8 @@ class _Sources:
     """The syntax trees of the user's modules, and what their code may change in an agent's process.
 
     A plain function that neither an import nor an agent mentions is left out: only a script can run it.
-    ``module.NAME = value`` is how scripts set a constant, so it counts only in a function that is called. An
-    import that calls a variable or an entry of a table may call any function that is mentioned.
+    Any other function may run. Its assignment to an attribute of an object without a name, such as
+    ``sys.modules[__name__].NAME = value``, counts only if the function is also called by name.
 
     Args:
         entry_points: the names of the functions with which agents start.
@@ -92,8 +95,6 @@ class _Sources:
             for module, function in reached:
                 self._unscanned.remove((module, function))
                 self._scan(function, module, f"{module}.{function.name}", function.name)
-        if any(map(_calls_indirectly, self._trees.values())):
-            self._called |= self._mentioned
 
     def find_imported_value(self, module: str, path: Sequence[str], depth: int = 0) -> object:
         """Return the value that a variable has after an import, or ``_UNKNOWN``."""
@@ -154,7 +155,7 @@ class _Sources:
             case ast.Attribute(owner, "__dict__"):
                 self._is_dynamic |= _name_of(owner) != "self"
             case ast.Attribute(owner, name, ast.Store() | ast.Del()) if _name_of(owner) != "self":
-                self._assigners[name].add(function)
+                self._assigners[name].add(_IMPORT if _name_of(owner) else function)
             case ast.Name(name, ast.Load()) | ast.Attribute(_, name) if not _only_reads(parent):
                 self._passed_on.add(name)
 
@@ -165,24 +166,6 @@ def _list_imported_children(node: ast.AST) -> Iterable[ast.AST]:
         case ast.If(ast.Compare(ast.Name("__name__"), [ast.Eq()], [ast.Constant("__main__")]), _, otherwise):
             return otherwise
     return ast.iter_child_nodes(node)
-
-
-def _calls_indirectly(tree: ast.Module) -> bool:
-    """Return whether a module's own statements call a variable or an entry of a table."""
-    variables, callees = set(), set()
-    pending: list[ast.AST] = [tree]
-    while pending:
-        match node := pending.pop():
-            case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef() | ast.Lambda():
-                continue
-            case ast.Name(name, ast.Store()):
-                variables.add(name)
-            case ast.Call(ast.Name(name)):
-                callees.add(name)
-            case ast.Call(ast.Subscript()):
-                return True
-        pending.extend(_list_imported_children(node))
-    return not variables.isdisjoint(callees)
 
 
 def _name_of(node: ast.AST) -> str:
@@ -235,13 +218,17 @@ def _is_immutable(value: object) -> bool:
     return not isinstance(value, list | set | dict)
 
 
-def _is_equal(value: Any, literal: object) -> bool:
-    if type(value) is not type(literal) and not (isinstance(value, Number) and isinstance(literal, Number)):
-        return False
-    try:
+def _is_equal(value: Any, literal: Any) -> bool:
+    """Compare a value with a literal, without the ``==`` of an array, a data frame or the like inside it."""
+    if isinstance(value, Number) and isinstance(literal, Number):
         return bool(value == literal) or repr(value) == repr(literal)  # NaN is not equal to itself
-    except ValueError:  # it holds an array
+    if type(value) is not type(literal):
         return False
+    if isinstance(literal, dict):
+        return value.keys() == literal.keys() and all(_is_equal(value[key], literal[key]) for key in literal)
+    if isinstance(literal, list | tuple):
+        return len(value) == len(literal) and all(map(_is_equal, value, literal))
+    return bool(value == literal)
 
 
 def _shorten(value: object) -> str:

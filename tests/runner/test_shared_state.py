@@ -158,7 +158,7 @@ def test_a_host_names_shared_state_and_the_launch_a_changed_constant(write_proto
     module.STEP = 0.5
     constant, shared = notices_of(protocol=module.protocol, hosts=1)
     assert constant.startswith(f"{module.__name__}.STEP is 0.5 here, but other processes")
-    assert "see 0.1;" in constant
+    assert "assigns 0.1;" in constant
     assert shared.startswith(f"the agents changed {module.__name__}.CALLS,")
 
 
@@ -185,7 +185,7 @@ def notices_before_launch(module):
     [
         ("STEP: float = -1 / 4", "STEP", "STEP = 0.5", "STEP is 0.5 here"),
         ("DATA = None", "DATA", "DATA = np.ones(2)", "DATA is array([1., 1.]) here"),
-        ("PARAMS = {'step': 1}", "PARAMS['step']", "PARAMS['step'] = 2", "see {'step': 1};"),
+        ("PARAMS = {'step': 1}", "PARAMS['step']", "PARAMS['step'] = 2", "assigns {'step': 1};"),
         ("class Settings:\n    step = 1", "Settings.step", "Settings.step = 2", "Settings.step is 2 here"),
         (
             "STEP = 1\ndef set_step(x):\n    global STEP\n    STEP = x",
@@ -200,12 +200,10 @@ def notices_before_launch(module):
             "SETUPS[0]()",
             "STEP is 2 here",
         ),
-        (
-            "class S: n = 1\ndef tune(): S.n = 2\ndef note(setup): return id\nnote(tune)(S)",
-            "S.n",
-            "tune()",
-            "S.n is 2 here",
-        ),
+        ("class S: n = 1\ndef tune(): S.n = 2", "S.n", "tune()", "S.n is 2 here"),
+        ("P = {'data': None}", "P['data']", "import polars; P['data'] = polars.Series([1, 2])", "P is {"),
+        ("P = [None]", "P[0]", "import polars; P[0] = polars.DataFrame({'x': [1, 2]})", "P is ["),
+        ("P = (0, 1)", "P[0]", "P = (np.zeros(2), 1)", "P is (array"),
     ],
 )
 def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
@@ -232,6 +230,8 @@ def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
         "X = 1\nimport sys\ndef tune():\n    sys.modules[__name__].X = 2\ntune()",
         "class S: n = 1\ndef X(): return S.n\ndef tune(): S.n = 2\nfor setup in [tune]: setup()",
         "class S: n = 1\ndef X(): return S.n\ndef tune(): S.n = 2\nPRESETS = {'a': tune}\nPRESETS['a']()",
+        "class S: n = 1\ndef X(): return S.n\ndef tune(): S.n = 2\n{}.get('a', tune)()",
+        "class S: n = 1\ndef X(): return S.n\ndef tune(): S.n = 2\ndef apply(a): {1: tune}[a]()\napply(1)",
         "pi = 3\nfrom math import *\ndef X(): return pi",
         "import enum\nclass Phase(enum.Enum):\n    VOTE = 1\ndef X(): return Phase.VOTE",
         "import typing\nclass Point(typing.NamedTuple):\n    x: int = 0\ndef X(): return Point().x",
@@ -240,6 +240,13 @@ def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
 )
 def test_a_value_that_the_import_gives_is_not_named(write_protocol, top):
     assert notices_before_launch(write_protocol(top, "X")) == []
+
+
+def test_a_value_that_a_plugin_sets_is_not_named(write_protocol, user_module):
+    import_settings = f"import {user_module('STEP = 1').__name__} as settings\n"
+    plugin = user_module(import_settings + "settings.STEP = 2")
+    load_plugin = f"import importlib\nfor name in [{plugin.__name__!r}]: importlib.import_module(name)"
+    assert notices_before_launch(write_protocol(import_settings + load_plugin, "settings.STEP")) == []
 
 
 def test_a_mechanisms_parameter_reaches_the_agents_without_a_notice(user_module):
