@@ -7,6 +7,7 @@ import errno
 import os
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -98,10 +99,10 @@ def lock_file(path: Path) -> Iterator[None]:
 def allow_busy_wakeup_socket() -> None:
     """On Windows, let a signal find the event loop's wakeup socket busy without printing a traceback.
 
-    That loop ignores the bytes on the socket, and whatever keeps the socket busy wakes it too. Call this in
-    the main thread, while the loop runs.
+    That loop ignores the bytes on the socket, and whatever keeps the socket busy wakes it too. Call this once
+    the loop exists. Only the main thread's loop receives signals.
     """
-    if sys.platform == "win32":
+    if sys.platform == "win32" and threading.current_thread() is threading.main_thread():
         signal.set_wakeup_fd(signal.set_wakeup_fd(-1), warn_on_full_buffer=False)
 
 

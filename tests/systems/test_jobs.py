@@ -110,6 +110,41 @@ def test_page_is_served_and_ctrl_c_leaves_no_process(user):
     assert "ended by SIGINT; every process has been stopped" in program.err
 
 
+INTERRUPT_BUSY_LOOP = """
+import asyncio, contextlib, signal
+from vicinal._cli.exit_handling import await_until_signal
+from vicinal.runner._blocking import run_blocking
+from vicinal.runner.errors import Interrupted
+
+async def work():
+    for size in (65536, 1):
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                asyncio.get_running_loop()._csock.send(bytes(size))
+    signal.raise_signal(signal.SIGINT)
+    await asyncio.Future()
+
+try:
+    WAIT
+except (Interrupted, KeyboardInterrupt):
+    print("interrupted")
+"""
+
+
+@on_windows
+@pytest.mark.parametrize("wait", ["asyncio.run(await_until_signal(work()))", "run_blocking(work())"])
+def test_ctrl_c_prints_no_error_if_the_loops_wakeup_socket_is_full(user, wait):
+    program = user.run("python", "-c", INTERRUPT_BUSY_LOOP.replace("WAIT", wait))
+    assert (program.out, program.err) == ("interrupted\n", "")
+
+
+@on_windows
+def test_a_function_waits_in_another_thread_inside_an_event_loop(user):
+    code = "import asyncio; from vicinal.runner._blocking import run_blocking\n"
+    code += "async def cell(): print(run_blocking(asyncio.sleep(0, 'done')))\nasyncio.run(cell())"
+    assert user.run("python", "-c", code).out == "done\n"
+
+
 LAUNCH_SPINNING = """
 import os, users_code
 from vicinal.agents import launch
