@@ -5,7 +5,7 @@ import json
 import pickle
 import pkgutil
 import shutil
-from dataclasses import replace
+from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -14,6 +14,7 @@ import vicinal
 from tests.released.test_released import python
 from vicinal._compat.overrides import alias_members
 from vicinal.interface.section import explicit_setting
+from vicinal.mechanisms import Say
 
 RELEASE = Path(__file__).parent / "1993e9b"
 
@@ -223,3 +224,19 @@ def test_members_that_the_released_manual_names_keep_their_names():
     setup = ExperimentSetup.of(load_scenario("star-9"))
     report = experiment(setup, DeviateOptions(("a02",), "shift", (0.0, 0.5)))
     assert report.held_peaks_at_honesty is report.honesty_is_best_response is True
+
+
+@pytest.mark.parametrize("slots", [False, True])
+def test_the_fields_of_a_subclass_of_say_keep_their_positions(slots):
+    @dataclass(slots=slots)
+    class TaggedSay(Say):
+        tag: str = ""
+
+    say = TaggedSay(1.0, {}, "kind", None, None, None, None, None, False, 0, "mine")
+    assert (say.tag, say.takes) == ("mine", 0.0)
+    assert replace(TaggedSay(takes=0.5), tag="mine").takes == 0.5
+
+
+def test_a_say_can_be_copied_field_by_field():
+    say = Say(1.0, kind="kind", steady=2, takes=0.5)
+    assert Say(*astuple(say)) == say
