@@ -4,7 +4,6 @@ functions.
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import math
 from collections import deque
@@ -16,6 +15,7 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
+from vicinal.runner._blocking import run_blocking
 from vicinal.runner._judge.result_defaults import (
     fill_report_defaults,
     fill_result_defaults,
@@ -277,7 +277,7 @@ def _run_over_broker(
         import_path=tuple(dict.fromkeys((*setup.loaded.import_path, folder))),
     )
     try:
-        reports, _, _ = asyncio.run(run_processes(setup.loaded, run_configs, run, settings))
+        reports, _, _ = run_blocking(run_processes(setup.loaded, run_configs, run, settings))
     except RunFailed as error:
         _reraise(error)
     return _require_all_results(

@@ -111,31 +111,39 @@ def test_page_is_served_and_ctrl_c_leaves_no_process(user):
 
 
 INTERRUPT_BUSY_LOOP = """
-import asyncio, contextlib, signal
-from vicinal._cli.exit_handling import await_until_signal
-from vicinal.runner._blocking import run_blocking
-from vicinal.runner.errors import Interrupted
+import asyncio, contextlib, signal, sys
+from vicinal.broker.embedded import EmbeddedBroker
+from vicinal.command import main
 
-async def work():
+async def interrupt(*arguments):
     for size in (65536, 1):
         with contextlib.suppress(BlockingIOError):
             while True:
                 asyncio.get_running_loop()._csock.send(bytes(size))
+    print("the socket is full")
     signal.raise_signal(signal.SIGINT)
     await asyncio.Future()
 
-try:
-    WAIT
-except (Interrupted, KeyboardInterrupt):
-    print("interrupted")
+EmbeddedBroker.start = interrupt
+sys.exit(main())
 """
 
 
 @on_windows
-@pytest.mark.parametrize("wait", ["asyncio.run(await_until_signal(work()))", "run_blocking(work())"])
-def test_ctrl_c_prints_no_error_if_the_loops_wakeup_socket_is_full(user, wait):
-    program = user.run("python", "-c", INTERRUPT_BUSY_LOOP.replace("WAIT", wait))
-    assert (program.out, program.err) == ("interrupted\n", "")
+@pytest.mark.usefixtures("demo")
+@pytest.mark.parametrize(
+    "command",
+    [
+        "run star-9",
+        "check demo --probe",
+        "doctor",
+        "deviate star-9 --agent=a02 --strategy=shift --size=0.5 --over=broker",
+    ],
+)
+def test_ctrl_c_prints_no_traceback_if_the_loops_wakeup_socket_is_full(demo_user, command):
+    program = demo_user.run("python", "-c", INTERRUPT_BUSY_LOOP, *command.split(), code=130)
+    assert "the socket is full" in program.out
+    assert "wakeup" not in program.err
 
 
 @on_windows

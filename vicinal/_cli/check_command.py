@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import math
 import sys
@@ -10,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.transport import parse_url
+from vicinal.runner._blocking import run_blocking
 from vicinal.runner._record.files import read_json
 from vicinal.runner.errors import UserError
 
@@ -94,7 +94,7 @@ def main(arguments: argparse.Namespace) -> int:
     verify_archived_files(arguments.run)
     checks = run_all_checks(recorded_run)
     if arguments.probe:
-        checks.append(asyncio.run(_run_permission_probe(recorded_run, arguments)))
+        checks.append(run_blocking(_run_permission_probe(recorded_run, arguments)))
     report = build_check_report(
         recorded_run, checks, parse_tolerances(arguments.tolerances, [check.name for check in checks])
     )

@@ -32,6 +32,7 @@ from vicinal.broker.mqtt import make_transport
 from vicinal.broker.topics import LEVEL
 from vicinal.broker.transport import BrokerError
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._blocking import run_blocking
 from vicinal.runner.errors import UserError
 from vicinal.topologies._privacy_checks import describe_masked_exposure
 
@@ -227,7 +228,7 @@ def _require_fallback_report(
     The agent must have revision ``since`` of the network file or a later one. ``zero`` requires a share of 0.
     """
     try:
-        if not asyncio.run(_fetch_fallback_report(folder, member, since, zero)):
+        if not run_blocking(_fetch_fallback_report(folder, member, since, zero)):
             expected = "that its fallback share is 0" if zero else "to the broker"
             raise UserError(f"agent {member} has not reported {expected}. {advice}")
     except BrokerError as error:

@@ -6,7 +6,6 @@ recorder collects the rows over the same broker, and the distances are computed 
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
@@ -16,6 +15,7 @@ from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
 from vicinal.mechanisms.goods._experiments.reproduction.curve import ConvergenceCurve
 from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import ReferenceEquilibrium
+from vicinal.runner._blocking import run_blocking
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 from vicinal.runner._record import parquet as record
 from vicinal.runner.errors import RunFailed
@@ -85,7 +85,7 @@ def repeat_over_broker(
     run = f"reproduce-{lockstep.case.name}"
     address = None if broker is None else parse_url(broker)
     settings = LaunchSettings(hosts, address, directory, watch, warn, protocol=PROTOCOL)
-    asyncio.run(run_processes(loaded, loaded.parts(run), run, settings))
+    run_blocking(run_processes(loaded, loaded.parts(run), run, settings))
     record.merge_chunks(directory)
     return curve_from_recorded_messages(record.read_record(directory), lockstep.case, loaded)
 
