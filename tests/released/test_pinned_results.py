@@ -1,4 +1,4 @@
-"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.5.0."""
+"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.6.0."""
 
 import json
 from pathlib import Path
@@ -13,11 +13,13 @@ from tests.released.pinned_results_0_5 import (
     compute_hold,
     compute_own_protocol,
 )
+from tests.released.pinned_results_0_6 import compute_array_run, compute_array_sweep, compute_interception
 from vicinal.topologies import load_scenario
 
 PINNED = json.loads((Path(__file__).parent / "134be277/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "5b867e62/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "d58e437a/results.json").read_text())
+PINNED |= json.loads((Path(__file__).parent / "10f8de35/results.json").read_text())
 
 # The last bits depend on the processor's BLAS kernels.
 ROUNDING = 1e-9
@@ -137,3 +139,21 @@ def test_the_search_for_lies_loses_no_gain(game):
 def test_a_game_keeps_its_equilibria(game):
     pinned = [pytest.approx(reports, rel=ROUNDING) for reports in PINNED["equilibria"][game]]
     assert compute_equilibria(game) == pinned
+
+
+@pytest.mark.parametrize(
+    "mode", ["lockstep", "virtual", pytest.param("processes", marks=pytest.mark.processes)]
+)
+@pytest.mark.parametrize("setting", PINNED["array sweeps"])
+def test_a_run_with_arrays_keeps_its_lists_and_its_hash(setting, mode):
+    assert compute_array_run(setting, mode) == PINNED["array runs"][f"{setting} {mode}"]
+
+
+@pytest.mark.parametrize("setting", PINNED["array sweeps"])
+def test_a_sweep_with_arrays_keeps_its_folder_and_its_rows(setting):
+    assert compute_array_sweep(setting) == PINNED["array sweeps"][setting]
+
+
+@pytest.mark.parametrize("interception", PINNED["interceptions"])
+def test_intercepted_agents_keep_their_digests(interception):
+    assert compute_interception(interception) == PINNED["interceptions"][interception]

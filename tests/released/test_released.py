@@ -23,9 +23,13 @@ HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
 # The core of the suite has the program and the runs of this release.
-NEWEST = HERE / "d58e437a"
+NEWEST = HERE / "10f8de35"
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
+
+
+def name_run(path):
+    return f"{path.parents[1].name}-{path.name}"
 
 
 def python(*arguments, folder):
@@ -60,8 +64,8 @@ print(missing)
     assert python("-P", "-c", code, folder=tmp_path).strip() == "[]"
 
 
-@pytest.mark.further_cases(core=[run.name for run in RUNS if run.is_relative_to(NEWEST)])
-@pytest.mark.parametrize("run", RUNS, ids=lambda path: path.name)
+@pytest.mark.further_cases(core=[name_run(run) for run in RUNS if run.is_relative_to(NEWEST)])
+@pytest.mark.parametrize("run", RUNS, ids=name_run)
 def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys):
     directory = shutil.copytree(run, tmp_path / run.name)
     assert main(["check", str(directory), "--json"]) == 0
@@ -70,7 +74,7 @@ def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys):
     assert (tmp_path / "figure.png").stat().st_size > 10_000
 
 
-@pytest.mark.parametrize("run", RUNS, ids=lambda path: path.name)
+@pytest.mark.parametrize("run", RUNS, ids=name_run)
 def test_released_run_result_reads_back_with_its_stored_numbers(run):
     from vicinal.runner._show.figures.plotted_run import open_runs
 
@@ -102,7 +106,7 @@ def bind_old_calls(target, parameters):
                     raise TypeError(f"the argument {value} now binds to {name}")
 
 
-@pytest.mark.further_cases(core=["d58e437a"])
+@pytest.mark.further_cases(core=[NEWEST.name])
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("file", sorted(HERE.glob("*/signatures.json")), ids=lambda path: path.parent.name)
 def test_released_calls_still_bind(file):
