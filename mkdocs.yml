@@ -244,8 +244,16 @@ nav:
       - Reproducing published figures: design/reproduce.md
   - Project:
       - project/readme.md
-      - Time and memory: project/benchmarks.md
-      - Rounds and gains: project/rounds.md
+      - Benchmarks:
+          - project/benchmarks.md
+          - Speed of runs: project/benchmarks-speed.md
+          - Size and memory: project/benchmarks-size.md
+          - Markets and decisions: project/benchmarks-markets.md
+          - Speed of async agents: project/benchmarks-async-agents.md
+          - Finding bugs: project/benchmarks-finding-bugs.md
+          - Recovery from faults: project/benchmarks-recovery.md
+          - Charging cars: project/benchmarks-charging.md
+          - Rounds and gains: project/rounds.md
       - Contributing: project/contributing.md
       - Upgrading: upgrading.md
       - Change log: project/changelog.md

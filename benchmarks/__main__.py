@@ -1,4 +1,4 @@
-"""Measure the timings of benchmarks/README.md, and print its tables: ``python -m benchmarks [PART ...]``.
+"""Measure the timings of this folder's pages, and print the tables: ``python -m benchmarks [PART ...]``.
 
 Run it on an idle Linux machine. Tables go to standard output, and progress to standard error. If a part
 fails, the others still run, and the exit code is 1.

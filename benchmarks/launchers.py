@@ -14,6 +14,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 from typing import NamedTuple
 
@@ -25,6 +26,7 @@ class Measurement(NamedTuple):
     """The cost of one run, summed over its processes."""
 
     first_round_seconds: float
+    wall_seconds: float
     cpu_seconds: float
     peak_mib: float
 
@@ -49,6 +51,7 @@ def measure_run(python: str, launcher: str, scenario: str) -> Measurement:
     environment = os.environ | {"VICINAL_START": launcher, "PYTHONDONTWRITEBYTECODE": ""}
     command = [python, "-P", "-m", "vicinal", "run", scenario, "--quiet", "--out", "run"]
     cpu_before = count_cpu_seconds()
+    began = time.monotonic()
     peak_mib = 0.0
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -58,10 +61,13 @@ def measure_run(python: str, launcher: str, scenario: str) -> Measurement:
             peak_mib = max(peak_mib, measure_memory(process.pid))
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(SAMPLE_SECONDS)
+        wall_seconds = time.monotonic() - began
         if process.returncode:
             raise SystemExit(f"{scenario} with {launcher} ended with code {process.returncode}")
         result = json.loads(Path(folder, "run", "result.json").read_bytes())
-    return Measurement(result["first_round_seconds"], count_cpu_seconds() - cpu_before, peak_mib)
+    return Measurement(
+        result["first_round_seconds"], wall_seconds, count_cpu_seconds() - cpu_before, peak_mib
+    )
 
 
 def main() -> None:
@@ -74,8 +80,8 @@ def main() -> None:
     variants = {"fork": (sys.executable, "fork"), "spawn": (sys.executable, "spawn")}
     if options.beside:
         variants["other installation"] = (options.beside, "")
-    print("| scenario | launcher | first round, s | CPU, s | CPU relative to fork | peak memory, MiB |")
-    print("|---|---|---|---|---|---|")
+    print("| scenario | launcher | first round, s | exit, s | CPU, s | CPU relative to fork | peak MiB |")
+    print("|---|---|---|---|---|---|---|")
     for scenario in options.scenarios:
         runs: dict[str, list[Measurement]] = {name: [] for name in variants}
         for _ in range(options.repeats):
@@ -84,8 +90,8 @@ def main() -> None:
         medians = {name: Measurement(*map(statistics.median, zip(*runs[name], strict=True))) for name in runs}
         for name, median in medians.items():
             ratio = median.cpu_seconds / medians["fork"].cpu_seconds
-            times = f"{median.first_round_seconds:.1f} | {median.cpu_seconds:.1f} | {ratio:.2f}"
-            print(f"| `{scenario}` | {name} | {times} | {median.peak_mib:,.0f} |", flush=True)
+            times = f"{median.first_round_seconds:.1f} | {median.wall_seconds:.1f} | {median.cpu_seconds:.1f}"
+            print(f"| `{scenario}` | {name} | {times} | {ratio:.2f} | {median.peak_mib:,.0f} |", flush=True)
 
 
 if __name__ == "__main__":

@@ -22,6 +22,13 @@ TEXTS = {
     "CONTRIBUTING.md": "project/contributing.md",
     "CHANGELOG.md": "project/changelog.md",
     "benchmarks/README.md": "project/benchmarks.md",
+    "benchmarks/speed.md": "project/benchmarks-speed.md",
+    "benchmarks/size.md": "project/benchmarks-size.md",
+    "benchmarks/markets.md": "project/benchmarks-markets.md",
+    "benchmarks/async-agents.md": "project/benchmarks-async-agents.md",
+    "benchmarks/finding-bugs.md": "project/benchmarks-finding-bugs.md",
+    "benchmarks/recovery.md": "project/benchmarks-recovery.md",
+    "benchmarks/charging.md": "project/benchmarks-charging.md",
     "benchmarks/mechanisms.md": "project/rounds.md",
 }
 # Matches the target of [text](target) and ![text](target). Apply it only to text outside code.
