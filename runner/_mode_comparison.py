@@ -62,19 +62,19 @@ def assert_same_in_all_modes(source: Any, **arguments: Any) -> Result:
         The processes import the protocol, so save it in a module:
 
         ```python
-        # averaging.py
+        # comparing.py
         from vicinal.mechanisms import Say
 
 
-        def average(config):
+        def local_maximum(config):
             heard = yield Say(config.private)
-            return (config.private + sum(heard.messages.values())) / (1 + len(heard.messages))
+            return max(config.private, *heard.messages.values())
         ```
 
-        >>> from averaging import average
+        >>> from comparing import local_maximum
         >>> from vicinal.runner.testing import assert_same_in_all_modes
-        >>> assert_same_in_all_modes([("a", "b")], protocol=average, private={"a": 1.0, "b": 2.0}).values
-        {'a': 1.5, 'b': 1.5}
+        >>> assert_same_in_all_modes([("a", "b")], protocol=local_maximum, private={"a": 1, "b": 2}).values
+        {'a': 2, 'b': 2}
     """
     __tracebackhide__ = True  # pytest then shows the caller's line
     for name in ("lockstep", "virtual"):

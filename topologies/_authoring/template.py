@@ -44,7 +44,7 @@ environment = { kind = "private-inputs", values = { uniform = [0.0, 10.0] } }
 [protocol.mechanism]
 name = "protocol"
 function = "my_protocol:diffuse"
-rules = { rounds = 100, step = 0.3 }
+rules = { rounds = 400, step = 0.9 }
 expected = "my_protocol:mean"
 
 [async]
@@ -73,9 +73,12 @@ from vicinal.mechanisms import Say
 def diffuse(config):
     """One agent's program. Each `yield` sends a message to all neighbours, and waits for theirs."""
     x = config.private
+    degree = len(config.in_neighbours)
     for _ in range(config.rules["rounds"]):
-        heard = yield Say(x, kind="diffuse", record={"estimate": x})
-        x += config.rules["step"] * sum(y - x for y in heard.messages.values())
+        heard = yield Say((x, degree), kind="diffuse", record={"estimate": x})
+        # With these Metropolis weights, any step in (0, 1] leads to the mean on every connected graph.
+        pull = sum((y - x) / (1 + max(degree, theirs)) for y, theirs in heard.messages.values())
+        x = x + config.rules["step"] * pull
     return x
 
 

@@ -1,0 +1,96 @@
+"""Test that the averaging examples find the mean where degrees differ and the inputs have no symmetry."""
+
+import ast
+
+import networkx as nx
+import numpy as np
+import pytest
+
+from tests.docs.blocks import DOCS, blocks
+from vicinal.broker.codec import WireFormat
+from vicinal.node.protocol import lockstep
+from vicinal.node.protocol.agent_config import AgentConfig
+from vicinal.topologies._authoring.template import _OWN_EXAMPLES, TEMPLATE_MODULES
+
+# A star with a tail. A fixed step that suits a ring diverges at its hub.
+GRAPH = nx.Graph([*(("a", leaf) for leaf in "bcdefghi"), ("i", "j")])
+NEIGHBOURS = {agent: tuple(sorted(GRAPH[agent])) for agent in GRAPH}
+VALUES = dict(zip("abcdefghij", [40, 0, 1, 2, 3, 5, 8, 13, 21, 7], strict=True))
+MEAN = 10.0
+ROUNDS = 400
+
+
+def read_definitions(page, marker):
+    """Return the imports and functions of a page, up to the first block that contains ``marker``."""
+    names = {}
+    for block in blocks(DOCS / page):
+        if block.language == "python" and not block.mark:
+            module = ast.parse(block.text)
+            module.body = [
+                node
+                for node in module.body
+                if isinstance(node, ast.Import | ast.ImportFrom | ast.FunctionDef)
+            ]
+            exec(compile(module, block.where, "exec"), names)
+            if marker in block.text:
+                return names
+    raise AssertionError(f"{page} has no block with {marker!r}")
+
+
+def run_agents(create):
+    wire = WireFormat(2**21, typed_arrays=True)
+    return list(
+        lockstep.run({agent: create(agent) for agent in GRAPH}, NEIGHBOURS, wire=wire).results.values()
+    )
+
+
+def run_protocol(protocol, **rules):
+    def create(agent):
+        neighbours = NEIGHBOURS[agent]
+        return protocol(AgentConfig(agent, "run", neighbours, neighbours, VALUES[agent], rules))
+
+    return run_agents(create)
+
+
+@pytest.mark.parametrize(
+    ("page", "marker", "function"),
+    [
+        ("index.md", "def average", "average"),
+        ("recipes.md", "def average", "average"),
+        ("recipes.md", "def switching", "switching"),
+        ("guides/protocol.md", "snapshot=", "average"),
+    ],
+)
+def test_a_protocol_of_the_manual_approaches_the_mean(page, marker, function):
+    results = run_protocol(read_definitions(page, marker)[function], rounds=ROUNDS)
+    assert np.mean(results) == pytest.approx(MEAN, abs=1e-12)
+    # Some examples fix their rounds. The error shrinks by 6 % in each, so 100 leave 0.2 % of it.
+    np.testing.assert_allclose(results, MEAN, atol=0.02)
+
+
+def test_the_protocols_that_take_plain_arguments_find_the_mean():
+    average = read_definitions("guides/protocol.md", "def average")["average"]
+    np.testing.assert_allclose(run_agents(lambda i: average(float(VALUES[i]), len(GRAPH), ROUNDS)), MEAN)
+    agent = read_definitions("guides/protocol.md", "def agent")["agent"]
+    np.testing.assert_allclose(run_agents(lambda i: agent(VALUES[i], len(GRAPH), nx.diameter(GRAPH))), MEAN)
+
+
+@pytest.mark.parametrize("function", ["exact", "compressed"])
+def test_the_compared_algorithms_find_the_mean(function):
+    names = read_definitions("guides/experiments.md", "def compressed")
+    for result in run_protocol(names[function], rounds=ROUNDS, step=0.75, stragglers=[]):
+        np.testing.assert_allclose(result, names["mean"](VALUES))
+
+
+def test_the_few_rounds_of_training_keep_the_mean_and_narrow_the_spread():
+    train = read_definitions("guides/large-workloads.md", "def train")["train"]
+    results = [value for _, value in run_protocol(train)]
+    assert np.mean(results) == pytest.approx(MEAN, rel=1e-6)  # float32
+    assert np.std(results) < np.std(list(VALUES.values()))
+
+
+def test_the_template_finds_the_mean():
+    names = {}
+    exec(TEMPLATE_MODULES["protocol"]["my_protocol.py"], names)
+    rules = _OWN_EXAMPLES["protocol"]["mechanism"]["rules"]
+    np.testing.assert_allclose(run_protocol(names["diffuse"], **rules), MEAN)
