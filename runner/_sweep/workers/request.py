@@ -28,7 +28,7 @@ class RunRequest:
     """A resolved scenario, and what to measure in its run.
 
     Attributes:
-        plan: the sweep's plan, without its scenario and overrides.
+        plan: the sweep's plan, without its scenario, overrides and files.
         scenario: the resolved scenario, as JSON text.
         seed: the scenario's seed.
         original_paths: the name of each file in the worker's folder -> its path on the user's machine.
@@ -44,7 +44,7 @@ class RunRequest:
         """Return the request for a scenario that was loaded with a cell's values and seed."""
         paths = {name: str(path.resolve()) for name, path in loaded._bundle.paths.items()}
         return cls(
-            replace(plan, source="", overrides=(), defaults=None),
+            replace(plan, source="", overrides=(), defaults=None, inputs=None),
             json.dumps(loaded.resolved()),
             loaded.spec.seed,
             paths | {_SCENARIO_FILE: str(loaded.path)},
