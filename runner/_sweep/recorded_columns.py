@@ -1,0 +1,52 @@
+"""The columns in which a sweep keeps the numbers that a user's function records, such as a loss."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._sweep.options import CURVE_COLUMNS
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+# The most recorded names that a row keeps. Each adds six columns, and up to 60 kB.
+MAX_RECORDED_NAMES = 16
+# Each of these is followed by the recorded name.
+FINAL_PREFIX = "recorded."
+VALUES_PREFIX = "curve.value."
+COUNT_PREFIXES = ("curve.rounds.", "curve.messages.", "curve.bytes.")
+CURVE_PREFIXES = (VALUES_PREFIX, "curve.seconds.", *COUNT_PREFIXES)
+
+
+def is_curve_column(column: str) -> bool:
+    """Return whether a column belongs to the curve of the error or of a recorded number."""
+    return column in CURVE_COLUMNS or column.startswith(CURVE_PREFIXES)
+
+
+def list_recorded_names(rows: Iterable[Mapping[str, object]]) -> list[str]:
+    """Return the names of which some row has a curve, in ascending order."""
+    columns = {column for row in rows for column in row if column.startswith(VALUES_PREFIX) and row[column]}
+    return sorted(column.removeprefix(VALUES_PREFIX) for column in columns)
+
+
+def find_recorded_name(metric: str, recorded: Sequence[str]) -> str:
+    """Return the one of the ``recorded`` names that the user gave as ``NAME`` or ``recorded.NAME``.
+
+    Raises:
+        UserError: if there is none.
+    """
+    name = metric.removeprefix(FINAL_PREFIX)
+    for candidate in (name, metric):
+        if candidate in recorded:
+            return candidate
+    if recorded:
+        raise UserError(
+            f"metric {name}: no run has a curve of it; expected one of the recorded numbers "
+            f"{', '.join(recorded)}{did_you_mean(name, recorded)}"
+        )
+    raise UserError(
+        f"metric {name}: the curves show the error, not metrics, unless your function records a number of "
+        "that name; a sweep keeps those with --curves, or curves=True in Python, from version 0.7 on"
+    )
