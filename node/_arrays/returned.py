@@ -1,0 +1,84 @@
+"""Keep the arrays that an agent returns, and carry them in its final report to another process."""
+
+from __future__ import annotations
+
+import base64
+import json
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node._arrays import references
+from vicinal.node._arrays.array_file import ArrayFile, ArrayFileError
+from vicinal.node._arrays.references import KEY
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_ATTACHMENT_KEYS = {KEY, "dtype", "shape", "base64"}
+
+
+def to_json_with_references(value: object, default: Callable[[Any], object]) -> Any:
+    """Convert a return value to JSON data, with a bound reference for each array.
+
+    Args:
+        default: converts other objects, as for ``json.dumps``.
+    Raises:
+        TypeError, ValueError: as ``json.dumps`` does, and for an array that is not finite.
+    """
+    files: dict[str, ArrayFile] = {}
+
+    def convert(part: object) -> object:
+        if not references.is_array(part):
+            return default(part)
+        array = references.to_numpy(part)
+        file = ArrayFile.in_memory(array)
+        if not np.isfinite(array).all():
+            raise ArrayFileError("got an array with NaN or infinity; expected finite numbers")
+        files[file] = file
+        return {KEY: file}
+
+    data = json.loads(json.dumps(value, allow_nan=False, default=convert))
+    for reference in references.find_parts(data, references.is_reference):
+        if reference[KEY] not in files:
+            raise ArrayFileError(
+                f"got {reference!r:.100}; expected another key, as keep_arrays uses this one"
+            )
+    return references.bind_references(data, files)
+
+
+def attach_arrays(result: Any) -> Any:
+    """Return a result as JSON data that includes the content of its arrays."""
+    return references.convert_files(result, _encode_attachment)
+
+
+def detach_arrays(result: Any) -> Any:
+    """Undo ``attach_arrays``. Raise ``ArrayFileError`` if some content does not match its name."""
+    return references.replace_parts(result, _is_attachment, _decode_attachment)
+
+
+def count_encoding_overhead(result: object) -> int:
+    """Return the bytes by which Base64 has enlarged the arrays in the output of ``attach_arrays``."""
+    return sum(len(part["base64"]) // 4 for part in references.find_parts(result, _is_attachment))
+
+
+def _is_attachment(value: object) -> bool:
+    return isinstance(value, dict) and value.keys() == _ATTACHMENT_KEYS
+
+
+def _encode_attachment(file: ArrayFile) -> dict[str, object]:
+    array = file.read()
+    content = base64.b64encode(array.tobytes()).decode()
+    return {KEY: str(file), "dtype": array.dtype.str, "shape": list(array.shape), "base64": content}
+
+
+def _decode_attachment(attachment: dict[str, Any], place: str) -> dict[str, ArrayFile]:
+    problem = f"the array result{place} was damaged on its way"
+    try:
+        entries = np.frombuffer(base64.b64decode(attachment["base64"]), np.dtype(attachment["dtype"]))
+        file = ArrayFile.in_memory(entries.reshape(attachment["shape"]))
+    except (TypeError, ValueError, SyntaxError) as error:
+        raise ArrayFileError(problem) from error
+    if file != attachment[KEY]:
+        raise ArrayFileError(problem)
+    return {KEY: file}

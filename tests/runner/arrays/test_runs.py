@@ -1,0 +1,147 @@
+"""Arrays in the inputs and results of single runs, with and without ``keep_arrays``."""
+
+import gc
+import json
+import pickle
+import shutil
+import tempfile
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem, write_scenario
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.runner.testing import assert_same_in_all_modes
+from vicinal.topologies import ScenarioError, load_scenario
+
+
+def run(protocol, **arguments):
+    defaults = {"keep_arrays": True, "lockstep": True, "plot": False}
+    return vicinal.run(PAIR, protocol=protocol, **defaults | arguments)
+
+
+@pytest.mark.processes
+def test_every_mode_returns_the_same_arrays():
+    problem = pair_problem()
+    result = assert_same_in_all_modes(
+        PAIR,
+        protocol="arrays:add_neighbours",
+        expected="arrays:answer_for_a_pair",
+        keep_arrays=True,
+        **problem,
+    )
+    assert_answer(result.values, problem)
+    assert (result.passed, result.error) == (True, 0.0)
+    both = np.array(list(result.values.values()), float)
+    assert (result.mean, result.spread) == pytest.approx((both.mean(), np.ptp(both, axis=0).max()))
+
+
+def test_arrays_keep_their_type_and_shape_in_a_run_that_was_moved(tmp_path):
+    arrays = [np.arange(6).astype(kind).reshape(2, 3).T for kind in ("?", "u1", ">i4", "i8", "f2", "f8")]
+    arrays += [np.array(1.5), np.empty((0, 3)), np.arange(2000.0)[::-1]]
+    result = run("arrays:echo", private={"a": {"deep": (arrays, "text")}, "b": 1}, out="first")
+    shutil.move("first", "moved")
+    for values in (
+        result.values,
+        vicinal.open_run("moved").values,
+        pickle.loads(pickle.dumps(result)).values,
+    ):
+        for returned, array in zip(values["a"]["private"]["deep"][0], arrays, strict=True):
+            np.testing.assert_array_equal(returned, array.astype(array.dtype.newbyteorder("=")), strict=True)
+    assert len(list(tmp_path.glob("moved/arrays/*.npy"))) == len(arrays)
+    assert "1999" not in json.dumps(result.as_dict()["values"])
+    assert "float64 array of shape (2000,)" in result.to_csv()
+
+
+@pytest.mark.parametrize("way", ["override", "text", "section", "file", "loaded"])
+def test_the_key_keeps_arrays_wherever_it_is_set(way, tmp_path):
+    problem = pair_problem(4)
+    function = "arrays:add_neighbours"
+    section = {"name": "protocol", "function": function, "rules": problem["rules"], "keep_arrays": True}
+    path = write_scenario(tmp_path, problem)
+    source, arguments = {
+        "override": (PAIR, {"protocol": function, "overrides": {"mechanism.keep_arrays": True}, **problem}),
+        "text": (PAIR, {"protocol": function, "overrides": "mechanism.keep_arrays=true", **problem}),
+        "section": ({"topology": {"edges": PAIR}, "mechanism": section}, {"private": problem["private"]}),
+        "file": (path, {"private": problem["private"]}),
+        "loaded": (load_scenario(path), {"seed": 1}),
+    }[way]
+    assert_answer(vicinal.run(source, lockstep=True, plot=False, **arguments).values, problem)
+
+
+def test_a_local_function_gives_the_expected_arrays():
+    problem = pair_problem(2000)
+    result = run("arrays:add_neighbours", expected=lambda inputs: inputs["a"]["rows"], **problem)
+    largest = max(np.abs(x - problem["private"]["a"]["rows"]).max() for x in result.values.values())
+    assert result.error * result.error_scale == pytest.approx(largest)
+    assert not result.passed
+
+
+def test_a_restarted_agent_gets_its_original_arrays():
+    problem = pair_problem(rounds=50)
+    crash = {"recovery.restart": True, "faults.event": [{"kind": "crash", "agents": ["a"], "at": 0.01}]}
+    result = run("arrays:add_neighbours", lockstep=False, virtual=True, overrides=crash, **problem)
+    assert result.restarts
+    assert_answer(result.values, problem)
+
+
+def test_a_scenario_keeps_a_copy_of_its_files_for_as_long_as_it_exists(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    problem = pair_problem()
+    path = write_scenario(tmp_path, problem)
+    loaded = load_scenario(path)
+    np.save("offset.npy", problem["rules"]["offset"] + 1)
+    assert load_scenario(path).hash != loaded.hash
+    result = vicinal.run(loaded, lockstep=True)
+    assert list(tmp_path.glob("vicinal-*.npy"))
+    del loaded
+    gc.collect()
+    assert not list(tmp_path.glob("vicinal-*.npy"))
+    assert_answer(result.values, problem)
+
+
+@pytest.mark.parametrize(
+    ("spoil", "message"),
+    [
+        (lambda path: path.unlink(), "No such file"),
+        (lambda path: path.write_bytes(path.read_bytes()[:-30]), "cannot be read"),
+        (lambda path: path.write_bytes(pickle.dumps([1])), "another format"),
+        (lambda path: np.savez(path, rows=np.array([{}])), "entry 'rows'.*pickled objects"),
+        (lambda path: np.savez(path, names=["x"]), "entry 'names': got an array of <U1"),
+    ],
+)
+def test_a_file_that_cannot_be_used_is_named(spoil, message, tmp_path):
+    path = write_scenario(tmp_path, pair_problem(4))
+    spoil(tmp_path / "b.npz")
+    with pytest.raises(ScenarioError, match=rf"environment\.values\.b: .*b\.npz.*{message}"):
+        load_scenario(path)
+
+
+@pytest.mark.parametrize("array", [np.array([1j]), np.array([None]), np.ma.masked_equal([1, 2], 1)])
+def test_an_argument_that_cannot_be_kept_is_named(array):
+    with pytest.raises(ScenarioError, match=r"private\.b\.x\[1\]: got a"):
+        run("arrays:echo", private={"a": 0, "b": {"x": [0, array]}})
+
+
+def test_a_returned_array_must_be_finite():
+    with pytest.raises(RunFailed, match=r"return value of echo.*NaN or infinity"):
+        run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
+
+
+def test_without_the_key_large_arrays_become_lists_with_a_notice():
+    private = {"a": np.zeros(100_001, bool), "b": {"array_file": "b.npy"}}
+    result = run("arrays:echo", private=private, keep_arrays=False)
+    assert result.values["a"]["private"] == [False] * 100_001
+    assert result.values["b"]["private"] == private["b"]
+    assert ["keep_arrays" in notice for notice in result.notices] == [True, True]
+
+
+def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, monkeypatch):
+    processes = {"keep_arrays": None, "lockstep": False}
+    with pytest.raises(UserError, match=r"agent b take 76 MiB as lists.*keep_arrays=True"):
+        run("arrays:echo", private={"a": 0, "b": np.broadcast_to(1 / 3, 4_000_000)}, **processes)
+    assert not (tmp_path / "runs").exists()
+    monkeypatch.setattr("vicinal.runner._launch.input_size.MAX_INPUT_BYTES", 3000)
+    with pytest.raises(UserError, match=r"agent b take .*keep_arrays=True"):
+        run("arrays:echo", private={"a": 0, "b": [0] * 1000}, **processes)
