@@ -31,6 +31,8 @@ CONTEXT_FOLDER = "build-context"  # play.sh knows this name too
 DOCKERFILE = "Dockerfile"
 _SHIPPED_FILES = (DOCKERFILE, "constraints.txt", "requirements-agent.txt")
 _BASE_VARIABLE = "VICINAL_PYTHON_IMAGE"
+# The Dockerfile installs only wheels, and the pinned contourpy has none for a later Python.
+_NEWEST_PYTHON = (3, 14)
 _GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", "vicinal*.whl")
 
 
@@ -68,7 +70,12 @@ class BuildContext:
         dockerfile = self.files[DOCKERFILE].decode()
         (in_images,) = re.findall(rf"ARG {_BASE_VARIABLE}=python:(\d+\.\d+)", dockerfile)
         running = "{}.{}".format(*sys.version_info)
-        if in_images != running:
+        if sys.version_info[:2] > _NEWEST_PYTHON:
+            warn(
+                f"the images will have Python {in_images}, but this is {running}, for which their pinned "
+                f"packages lack wheels; your code must also run on {in_images}"
+            )
+        elif in_images != running:
             warn(
                 f"the images will have Python {in_images}, but this is {running}; to build them with yours, "
                 f"add the line {_BASE_VARIABLE}=python:{running}-slim to {project / '.env'}, and run "

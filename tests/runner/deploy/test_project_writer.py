@@ -49,6 +49,32 @@ def test_a_file_added_to_a_generated_folder_is_not_deleted(generate, name, tmp_p
     assert_refused_without_writing(generate, COMPOSE, tmp_path / name, tmp_path, capsys)
 
 
+@pytest.mark.parametrize(("user", "stays"), [('"0:0"  # rootless', True), ("77:77", False)])
+def test_a_value_of_the_user_s_stays_or_is_named(generate, tmp_path, capsys, user, stays):
+    (tmp_path / ".env").write_text(
+        f"export VICINAL_USER={user}\nVICINAL_BROKER_IMAGE=mine:2\nVICINAL_RUN=old\n"
+    )
+    assert generate(COMPOSE) == 0
+    notices = capsys.readouterr().err
+    env = (tmp_path / ".env").read_text()
+    assert env.count("VICINAL_USER=") == 1
+    assert (f"VICINAL_USER={user}" in env) == stays
+    assert ("VICINAL_USER=" in notices) != stays
+    assert "VICINAL_BROKER_IMAGE=mine:2" in notices
+    assert "=old" not in env
+
+
+@pytest.mark.parametrize(
+    ("selected", "named"),
+    [("", True), ("docker-compose.yml", True), ("compose.yaml:docker-compose.yml", False)],
+)
+def test_another_project_s_file_is_named(generate, tmp_path, capsys, selected, named):
+    (tmp_path / "docker-compose.yml").write_text("services: {}\n")
+    (tmp_path / ".env").write_text(f"COMPOSE_FILE={selected}\n")
+    assert generate(COMPOSE) == 0
+    assert ("docker-compose.yml" in capsys.readouterr().err) == named
+
+
 def test_only_vicinal_s_variables_are_set_also_when_regenerating(generate, tmp_path):
     own = codecs.BOM_UTF8 + b"# caf\xe9\r\nVICINAL_USERS=all\r\nTOKEN=1"
     (tmp_path / ".env").write_bytes(own)
