@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import logging
 import os
 import signal
 import sys
@@ -104,6 +105,20 @@ def allow_busy_wakeup_socket() -> None:
     """
     if sys.platform == "win32" and threading.current_thread() is threading.main_thread():
         signal.set_wakeup_fd(signal.set_wakeup_fd(-1), warn_on_full_buffer=False)
+
+
+def hide_reset_tracebacks() -> None:
+    """On Windows, keep asyncio from logging a traceback when it closes a connection that the peer has reset.
+
+    The protocol has already been told of the loss by then (CPython issue 83037).
+    """
+    if sys.platform == "win32":
+        logging.getLogger("asyncio").addFilter(_is_worth_logging)
+
+
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    is_reset = bool(record.exc_info and isinstance(record.exc_info[1], ConnectionResetError))
+    return not (is_reset and "_ProactorBasePipeTransport._call_connection_lost" in record.getMessage())
 
 
 def is_running(pid: int) -> bool:

@@ -63,6 +63,16 @@ def test_a_failed_import_inside_a_module_says_how_containers_get_packages(tmp_pa
         import_object("absent_package.module:greet")
 
 
+def test_a_python_without_wheels_is_not_recommended(tmp_path, monkeypatch):
+    monkeypatch.delenv("VICINAL_PYTHON_IMAGE", raising=False)
+    monkeypatch.setattr(build_context, "sys", SimpleNamespace(version_info=(3, 15, 0)))
+    warnings = []
+    context = build_context.BuildContext({"Dockerfile": b"ARG VICINAL_PYTHON_IMAGE=python:3.12"})
+    context.warn_of_other_python(tmp_path, warnings.append)
+    assert "must also run on 3.12" in warnings[0]
+    assert "python:3.15" not in warnings[0]
+
+
 @pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("minor", "warned"), [(12, False), (14, True)])
 def test_another_python_than_the_images_have_is_named(warnings_of, tmp_path, monkeypatch, minor, warned):
