@@ -11,7 +11,6 @@ import numpy as np
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
-from vicinal.interface.mechanism import lazy_method
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.fair._protocol.allocation import fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, fair_rules
@@ -27,6 +26,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Amounts, Game, PrivateInput, Results, Rules
     from vicinal.interface.section import Section
+    from vicinal.topologies._tables.named_values import NamedValues
     from vicinal.topologies.model import Scenario
 
 
@@ -40,9 +40,11 @@ class PrivateTypesEnvironment(Environment):
     mechanism = "fair"
     capacity_rule = "capacity"
     capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
-    match_names = lazy_method(
-        "vicinal.mechanisms.fair._scenario.types_from_utilities:derive_types_from_utilities"
-    )
+
+    def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[str, object]:
+        from vicinal.mechanisms.fair._scenario.types_from_utilities import derive_types_from_utilities
+
+        return derive_types_from_utilities(section, table)
 
     def why_indivisible(self, game: Game) -> str | None:
         """Return an explanation if the good's capacity cannot be divided among network partitions, and None
