@@ -10,8 +10,11 @@ import networkx as nx
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.consensus._protocol.schema import typed_inputs, typed_results, typed_rules
 from vicinal.node.consensus._gossip.accuracy import COORDINATES_PER_BLOCK
-from vicinal.node.consensus._gossip.array_average import needs_array_averaging
-from vicinal.node.consensus._runs.synchronous_run import EXACT_ALGORITHMS
+from vicinal.node.consensus._primitives.catalogue import (
+    EXACT_ALGORITHMS,
+    SCALAR_AVERAGES,
+)
+from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus.trimmed import drop_extreme_values
 
 if TYPE_CHECKING:
@@ -74,7 +77,9 @@ def _count_setup_rounds(rules: ConsensusRules, private: ConsensusInput, diameter
         # this flood finds the smallest node degree. In other algorithms it finds the range of the inputs,
         # which a relative tolerance needs.
         rounds += diameter
-    return rounds + 1 if rules["primitive"] == "metropolis" else rounds
+    if rules["primitive"] in SCALAR_AVERAGES:
+        rounds += SCALAR_AVERAGES[rules["primitive"]].setup_rounds
+    return rounds
 
 
 def _build_breadth_first_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:

@@ -14,7 +14,15 @@ from vicinal.mechanisms.consensus._evaluation.judge import (
     error_bounds_per_coordinate,
 )
 from vicinal.mechanisms.consensus._protocol.schema import typed_input, typed_rules
-from vicinal.node.consensus._gossip.array_average import needs_array_averaging
+from vicinal.node.consensus._primitives.catalogue import (
+    ASYNCHRONOUS_ALGORITHMS,
+    AVERAGING_ALGORITHMS,
+    EXACT_ALGORITHMS,
+    FINITE_ALGORITHMS,
+    GOSSIP_AVERAGES,
+    PRIMITIVES,
+)
+from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus._runs.relative_tolerance import centre_on_input_range
 from vicinal.runner._judge.simulated_run import graph_diameter
 
@@ -36,23 +44,25 @@ MASS_TOLERANCE = 1e-9
 
 
 def _sample_synchronous(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    exact = ["minimum", "maximum", "diameter"]
+    names = [name for name in EXACT_ALGORITHMS if PRIMITIVES[name].accepts_directed]
     if all(graph.has_edge(j, i) for i, j in graph.edges):
-        exact += ["set", "tree", "ratio", "metropolis", "flow", "trimmed"]
-    primitive = rng.choice(exact)
+        names += [name for name in PRIMITIVES if name not in names]
+    primitive = rng.choice(names)
     rules: Rules = {"mechanism": "consensus", "primitive": primitive}
-    if primitive in ("ratio", "metropolis", "flow", "trimmed"):
+    if primitive in AVERAGING_ALGORITHMS:
         rules["stopping"] = {
             "rule": rng.choice(("windows", "counters")),
             "tolerance": rng.choice((1e-3, 1e-6)) if len(graph) <= 10 else 1e-1,
             "max_rounds": 400 if len(graph) <= 10 else 120,
         }
-    if primitive == "metropolis":
+    if primitive in GOSSIP_AVERAGES and GOSSIP_AVERAGES[primitive].accepts_acceleration:
         rules["rho"] = rng.choice((None, 0.9, 0.99))
     if primitive == "trimmed":
         rules["f"] = 1 if min(d for _, d in graph.out_degree) >= 3 else 0
         rules["stopping"]["max_rounds"] = 40
-    width = rng.randint(1, 3) if primitive in ("minimum", "maximum", "set", "tree") else 1
+    width = (
+        rng.randint(1, 3) if primitive in FINITE_ALGORITHMS and FINITE_ALGORITHMS[primitive].reference else 1
+    )
     return rules, {
         i: {"family": "value", "value": [rng.uniform(-1.0, 1.0) for _ in range(width)]} for i in sorted(graph)
     }
@@ -65,7 +75,7 @@ def _sample_asynchronous(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, 
     }
     rules = {
         "mechanism": "consensus",
-        "primitive": rng.choice(("ratio", "flow", "set")),
+        "primitive": rng.choice(ASYNCHRONOUS_ALGORITHMS),
         "stopping": stopping,
     }
     return rules, {i: {"family": "value", "value": [rng.uniform(-1.0, 1.0)]} for i in sorted(graph)}
@@ -80,15 +90,10 @@ def check_synchronous_results(
     columns = list(zip(*(typed_input(parts[i].private)["value"] for i in parts), strict=True))
     values_by_agent = {i: results[i].value for i in parts}
     exact: tuple[float, ...] | None = None
-    match primitive:
-        case "minimum":
-            exact = tuple(map(min, columns))
-        case "maximum":
-            exact = tuple(map(max, columns))
-        case "set" | "tree":
-            exact = tuple(map(math.fsum, columns))
-        case "diameter":
-            exact = (float(graph_diameter(parts)),)
+    if primitive == "diameter":
+        exact = (float(graph_diameter(parts)),)
+    elif primitive in FINITE_ALGORITHMS and (reference := FINITE_ALGORITHMS[primitive].reference):
+        exact = tuple(map(reference, columns))
     if exact is not None:
         wrong = [i for i in parts if values_by_agent[i] != exact]
         if wrong:
@@ -170,7 +175,7 @@ def _find_inaccurate_means(
     rounding = ESTIMATE_TOLERANCE * 0.5 * (max(values) - min(values))
     # Chebyshev acceleration and flow updating do not converge monotonically. Their estimates may drift apart
     # between passing the convergence test and stopping.
-    is_monotonic = primitive == "ratio" or (primitive == "metropolis" and rules.get("rho") is None)
+    is_monotonic = GOSSIP_AVERAGES[primitive].is_convex and rules.get("rho") is None
     allowed = (1.0 if is_monotonic else 4.0) * limit + rounding
     error = max(abs(estimate - mean) for estimate in estimates)
     if error > allowed:
@@ -226,7 +231,7 @@ WORKLOADS: Mapping[str, Workload] = {
         check_asynchronous_results,
         tick=0.02,
         extra=0,
-        windows=lambda rules: rules["primitive"] != "set",
+        windows=lambda rules: rules["primitive"] in GOSSIP_AVERAGES,
         invariant=check_mass_conservation,
         unwrap=_unwrap_message,
     ),

@@ -10,6 +10,9 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from vicinal.interface.footprint import Footprint
+from vicinal.node.consensus._primitives.catalogue import (
+    RELAYING_ALGORITHMS,
+)
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
@@ -37,7 +40,7 @@ def estimate_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
         width, nonzero = len(vectors[0]), min(sum(map(bool, vector)) for vector in vectors)
     elif nonzero and not any(scenario.environment.values.uniform):
         nonzero = 0
-    if primitive == "set":
+    if primitive in RELAYING_ALGORITHMS:
         return Footprint(
             agent=size.agents * (600 + 60 * width),
             lockstep_agent=size.agents * 550 + 200 * width,

@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import AMOUNT_UNITS, MONEY_UNITS, CaseSampler
 from vicinal.mechanisms.testing.unit_invariance import Case
+from vicinal.node.consensus._primitives.catalogue import (
+    GOSSIP_AVERAGES,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -110,7 +113,7 @@ def build_averaging_case(sampler: CaseSampler) -> Case:
     values = sampler.draw_integer_per_agent(0, 0 if sampler.shape == "zeros" else 10)
     if sampler.shape == "corner":
         values["a1"] -= sum(values.values())
-    primitive = sampler.random.choice(("ratio", "metropolis", "flow"))
+    primitive = sampler.random.choice(list(GOSSIP_AVERAGES))
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
         scaled = {i: value * amount for i, value in values.items()}

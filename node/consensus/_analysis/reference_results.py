@@ -7,6 +7,11 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
+from vicinal.node.consensus._primitives.catalogue import (
+    AVERAGING_ALGORITHMS,
+    FINITE_ALGORITHMS,
+)
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
@@ -50,6 +55,7 @@ class ConsensusProblem:
             )
         self.minimum: Numbers = tuple(map(min, columns))
         self.maximum: Numbers = tuple(map(max, columns))
+        self._references: dict[str, Numbers] = {}  # by primitive; every agent is compared with the same one
 
     def exact_result(self, primitive: str, diameter: int | None = None) -> Numbers:
         """Return the exact result that the named consensus algorithm should reach. For trimmed averaging,
@@ -58,17 +64,14 @@ class ConsensusProblem:
         Raises:
             ValueError: for an unknown primitive.
         """
-        match primitive:
-            case "minimum":
-                return self.minimum
-            case "maximum":
-                return self.maximum
-            case "set" | "tree":
-                return self.sum
-            case "ratio" | "metropolis" | "flow" | "trimmed":
-                return self.mean
-            case "diameter" if diameter is not None:
-                return (float(diameter),)
+        if primitive in FINITE_ALGORITHMS and (reference := FINITE_ALGORITHMS[primitive].reference):
+            if primitive not in self._references:
+                self._references[primitive] = tuple(map(reference, zip(*self.values.values(), strict=True)))
+            return self._references[primitive]
+        if primitive in AVERAGING_ALGORITHMS:
+            return self.mean
+        if primitive == "diameter" and diameter is not None:
+            return (float(diameter),)
         raise ValueError(f"unknown primitive {primitive!r}")
 
     def max_error(self, primitive: str, value: Sequence[float], diameter: int | None = None) -> float:

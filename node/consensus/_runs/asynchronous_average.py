@@ -17,8 +17,11 @@ from vicinal.node.consensus._gossip.accuracy import (
     point_range,
 )
 from vicinal.node.consensus._gossip.edge_schedule import EdgeSchedule
-from vicinal.node.consensus._gossip.mixers import FlowUpdatingMixer, RunningSumsMixer, array_validator
-from vicinal.node.consensus._runs.synchronous_run import ConsensusAgentResult, graph_size_measurements
+from vicinal.node.consensus._gossip.mixers import array_validator
+from vicinal.node.consensus._primitives.catalogue import (
+    GOSSIP_AVERAGES,
+)
+from vicinal.node.consensus._primitives.result import ConsensusAgentResult, graph_size_measurements
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.free_run import AsynchronousPlan
@@ -55,7 +58,7 @@ class AsynchronousAverage:
         return AsynchronousPlan(
             self._set_up,
             self._run_stopping_rule,
-            _merge_reports if self._primitive == "ratio" else newest,
+            _merge_reports if GOSSIP_AVERAGES[self._primitive].is_convex else newest,
             self._run_averaging,
             self._build_result,
             tuple,
@@ -70,9 +73,9 @@ class AsynchronousAverage:
     def _run_averaging(self, setup: AveragingSetup, resume: Any) -> Protocol:
         config = self._config
         scaling, schedule = InputScaling(config, self._values, setup[2]), EdgeSchedule(config)
-        mixer = (
-            RunningSumsMixer(scaling.mass) if self._primitive == "ratio" else FlowUpdatingMixer(scaling.mass)
-        )
+        create_mixer = GOSSIP_AVERAGES[self._primitive].asynchronous_mixer
+        assert create_mixer is not None
+        mixer = create_mixer(scaling.mass)
         tick, values, mixer.mass, links = resume or (0, self._values, scaling.mass, ())
         mixer.links = dict(links)
         while True:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.consensus._runs.synchronous_run import ConsensusAgentResult
+from vicinal.node.consensus._primitives.result import ConsensusAgentResult
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._declarations import ResultWithBypassedEdges
 from vicinal.node.protocol.plain_data import to_plain_data

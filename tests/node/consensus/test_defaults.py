@@ -11,6 +11,9 @@ from benchmarks.lossy import Lossy
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal import run
 from vicinal.mechanisms.testing import undetected_alterations
+from vicinal.node.consensus._primitives.catalogue import (
+    GOSSIP_AVERAGES,
+)
 from vicinal.node.consensus._runs.asynchronous_run import run_asynchronous_consensus
 from vicinal.runner._check.run_checks import verify_run_directory
 from vicinal.runner._simulate.run_cases import run_seed
@@ -30,7 +33,7 @@ def solve(out, values, primitive, overrides=()):
 
 
 @pytest.mark.extended("a long computation in code that the core covers")
-@pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
+@pytest.mark.parametrize("primitive", GOSSIP_AVERAGES)
 @pytest.mark.parametrize(
     "values",
     [RATES, [1.0, -1.0, 3.0, -3.0], [0.1] * 3, [0.0] * 3, [1.0, 2.0], [1.7e12 + 1e3 * x for x in RATES]],
@@ -49,7 +52,7 @@ def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
 
 @pytest.mark.further_cases(core=["flow-counters"])
 @pytest.mark.parametrize("rule", ["counters", "windows"])
-@pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
+@pytest.mark.parametrize("primitive", GOSSIP_AVERAGES)
 def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
     result = solve(tmp_path / "run", [1e6 * k for k in range(8)], primitive, [f"stopping.rule={rule}"])
     assert all(abs(x - 3.5e6) <= 1e-6 for (x,) in result.values.values())

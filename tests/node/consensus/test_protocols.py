@@ -17,14 +17,13 @@ from tests.node.instances import hears, random_graph
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.broker import codec
 from vicinal.node.consensus._analysis.reference_results import ConsensusProblem
-from vicinal.node.consensus._runs.asynchronous_run import run_asynchronous_consensus
-from vicinal.node.consensus._runs.synchronous_run import (
+from vicinal.node.consensus._primitives.catalogue import (
     ASYNCHRONOUS_ALGORITHMS,
-    EXACT_ALGORITHMS,
-    measure_extremum,
-    run_consensus,
-    with_measurements,
+    PRIMITIVES,
 )
+from vicinal.node.consensus._primitives.finite import measure_extremum, with_measurements
+from vicinal.node.consensus._runs.asynchronous_run import run_asynchronous_consensus
+from vicinal.node.consensus._runs.synchronous_run import run_consensus
 from vicinal.node.consensus.extremes import minimum
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.node.consensus.flow import flow_updating
@@ -117,7 +116,7 @@ def test_sent_messages_are_encodable_and_no_others_are_accepted(name):
 
 @pytest.mark.further_cases(core=["diameter-1"])
 @pytest.mark.parametrize("seed", range(2))
-@pytest.mark.parametrize("primitive", ["ratio", "flow", "metropolis", "trimmed", *EXACT_ALGORITHMS])
+@pytest.mark.parametrize("primitive", PRIMITIVES)
 def test_a_run_over_a_network_with_loss_equals_lockstep_bit_for_bit(primitive, seed):
     rules = {"primitive": primitive, "f": 0, "stopping": {"tolerance": 1e-6}}
     if primitive == "trimmed":

@@ -23,11 +23,11 @@ from vicinal.node.consensus._gossip.accuracy import (
 )
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS, EdgeSchedule, uniform_from_key
 from vicinal.node.consensus._gossip.mixers import (
-    FlowUpdatingMixer,
-    MetropolisMixer,
-    Mixer,
-    PushSumMixer,
     array_validator,
+)
+from vicinal.node.consensus._primitives.catalogue import (
+    GOSSIP_AVERAGES,
+    SCALAR_AVERAGES,
 )
 from vicinal.node.protocol import Say, shapes
 
@@ -37,19 +37,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Vector
 
-MIXERS: Mapping[str, type[Mixer[Any]]] = {
-    "ratio": PushSumMixer,
-    "metropolis": MetropolisMixer,
-    "flow": FlowUpdatingMixer,
-}
-
 
 def needs_array_averaging(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:
-    """Return whether a run needs the general averaging code of this package. That is the case for averages
-    with vectors, weights, acceleration, or a directed or time-varying graph.
+    """Return whether a run needs the general averaging code of this module. That is the case for averages
+    with vectors, weights, acceleration, or a directed or time-varying graph, and for those that have no
+    scalar protocol.
     """
-    return rules["primitive"] in MIXERS and (
-        len(private["value"]) > 1
+    return rules["primitive"] in GOSSIP_AVERAGES and (
+        rules["primitive"] not in SCALAR_AVERAGES
+        or len(private["value"]) > 1
         or any(key in private for key in ("weight", "directed"))
         or any(key in rules for key in ("accelerate", *SCHEDULE_KEYS))
     )
@@ -95,7 +91,7 @@ class ArrayAverage:
         rules = self._config.rules
         schedule = EdgeSchedule(self._config)
         length = max(1, self._diameter)
-        mixer = MIXERS[rules["primitive"]](
+        mixer = GOSSIP_AVERAGES[rules["primitive"]].mixer(
             np.append(scaling.mass, uniform_from_key("probe", self._config.agent) - 0.5)
         )
         accelerated = "accelerate" in rules or rules.get("rho") is not None

@@ -1,0 +1,1 @@
+"""The consensus algorithms that a scenario can name, and their properties."""
