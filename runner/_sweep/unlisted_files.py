@@ -1,0 +1,53 @@
+"""Detect edits to files that the user's code may read, although ``include`` does not list them.
+
+The code may as well write such a file, so an edit gets a notice and does not stop a sweep.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.topologies._files.snapshot import name_in_folder
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from vicinal.topologies import LoadedScenario
+    from vicinal.topologies._files.snapshot import InputSnapshot
+
+_MAX_HASHED_BYTES = 64 * 2**20  # as for ``include``; larger files are compared by size and time
+_QUOTED_FILE_NAME = re.compile(r'"([^"]{1,250}\.[A-Za-z]\w{0,9})"')
+_SECTIONS_FOR_USER_CODE = {"environment", "mechanism", "utilities", "learning"}
+
+
+def fingerprint_unlisted_files(variants: Sequence[LoadedScenario], inputs: InputSnapshot) -> dict[str, str]:
+    """Return, by name, a text that changes with each file which is mentioned but is not among ``inputs``."""
+    known = {*inputs.contents, *inputs.data_digests, *inputs.watched_digests}
+    mentioned = {path for loaded in variants for path in _list_mentioned_paths(loaded)}
+    return {
+        name_in_folder(path, variants[0].path.parent): _fingerprint(path)
+        for path in sorted(mentioned - known)
+        if os.path.isfile(path) and os.access(path, os.R_OK)
+    }
+
+
+def _list_mentioned_paths(loaded: LoadedScenario) -> Iterator[Path]:
+    """Yield the paths that occur in the user's code, or in the settings that it receives."""
+    if not loaded.own_modules:
+        return
+    yield from loaded._bundle.mentioned.values()
+    settings = loaded.spec.model_dump_json(include=_SECTIONS_FOR_USER_CODE, warnings=False)
+    for name in set(_QUOTED_FILE_NAME.findall(settings)):
+        yield loaded.path.parent.absolute() / name
+        yield Path(name).absolute()
+
+
+def _fingerprint(path: Path) -> str:
+    status = path.stat()
+    if status.st_size > _MAX_HASHED_BYTES:
+        return f"{status.st_size} bytes at {status.st_mtime_ns}"
+    return hashlib.sha256(path.read_bytes()).hexdigest()
