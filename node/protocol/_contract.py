@@ -9,6 +9,8 @@ import inspect
 import reprlib
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._user_code import format_location
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable
 
@@ -71,7 +73,7 @@ def require_generator(protocol: object) -> None:
 def locate_definition(function: Callable[..., Any]) -> str:
     """Return " (FILE, line N)" for the definition of a function or method, or "" if it has no source."""
     code = getattr(inspect.unwrap(function), "__code__", None)
-    return "" if code is None else f" ({code.co_filename}, line {code.co_firstlineno})"
+    return "" if code is None else format_location(code.co_filename, code.co_firstlineno)
 
 
 def name_function(function: Callable[..., Any]) -> str:
@@ -87,7 +89,7 @@ def _locate_yield(protocol: Any) -> tuple[str, str]:
     if frame is None:
         return "the protocol", ""
     name = frame.f_code.co_qualname.rpartition("<locals>.")[2]
-    return name, f" ({frame.f_code.co_filename}, line {frame.f_lineno})"
+    return name, format_location(frame.f_code.co_filename, frame.f_lineno)
 
 
 def _rejects_arguments(

@@ -19,6 +19,7 @@ from vicinal.interface.strategies import STRATEGIES, Strategy
 from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol._contract import locate_definition, require_say, start_protocol
+from vicinal.node.protocol._script_objects import find_script_path
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
 
@@ -165,7 +166,8 @@ class DirectMechanism(Mechanism, Generic[T]):
         """
         return {
             **super().rules(spec),
-            "class": stored_protocol_name(f"{type(self).__module__}:{type(self).__name__}"),
+            "class": find_script_path(type(self))
+            or stored_protocol_name(f"{type(self).__module__}:{type(self).__name__}"),
             "parameters": spec.mechanism.model_dump(mode="json", exclude={"name"}),
         }
 

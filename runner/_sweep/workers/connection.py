@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import itertools
+import pickle
 import threading
 import uuid
 import warnings
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
     from distributed import Future
 
+    from vicinal.runner._sweep.worker_code import WorkerCode
     from vicinal.runner._sweep.workers.request import RunRequest
     from vicinal.topologies._user_code.bundle import UserCodeBundle
 
@@ -45,6 +47,7 @@ class WorkerConnection:
         self._checked: set[str] = set()
         self._running: set[Future[object]] = set()
         self._uploads: dict[tuple[str, str], Future[object]] = {}  # by worker and hash of the files
+        self._worker_code = b""
 
     @property
     def is_closed(self) -> bool:
@@ -64,6 +67,10 @@ class WorkerConnection:
             return self._schedule(self._list_checked_workers()).result()
         except OSError as error:
             raise RunFailed(f"the Dask workers at {self.url} cannot be checked: {error}") from None
+
+    def set_worker_code(self, code: WorkerCode) -> None:
+        """Set what each worker gets before its first run."""
+        self._worker_code = pickle.dumps(code)
 
     def submit(self, worker: str, request: RunRequest, bundle: UserCodeBundle) -> futures.Future[object]:
         """Start a run on a worker. The future gets the value of ``tasks.execute_request``. It may stay
@@ -101,8 +108,13 @@ class WorkerConnection:
         if (worker, digest) not in self._uploads:
             # A task, unlike scattered data, is repeated if its worker restarts at the same address.
             self._uploads[worker, digest] = self._submit_task(worker, dict, files)
+        if (worker, "code") not in self._uploads:
+            self._uploads[worker, "code"] = self._submit_task(worker, bytes, self._worker_code)
+        code = self._uploads[worker, "code"]
         uploaded = self._uploads[worker, digest]
-        task = self._submit_task(worker, tasks.execute_request, self._sweep, build_id(), request, uploaded)
+        task = self._submit_task(
+            worker, tasks.execute_request, self._sweep, build_id(), request, uploaded, code
+        )
         self._running.add(task)
         try:
             return await task

@@ -2,11 +2,13 @@
 
 Its working directory holds the user's files. Its arguments are the descriptor of a connection to the worker,
 that of a pipe which closes when the worker ends, and the temporary folder to delete at the end. It sends its
-build id, and then a row for each ``RunRequest`` that it receives.
+build id and receives the sweep's ``WorkerCode``. It then answers each ``RunRequest`` with a row, or with the
+reason why it cannot load that code.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import sys
@@ -15,17 +17,24 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from vicinal.node._build import build_id
+from vicinal.node.protocol.imports import extend_import_path
+from vicinal.runner.errors import UserError
 
 
 def serve_requests(connection: Connection, folder: Path) -> None:
     """Answer requests until the worker closes the connection."""
     connection.send(build_id())
-    while True:
-        try:
+    extend_import_path([str(folder.resolve())])
+    with contextlib.suppress(EOFError):
+        code = connection.recv()
+        while True:
             request = connection.recv()
-        except EOFError:
-            return
-        connection.send(request.run(folder))
+            try:
+                differences = code.prepare_worker()
+            except UserError as error:
+                connection.send(str(error))
+            else:
+                connection.send(request.run(folder) | differences)
 
 
 def _exit_with_worker(pipe: int, folder: Path) -> None:

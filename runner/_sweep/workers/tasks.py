@@ -63,6 +63,7 @@ class _RunProcess:
 
     def __init__(self) -> None:
         self.build: str | None = None
+        self._has_code = False
         self._files: dict[str, bytes] = {}
         self._folder = Path(tempfile.mkdtemp(prefix="vicinal-"))
         self._user_folder = self._folder / "files"
@@ -87,10 +88,13 @@ class _RunProcess:
             other_end.close()
             os.close(watched)
 
-    def send(self, request: RunRequest, files: Mapping[str, bytes]) -> None:
-        """Write the files that the process lacks, and start a run."""
+    def send(self, request: RunRequest, files: Mapping[str, bytes], code: bytes) -> None:
+        """Give the process the files and the code that it lacks, and start a run."""
         write_files(self._user_folder, {name: x for name, x in files.items() if self._files.get(name) != x})
         self._files |= files
+        if not self._has_code:
+            self._connection.send_bytes(code)
+            self._has_code = True
         self._connection.send(request)
 
     def receive(self, should_continue: Callable[[], bool]) -> Any:
@@ -153,7 +157,7 @@ _idle_processes = _IdleProcesses()
 
 
 def execute_request(
-    sweep: str, build: str, request: RunRequest, files: Mapping[str, bytes]
+    sweep: str, build: str, request: RunRequest, files: Mapping[str, bytes], code: bytes
 ) -> MetricsRow | ProcessKilled | UnusableWorker | None:
     """Execute one run, and return its row. Return None if the task was cancelled or the worker is closing.
 
@@ -162,6 +166,7 @@ def execute_request(
         build: the command's build id. The worker's files may have changed since its build was checked.
         request: the run.
         files: the user's modules and data files, by relative name.
+        code: the sweep's pickled ``WorkerCode``.
     """
     with long_running_task(sweep) as should_continue:
         process = _idle_processes.take(sweep) or _RunProcess()
@@ -173,8 +178,8 @@ def execute_request(
                     f"has build {process.build} of vicinal; expected build {build}, the local one: install "
                     "the same source on the workers and restart them"
                 )
-            process.send(request, files)
-            row: MetricsRow = process.receive(should_continue)
+            process.send(request, files, code)
+            answer: MetricsRow | str = process.receive(should_continue)
             is_reusable = True
         except _Unwanted:
             return None
@@ -187,7 +192,7 @@ def execute_request(
                 _idle_processes.add(sweep, process)
             else:
                 process.close()
-    return row
+    return UnusableWorker(f"cannot run the sweep: {answer}") if isinstance(answer, str) else answer
 
 
 async def stop_sweep_tasks(sweep: str, dask_worker: Worker) -> None:
