@@ -12,22 +12,32 @@ from types import SimpleNamespace
 import pytest
 
 import vicinal
-from vicinal.agents import Simulation
+from tests.docs.blocks import DOCS
+from tests.runner.simulate.listening import measure_silence
+from vicinal.agents import Simulation, launch
 from vicinal.broker import topics
 from vicinal.broker._faults.packets import ClientIdentity
 from vicinal.runner._launch.fault_injector import FaultInjector
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.faults import EVENTS
+from vicinal.topologies.faults import ALL_EVENTS, EVENTS
 
 TARGETS = ("agents", "links", "groups")
+# A new kind is not listed here, so all its cases run in the core.
+EXTENDED_KINDS = ["crash", "amnesia", "pause", "cut", "broker-kill", "leave", "join"]
 
 
-def build_event(kind, agent="a00"):
-    """Return an event of one second that hits ``agent``, or its link to a01."""
-    values = {"agents": [agent], "links": [[agent, "a01"]], "groups": [[agent]], "lasts": 1.0, "down": 1.0}
+def build_event(kind, agent="a00", at=0.001, seconds=1.0):
+    """Return an event that hits ``agent``, or its link to a01."""
+    values = {
+        "agents": [agent],
+        "links": [[agent, "a01"]],
+        "groups": [[agent]],
+        "lasts": seconds,
+        "down": seconds,
+    }
     return {
         "kind": kind,
-        "at": 0.001,
+        "at": at,
         **{key: values[key] for key in EVENTS[kind].model_fields if key in values},
     }
 
@@ -49,7 +59,7 @@ def test_an_event_that_names_a_stranger_is_refused(kind):
         load_ring(build_event(kind, "stranger"))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(extended=EXTENDED_KINDS)
 @pytest.mark.parametrize("kind", EVENTS)
 def test_an_event_changes_the_course_of_a_virtual_run(kind, tmp_path):
     def measure(*events):
@@ -101,3 +111,18 @@ async def test_an_event_acts_on_a_process_or_a_link_of_a_real_run(kind, monkeypa
         reader = ClientIdentity("agent-a01-0123456789abcdef", None)
         delays = injector.weather.fate(random.Random(0), reader, False, topics.status("run", "a00"))
         assert actions or not delays
+
+
+@pytest.mark.processes
+@pytest.mark.further_cases(extended=["None", *EXTENDED_KINDS])
+@pytest.mark.parametrize("kind", [None, *EVENTS])
+def test_only_an_event_silences_a_real_process(kind):
+    events = [build_event(kind, at=4.0 if kind == "join" else 1.0, seconds=4.0)] if kind else []
+    snapshot = launch([("a00", "a01")], measure_silence, faults={"event": events}, duration=6)
+    # The agents send 20 messages a second. Half of the event's length leaves room for a busy machine.
+    assert (snapshot.states["a01"]["longest_silence"] > 2.0) == bool(events)
+
+
+def test_the_manual_lists_every_kind():
+    page = (DOCS / "reference/faults.md").read_text("utf-8")
+    assert [kind for kind in ALL_EVENTS if f"`{kind}`" not in page] == []
