@@ -261,15 +261,7 @@ class BestReplies:
             self._progress(f"{stage}: {name} gains {climb.gain:.3g}")
 
     def _tolerated_gain(self, agent: str) -> float:
-        """Return the gain for which an agent keeps its report. It is relative to the agent's stake, or to the
-        mean stake if that is larger, since a loser has none.
-        """
-        stakes = {i: self.trials.measure_stake(self.result, i) for i in self._settings.agents}
-        finite = [stake for stake in stakes.values() if math.isfinite(stake)]
-        if not math.isfinite(stakes[agent]):
-            return 0.0
-        scale = max(stakes[agent], math.fsum(finite) / len(finite))
-        return self._settings.tolerance * (scale + float(self.result.numbers.get("payment_scale", 0.0)))
+        return measure_tolerated_gain(self.trials, self.result, self._settings, agent)
 
     def _move(self, climb: Climb) -> None:
         """Adopt the best reply, or a report on the way to it if steps are shortened and that gains too."""
@@ -327,6 +319,18 @@ class BestReplies:
         for domain_search in self.domain_searches.values():
             self._spend_remaining_runs(domain_search.try_doubtful_values(), domain_search.climb)
         return "settled" if any(climb.usable_runs for climb in self.last_searches) else "untested"
+
+
+def measure_tolerated_gain(trials: InputTrials, result: Result, settings: PlaySettings, agent: str) -> float:
+    """Return the gain for which an agent keeps its report. It is relative to the agent's stake, or to the
+    mean stake if that is larger, since a loser has none.
+    """
+    stakes = {i: trials.measure_stake(result, i) for i in settings.agents}
+    finite = [stake for stake in stakes.values() if math.isfinite(stake)]
+    if not math.isfinite(stakes[agent]):
+        return 0.0
+    scale = max(stakes[agent], math.fsum(finite) / len(finite))
+    return settings.tolerance * (scale + float(result.numbers.get("payment_scale", 0.0)))
 
 
 def _measure_size(reports: Mapping[str, object]) -> float:

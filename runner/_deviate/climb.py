@@ -204,6 +204,7 @@ class Climb:
             self._payoffs[key] = -math.inf
             return -math.inf
         result = self._run(loaded, entry)
+        self._note_utility_error(entry)
         payoff = -math.inf if result is None else self._trials.payoff(result, self.agent)
         self._payoffs[key] = payoff
         if result is not None and math.isfinite(payoff):
@@ -214,6 +215,16 @@ class Climb:
             self.skipped += 1
         yield
         return payoff
+
+    def _note_utility_error(self, entry: object) -> None:
+        """Remember a declared value if the latest run, which had it, failed in ``utility``."""
+        trials = self._trials
+        if trials.last_utility_error is None or trials.domain is None:
+            return
+        if entry in trials.domain.list_single_changes(self.start_entry):
+            changes = list_changes(self.start_entry, entry, "" if isinstance(entry, dict) else "value")
+            shown = ", ".join(f"{key} = {value!r}" for key, value in changes.items())
+            trials.utility_failures[shown] = trials.last_utility_error
 
     def has_dealt_with(self, entry: object) -> bool:
         """Return whether an entry was run, or is known to be invalid."""

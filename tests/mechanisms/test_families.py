@@ -15,6 +15,7 @@ from tests.runner.launch.commands import NO_PLOT
 from vicinal._cli.entry_point import main
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import check_scenario, validator_fuzzing
+from vicinal.mechanisms.testing.scenario_checks import _check_no_slow_imports
 from vicinal.node.protocol import AgentConfig, Say
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 
@@ -124,7 +125,7 @@ def test_invalid_mechanism_is_reported_in_one_line(beside, change, said):
     assert str(caught.value).count("\n") == 0
 
 
-def test_agent_module_with_forbidden_imports_is_refused(beside):
+def test_a_slow_import_of_a_user_is_named_by_the_kit_but_passes(beside):
     agent = beside.with_name("heavy_agent.py")
     agent.write_text("import pydantic\n" + (OWN / "convoy_agent.py").read_text())
     module = beside.with_name("heavy.py")
@@ -135,8 +136,14 @@ def test_agent_module_with_forbidden_imports_is_refused(beside):
         .replace('"convoy:', '"heavy:')
     )
     beside.write_text(beside.read_text().replace("convoy:", "heavy:"))
-    with pytest.raises(ScenarioError, match=r"agents run heavy_agent:convoy, which imports pydantic"):
-        load_scenario(beside)
+    finding = _check_no_slow_imports(load_scenario(beside))
+    assert "heavy_agent:convoy imports pydantic" in finding.reason
+    assert not finding.broken
+
+
+def test_a_slow_import_of_a_bundled_mechanism_fails(monkeypatch):
+    monkeypatch.setattr("vicinal.interface.plugins.SLOW_IMPORTS", ("typing",))
+    assert _check_no_slow_imports(load_scenario("star-9")).broken
 
 
 def careless(part, resume=None):

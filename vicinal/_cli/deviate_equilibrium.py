@@ -15,6 +15,7 @@ from vicinal.interface.direct import DirectMechanism
 from vicinal.runner._deviate.equilibria import (
     DEFAULT_ITERATIONS,
     EquilibriumOptions,
+    describe_all_profiles,
     describe_unsettled_plays,
     search_equilibria,
 )
@@ -75,10 +76,11 @@ def run_equilibrium_search(loaded: LoadedScenario, agents: list[str], arguments:
 
 
 def _summarise(equilibria: Equilibria) -> str:
-    runs = format_count(sum(play.runs for play in equilibria.plays), "run")
+    runs = format_count(sum(play.runs for play in equilibria.plays) + equilibria.profiles, "run")
     effort = f"({format_count(len(equilibria.plays), 'start')}, {runs})"
     if not equilibria:
-        return f"no equilibrium was found {effort}"
+        proof = ", and no pure one exists" if equilibria.exact else ""
+        return f"no equilibrium was found{proof} {effort}"
     if len(equilibria) == 1:
         return f"1 equilibrium, with {_describe_welfare(equilibria[0], equilibria)} {effort}"
     return (
@@ -122,8 +124,10 @@ def _print_equilibrium(equilibrium: Equilibrium, equilibria: Equilibria, console
 
 def _list_remarks(equilibria: Equilibria, loaded: LoadedScenario) -> list[str]:
     lines = describe_unsettled_plays(equilibria.plays)
+    if equilibria.exact:
+        lines.append(describe_all_profiles(equilibria))
     if not equilibria:
-        return [*lines, "That is no proof that there is none."]
+        return lines if equilibria.exact else [*lines, "That is no proof that there is none."]
     if honest := [
         equilibria.names.get(i, i) for i in equilibria[0].reports if i not in equilibria.plays[0].reports[0]
     ]:
@@ -135,9 +139,12 @@ def _list_remarks(equilibria: Equilibria, loaded: LoadedScenario) -> list[str]:
     )
     if not isinstance(loaded.family, DirectMechanism):
         scope += ", and within the scenario's family of utilities"
+    claim = f"These are pure equilibria under complete information, {scope}."
+    if equilibria.profiles:
+        return [*lines, claim]
     others = (
         "Worse ones may exist."
         if len(equilibria.plays) > 1
         else "Worse ones may exist; --starts looks for more."
     )
-    return [*lines, f"These are pure equilibria under complete information, {scope}. {others}"]
+    return [*lines, f"{claim} {others}"]

@@ -145,8 +145,12 @@ def test_false_equilibrium_gives_a_failing_exit_code(tmp_path, capsys, monkeypat
 @pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 @pytest.mark.broker
-def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
-    arguments = (*CORN, *PLAIN, "--strategy", "constant", "--size", "0.7", "--over", "broker")
+def test_over_a_broker_a_strategy_in_the_working_folder_gives_the_same_payoffs(tmp_path, capsys, monkeypatch):
+    (tmp_path / "own_constant.py").write_text(
+        "from vicinal.interface.strategies import STRATEGIES\nclass Own(STRATEGIES['constant']): pass\n"
+    )
+    monkeypatch.chdir(tmp_path)
+    arguments = (*CORN, *PLAIN, "--strategy", "own_constant:Own", "--size", "0.7", "--over", "broker")
     code, said, _ = run_command(capsys, *arguments, "--out", tmp_path / "out")
     assert code == 0
     stage = ExperimentSetup.of(load_scenario("network-corn-5"))
