@@ -85,7 +85,7 @@ class _RecordingWorld(World):
         self.journeys: dict[tuple[str, str, bytes, float], _Journey] = {}
 
     def transmit(self, sender: str, receiver: str, payload: bytes) -> None:
-        if self.members[receiver].incarnation is None:  # it is lost with any faults of links
+        if not self.can_receive(receiver, payload):  # it is lost with any faults of links
             super().transmit(sender, receiver, payload)
             return
         journey = _Journey(sender, receiver, payload, self.clock.now)

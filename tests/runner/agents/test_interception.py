@@ -184,10 +184,10 @@ async def leave_simulation(node):
             Timer().clock()
         case "datetime":
             datetime.datetime.now(datetime.UTC)
-        case "tcp":
-            await loop.create_connection(asyncio.Protocol, "server", 7000)
+        case "tls":
+            await loop.create_connection(asyncio.Protocol, "server", 7000, ssl=True)
         case "thread":
-            await asyncio.to_thread(int)
+            threading.Thread(target=int).start()
 
 
 @pytest.mark.parametrize(
@@ -195,7 +195,7 @@ async def leave_simulation(node):
     [
         ("kept clock", r"uses time.monotonic \(.*test_interception.*a class or a default argument"),
         ("datetime", "uses datetime.now .*does not reach datetime"),
-        ("tcp", "replace the library's transport.*simloop"),
+        ("tls", "a socket with TLS.*configure the library"),
         ("thread", "a thread.*test it with launch"),
     ],
 )
