@@ -47,14 +47,14 @@ def to_json_with_references(value: object, default: Callable[[Any], object]) -> 
     return references.bind_references(data, files)
 
 
-def attach_arrays(result: Any) -> Any:
-    """Return a result as JSON data that includes the content of its arrays."""
-    return references.convert_files(result, _encode_attachment)
+def attach_arrays(value: Any) -> Any:
+    """Return a result or a configuration as JSON data that includes the content of its arrays."""
+    return references.convert_files(value, _encode_attachment)
 
 
-def detach_arrays(result: Any) -> Any:
+def detach_arrays(value: Any) -> Any:
     """Undo ``attach_arrays``. Raise ``ArrayFileError`` if some content does not match its name."""
-    return references.replace_parts(result, _is_attachment, _decode_attachment)
+    return references.replace_parts(value, _is_attachment, _decode_attachment)
 
 
 def count_encoding_overhead(result: object) -> int:
@@ -73,7 +73,7 @@ def _encode_attachment(file: ArrayFile) -> dict[str, object]:
 
 
 def _decode_attachment(attachment: dict[str, Any], place: str) -> dict[str, ArrayFile]:
-    problem = f"the array result{place} was damaged on its way"
+    problem = f"the array {place.lstrip('.')} was damaged on its way"
     try:
         entries = np.frombuffer(base64.b64decode(attachment["base64"]), np.dtype(attachment["dtype"]))
         file = ArrayFile.in_memory(entries.reshape(attachment["shape"]))

@@ -28,7 +28,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from vicinal.broker import topics
+from vicinal.broker import codec, topics
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
 from vicinal.node._build import describe_build_mismatch
@@ -45,7 +45,8 @@ if TYPE_CHECKING:
 
 # Published progress and results can be lost, so they are published again after this many seconds.
 REPORT_INTERVAL = 3.0
-# The longest such interval, for a process with many agents. It is well below the default stall timeout.
+# The longest such interval, for a process with many agents or a large result. It is well below the default
+# stall timeout.
 SLOW_REPORT_INTERVAL = 15.0
 LIVENESS_TOUCH_INTERVAL = 2.0
 _TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGINT)
@@ -224,7 +225,8 @@ class StandaloneHost:
         if (telemetry := hosted.telemetry.get(agent)) is not None:
             for batch in telemetry.take_due_payloads(time.monotonic(), last=True):
                 connection.publish(telemetry.topic, batch)
-        self._results[agent] = report_format.encode_report(report_format.RESULT, message)
+        rules = self._start["agents"][0]["part"]["contract"]
+        self._results[agent] = report_format.encode_final_report(message, rules)
         self._new_result.set()
         if not self._quiet:
             sys.stdout.write(json.dumps(message) + "\n")
@@ -254,7 +256,8 @@ class StandaloneHost:
         while True:
             self._new_result.clear()
             if is_due := time.monotonic() >= due:
-                due = time.monotonic() + interval
+                has_large_result = any(len(result) > codec.SIZE_LIMIT for result in self._results.values())
+                due = time.monotonic() + (SLOW_REPORT_INTERVAL if has_large_result else interval)
             for agent, (hosted, connection) in self._host.outlets.items():
                 result, topic = self._results.get(agent), topics.report(run, agent)
                 if not connection.is_open:

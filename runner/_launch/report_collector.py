@@ -13,6 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
+from vicinal.node._arrays.array_file import ArrayFileError
+from vicinal.node._arrays.references import keeps_arrays
+from vicinal.node._arrays.returned import detach_arrays
 from vicinal.node._driver import status
 from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
@@ -75,6 +78,7 @@ class ReportCollector:
         self._down: dict[str, float] = {}  # agent -> the monotonic time at which its connection was lost
         first = next(iter(parts.values()))
         self._async_rules = first.rules if has_async_agents(first.rules) else None
+        self._keeps_arrays = keeps_arrays(first.rules)
         self._began = math.inf  # the monotonic time of the async agents' time zero, from their reports
         self.roll = MembershipLog()
         self._progress = progress
@@ -106,7 +110,8 @@ class ReportCollector:
             if not payload:
                 return  # a retained message was cleared
             if source.channel == topics.REPORT:
-                self._handle_report(source.src, *report_format.decode_report(payload, source.src))
+                report = report_format.decode_report(payload, source.src, keep_arrays=self._keeps_arrays)
+                self._handle_report(source.src, *report)
             elif source.channel == topics.STATUS:
                 self._handle_status(source.src, status.decode_status(payload))
         except topics.BadTopic:
@@ -161,6 +166,11 @@ class ReportCollector:
                 self._handle_progress(agent, content)
 
     def _handle_result(self, agent: str, report: dict[str, Any]) -> None:
+        if self._keeps_arrays:
+            try:
+                report["result"] = detach_arrays(report["result"])
+            except ArrayFileError as error:
+                raise Malformed("report", f"{agent}: {error}") from None
         self._update_counters(agent, report)
         if agent not in self._results:
             if self._async_rules is not None:

@@ -71,11 +71,11 @@ def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: 
 
     secrets = {
         BROKER: select(*broker_secret_names(plan), "mosquitto.conf"),
-        RECORDER: select(*recorder_secret_names(plan), *plan.modules),
+        RECORDER: select(*recorder_secret_names(plan), *plan.modules, *plan.arrays),
     }
     for host in plan.seats:
         secrets[host.service] = {
-            **select("ca.pem", *plan.modules),
+            **select("ca.pem", *plan.modules, *host.arrays),
             "part.json": files[f"{host.service}.json"],
         }
         if plan.restart:

@@ -86,11 +86,14 @@ def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: in
         name: AnchoredMapping(settings, process if name in (BROKER, RECORDER) else agent)
         for name, settings in settings_by_service.items()
     }
+    setup = _setup_service(services[RECORDER], volumes)
+    if plan.arrays:  # loading the scenario copies them there
+        setup["tmpfs"] = [f"/tmp:mode=1777,size={plan._limits.recorder}m"]
     return {
         "name": document["name"],
         "x-process": process,
         "x-agent": agent,
-        "services": {SETUP_SERVICE: _setup_service(services[RECORDER], volumes), **services},
+        "services": {SETUP_SERVICE: setup, **services},
         "networks": document["networks"],
         "volumes": {name: {} for name in volumes},
     }

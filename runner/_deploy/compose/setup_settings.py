@@ -81,4 +81,5 @@ def compose_file_settings(plan: DeploymentPlan) -> dict[str, object]:
         "agents": [host.service for host in plan.seats],
         "recovery settings": {"restart": plan.restart},
         "faults": {"broker": plan.harm.broker} if plan.harm else None,
+        **({"array files": True} if plan.arrays else {}),
     }

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._deploy.dask import worker_tasks
+from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
 from vicinal.runner._deploy.dask.scheduler import worker_host_name
 from vicinal.runner._deploy.dask.worker_tasks import TaskExit
 from vicinal.runner._launch.restart_agents import MAX_RESTARTS
@@ -15,6 +16,7 @@ from vicinal.runner._record.events import RunEventLog
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
+    from vicinal.node._arrays.array_file import ArrayFile
     from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
@@ -46,6 +48,7 @@ class WorkerHosts:
         durable: whether agents have stores.
         restart: whether to restart a host that is killed or loses its worker.
         warn: called with each warning.
+        arrays: the kept arrays of each host, if there are any.
     """
 
     def __init__(
@@ -59,12 +62,15 @@ class WorkerHosts:
         durable: bool,
         restart: bool,
         warn: Callable[[str], None],
+        arrays: Sequence[Mapping[str, ArrayFile]] = (),
     ) -> None:
         self._scheduler = scheduler
         self._run = run
         self._shares = shares
         self._message_for = message_for
         self._files = dict(files)
+        self._arrays = arrays
+        self._uploads = ArrayUploads(scheduler)
         self._durable = durable
         self._restart = restart
         self._warn = warn
@@ -146,7 +152,8 @@ class WorkerHosts:
             self._message_for(host, incarnation, worker_host_name(worker))
         )
         name = f"{self._run}-host-{host}-{incarnation}"
-        arguments = self._run, message, self._files, self._durable
+        arrays = self._uploads.send(worker, self._arrays[host]) if self._arrays else {}
+        arguments = self._run, message, self._files | arrays, self._durable
         return _HostPlacement(
             worker,
             incarnation,

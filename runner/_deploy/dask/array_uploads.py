@@ -1,0 +1,39 @@
+"""Send each kept array once to each Dask worker that needs it."""
+
+from __future__ import annotations
+
+import uuid
+import warnings
+from typing import TYPE_CHECKING
+
+from vicinal.runner._record.stored_arrays import explain_array_errors
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from distributed import Future
+
+    from vicinal.node._arrays.array_file import ArrayFile
+    from vicinal.runner._deploy.dask.scheduler import DaskScheduler
+
+
+class ArrayUploads:
+    """The arrays that one run or sweep has sent. Dask frees them when its client closes."""
+
+    def __init__(self, scheduler: DaskScheduler) -> None:
+        self._scheduler = scheduler
+        self._sent: dict[tuple[str, str], Future[object]] = {}
+
+    def send(self, worker: str, files: Mapping[str, ArrayFile]) -> dict[str, Future[object]]:
+        """Return a future for each file, which Dask replaces by its bytes in the arguments of a task."""
+        for name, file in files.items():
+            if (worker, name) not in self._sent:
+                self._sent[worker, name] = self._upload(worker, file)
+        return {name: self._sent[worker, name] for name in files}
+
+    def _upload(self, worker: str, file: ArrayFile) -> Future[object]:
+        with explain_array_errors(), warnings.catch_warnings():
+            # Dask advises scattering, but only a task is repeated if its worker restarts at the same address.
+            warnings.filterwarnings("ignore", "Sending large graph")
+            task = f"vicinal-array-{uuid.uuid4().hex}"
+            return self._scheduler.submit_to_worker(worker, task, bytes, file.read_bytes())
