@@ -16,10 +16,10 @@ from vicinal.runner._record.events import RunEventLog
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from vicinal.node._arrays.array_file import ArrayFile
     from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
+    from vicinal.node._arrays.array_file import ArrayFile
     from vicinal.runner._deploy.dask.scheduler import DaskScheduler
 
 POLL_SECONDS = 0.5

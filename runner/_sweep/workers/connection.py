@@ -18,6 +18,7 @@ from contextlib import AsyncExitStack, contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.node._build import build_id
+from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
 from vicinal.runner._deploy.dask.scheduler import DaskScheduler
 from vicinal.runner._launch.platform_support import require_worker_support
 from vicinal.runner._sweep.workers import tasks
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner._sweep.worker_code import WorkerCode
     from vicinal.runner._sweep.workers.request import RunRequest
-    from vicinal.topologies._user_code.bundle import UserCodeBundle
+    from vicinal.topologies import LoadedScenario
 
 T = TypeVar("T")
 
@@ -47,6 +48,7 @@ class WorkerConnection:
         self._checked: set[str] = set()
         self._running: set[Future[object]] = set()
         self._uploads: dict[tuple[str, str], Future[object]] = {}  # by worker and hash of the files
+        self._arrays = ArrayUploads(scheduler)
         self._worker_code = b""
 
     @property
@@ -72,12 +74,12 @@ class WorkerConnection:
         """Set what each worker gets before its first run."""
         self._worker_code = pickle.dumps(code)
 
-    def submit(self, worker: str, request: RunRequest, bundle: UserCodeBundle) -> futures.Future[object]:
+    def submit(self, worker: str, request: RunRequest, loaded: LoadedScenario) -> futures.Future[object]:
         """Start a run on a worker. The future gets the value of ``tasks.execute_request``. It may stay
         pending if the worker is lost, and must then be cancelled.
         """
-        digest = hashlib.sha256(repr(bundle.digests).encode()).hexdigest()
-        return self._schedule(self._execute(worker, request, digest, bundle.contents))
+        digest = hashlib.sha256(repr(loaded._bundle.digests).encode()).hexdigest()
+        return self._schedule(self._execute(worker, request, digest, loaded))
 
     async def stop_tasks(self) -> None:
         """Stop the runs in progress, and remove the sweep's processes and files from the workers."""
@@ -102,18 +104,17 @@ class WorkerConnection:
                 self._checked.update(new)
         return threads
 
-    async def _execute(
-        self, worker: str, request: RunRequest, digest: str, files: dict[str, bytes]
-    ) -> object:
+    async def _execute(self, worker: str, request: RunRequest, digest: str, loaded: LoadedScenario) -> object:
         if (worker, digest) not in self._uploads:
             # A task, unlike scattered data, is repeated if its worker restarts at the same address.
-            self._uploads[worker, digest] = self._submit_task(worker, dict, files)
+            self._uploads[worker, digest] = self._submit_task(worker, dict, loaded._bundle.contents)
         if (worker, "code") not in self._uploads:
             self._uploads[worker, "code"] = self._submit_task(worker, bytes, self._worker_code)
         code = self._uploads[worker, "code"]
         uploaded = self._uploads[worker, digest]
+        arrays = self._arrays.send(worker, loaded._array_files)
         task = self._submit_task(
-            worker, tasks.execute_request, self._sweep, build_id(), request, uploaded, code
+            worker, tasks.execute_request, self._sweep, build_id(), request, uploaded, arrays, code
         )
         self._running.add(task)
         try:

@@ -115,7 +115,7 @@ class CellDispatcher:
                     yield cell, run_cell(self._plan, cell)
                     continue
                 request = RunRequest.from_scenario(self._plan, loaded)
-                self._running[self._connection.submit(worker, request, loaded._bundle)] = (cell, worker)
+                self._running[self._connection.submit(worker, request, loaded)] = (cell, worker)
                 break
 
     def _list_free_threads(self) -> list[str]:

@@ -157,7 +157,12 @@ _idle_processes = _IdleProcesses()
 
 
 def execute_request(
-    sweep: str, build: str, request: RunRequest, files: Mapping[str, bytes], code: bytes
+    sweep: str,
+    build: str,
+    request: RunRequest,
+    files: Mapping[str, bytes],
+    arrays: Mapping[str, bytes],
+    code: bytes,
 ) -> MetricsRow | ProcessKilled | UnusableWorker | None:
     """Execute one run, and return its row. Return None if the task was cancelled or the worker is closing.
 
@@ -166,6 +171,7 @@ def execute_request(
         build: the command's build id. The worker's files may have changed since its build was checked.
         request: the run.
         files: the user's modules and data files, by relative name.
+        arrays: the files of the kept arrays, likewise.
         code: the sweep's pickled ``WorkerCode``.
     """
     with long_running_task(sweep) as should_continue:
@@ -178,7 +184,7 @@ def execute_request(
                     f"has build {process.build} of vicinal; expected build {build}, the local one: install "
                     "the same source on the workers and restart them"
                 )
-            process.send(request, files, code)
+            process.send(request, {**files, **arrays}, code)
             answer: MetricsRow | str = process.receive(should_continue)
             is_reusable = True
         except _Unwanted:
