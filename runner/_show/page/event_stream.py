@@ -114,6 +114,7 @@ def frame_bounds(frames: FrameBuffer) -> dict[str, object]:
         "names": frames.names,
         "used": frames.used,
         "stride": frames.stride,
+        "infinite": frames.count_infinite_frames(),
         "began": frames.began or 0.0,
         "epoch": frames.epoch,
         "round": int(frames.latest.max(initial=-1)),

@@ -4,7 +4,7 @@ import asyncio
 
 from vicinal.mechanisms import Say
 
-ODD_NAME = "test-acc"
+ODD_NAME = "test/acc@0.5 [/b] $^$"
 
 
 def descend(config):

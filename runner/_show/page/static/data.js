@@ -7,6 +7,7 @@ export class Data {
     this.agents = 0;
     this.used = 0; // number of frames in use
     this.stride = 1; // rounds per frame
+    this.infinite = 0; // number of frames at the start in which some estimate is not yet finite
     this.tick = null; // seconds per round for async agents, whose runs are shown in seconds
     this.generation = -1;
     this.series = new Map(); // name -> Float32Array(capacity * agents), NaN for missing data
@@ -39,9 +40,10 @@ export class Data {
     if (news.generation !== this.generation) return false;
     if (news.data === undefined) return true;
     const bytes = Uint8Array.from(atob(news.data), (letter) => letter.charCodeAt(0));
+    const begin = news.infinite === this.infinite ? news.begin : 0;
     this._bounds(news);
     this._place(new Float32Array(bytes.buffer), news.begin, news.end);
-    this._tell(news.begin, news.end);
+    this._tell(begin, news.end);
     return true;
   }
 
@@ -52,6 +54,7 @@ export class Data {
   _bounds(head) {
     this.used = head.used;
     this.stride = head.stride;
+    this.infinite = head.infinite;
     this.began = head.began;
     this.round = head.round;
     this.epoch = head.epoch;
@@ -152,6 +155,7 @@ export class Data {
 
   // Return the largest absolute value over agents at a frame, using the last value of agents that lag behind.
   largest(name, frame) {
+    if (name === "error" && frame < this.infinite) return Infinity;
     let most = NaN;
     for (const value of this.asOf(name, frame)) {
       const size = Math.abs(value);
@@ -171,6 +175,8 @@ export function setWords(series, names) {
 export const aboutOf = (name) => words.series[name.split(".")[0]] ?? {};
 
 export function titleOf(name) {
+  // Only an identifier can have the index of an entry. Any other name is shown as it was recorded.
+  if (!/^[\w-]+(\.[^.]+)?$/.test(name)) return name;
   const [head, good] = name.split(".");
   const title = head === "error" ? "distance" : aboutOf(name).each === "stage" ? "action" : head.replaceAll("_", " ");
   if (good === undefined) return title;
@@ -202,6 +208,7 @@ export function verbOf(name, way) {
 
 export function number(value, digits = 4) {
   if (value === null || value === undefined || Number.isNaN(value)) return "–";
+  if (value === Infinity) return "∞";
   if (value === 0) return "0";
   const size = Math.abs(value);
   if (size < 1e-3 || size >= 1e6) return value.toExponential(Math.max(1, digits - 2)).replace("e+", "e");

@@ -1,0 +1,27 @@
+"""The state of PyTorch that agents share in one process. These tests run only where it is installed."""
+
+import pytest
+
+import vicinal
+from tests.interface import recording
+
+torch = pytest.importorskip("torch")
+
+
+def run(tmp_path, protocol, **options):
+    return vicinal.run([("a", "b")], protocol=protocol, plot=False, out=tmp_path / "run", **options)
+
+
+@pytest.mark.parametrize("own", [False, True])
+def test_only_the_global_generator_gets_a_notice(tmp_path, own):
+    result = run(tmp_path, recording.draw_with_torch, rules={"own": own}, lockstep=True)
+    assert any("global generator of torch" in notice for notice in result.notices) != own
+
+
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+@pytest.mark.parametrize("callers_mode", [False, True])
+def test_each_agent_and_the_caller_keep_their_gradient_mode(tmp_path, mode, callers_mode):
+    with torch.set_grad_enabled(callers_mode):
+        result = run(tmp_path, recording.yield_without_gradients, **{mode: True})
+        assert torch.is_grad_enabled() == callers_mode
+    assert result.values == {"a": [True, False, True], "b": [True, False, True]}

@@ -1,0 +1,38 @@
+"""Give each agent its own gradient mode of PyTorch, which otherwise belongs to the thread."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol import Protocol, Say
+
+
+class GradientMode:
+    """One agent's mode. As in a new process, gradients are enabled at first. PyTorch is never imported."""
+
+    __slots__ = ("_is_enabled",)
+
+    def __init__(self) -> None:
+        self._is_enabled = True
+
+    def step(self, protocol: Protocol, heard: Any) -> Say:
+        """Resume the agent's protocol in this mode, and restore the thread's mode afterwards."""
+        outside = _swap_mode(self._is_enabled) if "torch" in sys.modules else True
+        try:
+            return protocol.send(heard)
+        finally:
+            if "torch" in sys.modules:  # this step may have imported it
+                self._is_enabled = _swap_mode(outside)
+
+
+def _swap_mode(is_enabled: bool) -> bool:
+    """Set the thread's mode, and return the previous one."""
+    torch = sys.modules["torch"]
+    if not hasattr(torch, "set_grad_enabled"):  # another module of that name
+        return True
+    previous: bool = torch.is_grad_enabled()
+    if previous != is_enabled:
+        torch.set_grad_enabled(is_enabled)
+    return previous
