@@ -149,7 +149,8 @@ def connect_to_workers(url: str, warn: Callable[[str], None]) -> Iterator[Worker
             stack.push_async_callback(connection.stop_tasks)
             if not connection.list_workers():
                 raise UserError(
-                    f"--workers {url}: the scheduler has no workers; start some with `dask worker`"
+                    f"--workers {url}: the scheduler has no workers; start some with `dask worker`, "
+                    "or give an adaptive cluster a fixed size with cluster.scale(N)"
                 )
             yield connection
         finally:

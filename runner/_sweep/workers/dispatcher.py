@@ -8,10 +8,11 @@ from concurrent import futures
 from typing import TYPE_CHECKING
 
 from vicinal.runner._sweep.cell import load_cell, run_cell
-from vicinal.runner._sweep.pool import killed_worker_row
+from vicinal.runner._sweep.pool import error_row, killed_worker_row
 from vicinal.runner._sweep.workers.request import RunRequest
 from vicinal.runner._sweep.workers.tasks import ProcessKilled, UnusableWorker
 from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies._files.snapshot import InputChanged
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -27,6 +28,12 @@ REFRESH_SECONDS = 1.0
 OUTAGE_TIMEOUT = 60.0
 # A run's task is tried this often if Dask raises an error for it, which a lost worker may also cause.
 _MAX_TASK_ERRORS = 3
+# A run is given up after it has lost this many workers. The number is a plain choice.
+MAX_LOST_WORKERS = 5
+_LOST_WORKERS_ERROR = (
+    f"this run lost its worker {MAX_LOST_WORKERS} times; use workers whose lifetime and memory suffice for a "
+    "whole run, and repeat the sweep with --again"
+)
 _RESUME_ADVICE = "the finished runs are saved, so repeat the command to resume"
 
 
@@ -49,12 +56,14 @@ class CellDispatcher:
         self._resting: set[str] = set()  # workers that get no run until the next look at the list
         self._killed_once: set[SweepCell] = set()
         self._task_errors: Counter[SweepCell] = Counter()
+        self._lost_workers: Counter[SweepCell] = Counter()
         self._refreshed_at = -REFRESH_SECONDS
         self._last_worker_seen_at = time.monotonic()
 
     def run_all_cells(self) -> Iterator[tuple[SweepCell, MetricsRow]]:
         """Yield each cell with its row, in order of completion. The runs of a lost worker start again on
-        another. As in a local sweep, a run whose own process is killed twice is recorded as an error.
+        another. A run is recorded as an error if it loses ``MAX_LOST_WORKERS`` or, as in a local sweep, if
+        its own process is killed twice.
 
         Raises:
             UserError: if a worker has another build.
@@ -89,6 +98,7 @@ class CellDispatcher:
         for future, (cell, worker) in list(self._running.items()):
             if worker not in threads and future.cancel():
                 del self._running[future]
+                self._lost_workers[cell] += 1
                 self._waiting.appendleft(cell)
         self._threads = threads
         self._resting.clear()
@@ -104,12 +114,17 @@ class CellDispatcher:
         return time.monotonic() - self._last_worker_seen_at > OUTAGE_TIMEOUT
 
     def _start_waiting_cells(self) -> Iterator[tuple[SweepCell, MetricsRow]]:
-        """Give a run to each free thread. Yield the rows of the cells that have no valid scenario."""
+        """Give a run to each free thread. Yield the rows of the cells that are invalid or given up."""
         for worker in self._list_free_threads():
             while self._waiting:
                 cell = self._waiting.popleft()
+                if self._lost_workers[cell] >= MAX_LOST_WORKERS:
+                    yield cell, error_row(_LOST_WORKERS_ERROR)
+                    continue
                 try:
                     loaded = load_cell(self._plan, cell)
+                except InputChanged:
+                    raise
                 except Exception:
                     # Loading fails again in `run_cell`, which words the error as in a local sweep.
                     yield cell, run_cell(self._plan, cell)
@@ -154,4 +169,5 @@ class CellDispatcher:
                 self._killed_once.add(cell)
             case _:  # the worker is probably closing
                 self._resting.add(worker)
+                self._lost_workers[cell] += 1
         return None

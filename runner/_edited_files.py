@@ -1,0 +1,44 @@
+"""Detect edits to the user's modules and included files during a run."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from vicinal.topologies._user_code.bundle import collect_user_files
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from vicinal.topologies import LoadedScenario
+
+
+def list_module_digests(loaded: LoadedScenario, protocol: str) -> dict[str, tuple[str, str]]:
+    """Return the file and SHA-256 of each of the user's modules that agents may import, for ``ImportGuard``.
+
+    ``protocol`` is the agents' entry point, which a test may name without a scenario.
+    """
+    modules = {}
+    for bundle in (collect_user_files([protocol], loaded.path.parent), loaded._bundle):
+        digests = {bundle.paths[name]: digest for name, digest in bundle.digests.items()}
+        modules |= {
+            name: (str(path), digests[path]) for name, path in bundle.modules.items() if path in digests
+        }
+    return modules
+
+
+@contextmanager
+def warn_of_edits(loaded: LoadedScenario, warn: Callable[[str], None]) -> Iterator[None]:
+    """Name the files that change during the ``with`` block, and that the user's code may still have read."""
+    bundle = loaded._bundle
+    imported = {path for name, path in bundle.modules.items() if name in sys.modules}
+    try:
+        yield
+    finally:
+        for path in bundle.list_edited_files():
+            if path not in imported:
+                warn(
+                    f"{path} changed during the run, which stores the earlier version; if your code read "
+                    "the file after that, start the run again"
+                )

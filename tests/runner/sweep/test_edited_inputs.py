@@ -1,0 +1,146 @@
+"""Test that a run or sweep uses its files as they were when it began."""
+
+import hashlib
+import json
+from pathlib import Path
+
+import pytest
+
+import vicinal
+from tests.runner.sweep.edited_study import KEPT, after_rows, check_edits, draw_edits, study, sweep, write  # noqa: F401
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies import ScenarioError
+from vicinal.topologies._files import snapshot
+
+pytestmark = pytest.mark.usefixtures("study")
+
+
+def append(name, text):
+    Path(name).write_text(Path(name).read_text() + text)
+
+
+@pytest.mark.further_cases(core=["0"])
+@pytest.mark.parametrize("seed", range(3))
+def test_rows_equal_those_of_a_fresh_sweep_after_any_edit(seed):
+    check_edits(draw_edits(seed))
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts two processes for each of 16 sweeps")
+@pytest.mark.parametrize("quarter", range(4))
+def test_rows_from_several_jobs_equal_those_of_a_fresh_sweep_after_any_edit(quarter):
+    check_edits(draw_edits(seed=3)[quarter::4], jobs=2)
+
+
+@pytest.mark.processes
+def test_jobs_keep_large_files_that_are_deleted_during_the_sweep(monkeypatch):
+    monkeypatch.setattr(snapshot, "_MAX_PICKLED_BYTES", 0)
+    before = sweep(out="before")
+    with after_rows(1, lambda: [Path(name).unlink() for name in KEPT]):
+        assert sweep(jobs=2) == before
+
+
+def test_a_stopped_sweep_resumes_once_its_module_is_restored():
+    with after_rows(2, lambda: append("edited_mean.py", "def (")), pytest.raises(UserError, match="2 of 6"):
+        sweep(out="out")
+    write("edited_mean.py", 0)
+    assert sweep(out="out") == sweep(out="fresh")
+
+
+def test_saving_the_same_content_or_a_swap_file_does_not_stop_a_sweep():
+    with after_rows(1, lambda: (write("edited_mean.py", 0), Path("extras/.0.txt.swp").touch())):
+        assert len(sweep()) == 6
+
+
+def test_each_version_of_the_data_resumes_in_its_own_default_folder():
+    for version in (0, 1, 0, 1):
+        write("second.csv", version)
+        sweep(seeds=1)
+    assert [log.read_text().count("\n") for log in Path("runs").glob("*/cells.jsonl")] == [2, 2]
+
+
+def test_the_digest_of_a_file_outlasts_a_grid_without_it():
+    sweep(seeds=1, out="out")
+    write("second.csv", 1)
+    sweep({"topology.file": ["first.csv"]}, seeds=1, out="out")
+    with pytest.raises(UserError, match=r"differs in its data \(second.csv\)"):
+        sweep(seeds=1, out="out")
+
+
+def test_a_grid_of_functions_does_not_resume_with_another_included_file():
+    grid = {"mechanism.function": ["edited_mean:average"]}
+    sweep(grid, seeds=1, out="out")
+    write("extras/VERSION.txt", 1)
+    with pytest.raises(UserError, match="differs in its modules"):
+        sweep(grid, seeds=1, out="out")
+
+
+@pytest.mark.parametrize(("version", "notices"), [(0, 0), (1, 2)])
+def test_a_sweep_without_digests_resumes_with_a_lasting_notice_if_its_rows_differ(version, notices, caplog):
+    before = sweep(seeds=1)
+    (path,) = Path("runs").glob("*/sweep.json")
+    manifest = json.loads(path.read_text())
+    del manifest["data"]
+    path.write_text(json.dumps(manifest))
+    write("second.csv", version)
+    assert sweep(seeds=1) == sweep(seeds=1) == before
+    assert caplog.text.count("1 of 2 finished runs had other data") == notices
+
+
+@pytest.mark.parametrize("name", ["gain.txt", "named.dat"])
+def test_an_edited_file_outside_include_gets_a_notice(name, caplog):
+    overrides = {"include": ["extras"], "mechanism.rules.source": "named.dat"}
+    Path("named.dat").touch()
+    sweep(seeds=1, overrides=overrides)
+    assert "changed after" not in caplog.text
+    append(name, "1")
+    sweep(seeds=1, overrides=overrides)
+    assert f"{name} changed after the sweep" in caplog.text
+
+
+def test_a_run_notes_the_digests_of_its_data():
+    vicinal.run("study.toml", lockstep=True, out="run")
+    names = ("first.csv", "values.csv")
+    digests = {name: hashlib.sha256(Path(name).read_bytes()).hexdigest() for name in names}
+    assert json.loads(Path("run/meta.json").read_text())["data"] == digests
+
+
+def test_a_module_that_is_saved_during_its_import_is_named():
+    append("edited_mean.py", "Path(__file__).write_text(Path(__file__).read_text().replace('1.00', '1.01'))")
+    with pytest.raises(ScenarioError, match=r"edited_mean\.py changed while the scenario was loading"):
+        vicinal.run("study.toml", lockstep=True)
+
+
+def test_an_included_file_that_is_edited_during_a_run_is_named():
+    append("edited_helper.py", "\nimport pathlib\npathlib.Path('gain.txt').write_text('2')")
+    result = vicinal.run("study.toml", lockstep=True)
+    assert "gain.txt changed during the run" in " ".join(result.notices)
+
+
+EDIT_AND_CRASH = """
+def edit_and_crash(config):
+    import os
+
+    if not (HERE / "crashed").exists():
+        (HERE / "crashed").touch()
+        with (HERE / config.rules["edit"]).open("a") as file:
+            file.write("# edited")
+        os.kill(os.getpid(), 9)
+    return (yield from average(config))
+"""
+
+
+@pytest.mark.processes
+@pytest.mark.further_cases(core=["edited_mean.py-fork"])
+@pytest.mark.parametrize(("name", "start"), [("edited_mean.py", "fork"), ("edited_helper.py", "spawn")])
+def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, start, monkeypatch):
+    monkeypatch.setenv("VICINAL_START", start)
+    append("edited_mean.py", EDIT_AND_CRASH)
+    overrides = {
+        "mechanism.function": "edited_mean:edit_and_crash",
+        "mechanism.rules.edit": name,
+        "recovery.restart": True,
+        "record.every": 0,
+    }
+    with pytest.raises(RunFailed, match=f"{name} changed during the run"):
+        vicinal.run("study.toml", overrides=overrides, hosts=1)
