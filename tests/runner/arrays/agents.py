@@ -32,6 +32,7 @@ async def add_neighbours_async(node):
     body = (await node.receive()).body
     assert body.dtype == np.float32
     total[:3] += body
+    node.record(estimate=total[:2000])
     return total
 
 

@@ -145,3 +145,10 @@ def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, mo
     monkeypatch.setattr("vicinal.runner._launch.input_size.MAX_INPUT_BYTES", 3000)
     with pytest.raises(UserError, match=r"agent b take .*keep_arrays=True"):
         run("arrays:echo", private={"a": 0, "b": [0] * 1000}, **processes)
+
+
+@pytest.mark.processes
+@pytest.mark.extended("converts 900,000 numbers to JSON several times")
+def test_without_the_key_a_process_can_return_a_large_model():
+    problem = {"private": {"a": 900_000, "b": 1}, "rules": {"value": 1 / 3}}
+    assert run("arrays:fill", keep_arrays=None, lockstep=False, **problem).values["a"] == [1 / 3] * 900_000

@@ -142,7 +142,12 @@ class Deployment:
                     (mount, mount) if isinstance(mount, str) else (mount["source"], mount["target"])
                 )
                 file = self.project.out / self.document["secrets"][source]["file"]
-                (secrets / target).write_text(self.rewritten(service, file.read_text()))
+                target = target.removeprefix("/run/secrets/")
+                (secrets / target).parent.mkdir(parents=True, exist_ok=True)
+                if file.suffix == ".npy":
+                    shutil.copyfile(file, secrets / target)
+                else:
+                    (secrets / target).write_text(self.rewritten(service, file.read_text()))
                 (secrets / target).chmod(file.stat().st_mode & 0o777)
                 os.chown(secrets / target, *self.project.owner)
         return folder

@@ -1,0 +1,96 @@
+"""Kept arrays in sweeps, and on Dask workers."""
+
+import json
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.runner.arrays.agents import answer_for_a_pair
+from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem, write_scenario
+from tests.runner.dask.conftest import cluster, url  # noqa: F401
+from vicinal._cli.entry_point import main
+from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
+from vicinal.runner.errors import UserError
+from vicinal.topologies._files import array_files
+
+
+def mean_of(problem, **rules):
+    answer = answer_for_a_pair(problem["private"], problem["rules"] | rules)
+    return pytest.approx(np.mean(list(answer.values()), dtype=float), rel=1e-12)
+
+
+def sweep(source, grid=None, **arguments):
+    if source is PAIR:
+        arguments |= {"protocol": "arrays:add_neighbours", "keep_arrays": True}
+    return vicinal.sweep(source, grid, lockstep=True, library="pyarrow", **arguments)["mean"].to_pylist()
+
+
+@pytest.mark.further_cases(core=["1"])
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_a_grid_of_arrays_stores_each_once(jobs, tmp_path):
+    problem = pair_problem()
+    offsets = [problem["rules"]["offset"], problem["rules"]["offset"] + 1]
+    means = sweep(PAIR, {"mechanism.rules.offset": offsets}, seeds=2, jobs=jobs, out="out", **problem)
+    assert sorted(means) == [mean_of(problem, offset=offset) for offset in offsets for _ in range(2)]
+    assert len(list(tmp_path.rglob("*.npy"))) == 4
+
+
+@pytest.mark.parametrize("from_files", [False, True])
+def test_edited_data_resumes_no_old_row(from_files, tmp_path):
+    problem = pair_problem(4)
+
+    def repeat(**options):
+        if from_files:
+            return sweep(write_scenario(tmp_path, problem), **options)
+        return sweep(PAIR, **problem, **options)
+
+    assert repeat() == repeat() == [mean_of(problem)]
+    (first,) = tmp_path.glob("runs/*")
+    problem["private"]["b"]["rows"][3] += 1
+    assert repeat() == [mean_of(problem)]
+    with pytest.raises(UserError):
+        repeat(out=first)
+
+
+def test_a_sweep_reads_each_file_once(tmp_path, monkeypatch):
+    problem = pair_problem(4)
+    copy = array_files._copy_users_file
+
+    def copy_and_delete(path, key):
+        kept = copy(path, key)
+        path.unlink()
+        return kept
+
+    monkeypatch.setattr(array_files, "_copy_users_file", copy_and_delete)
+    means = sweep(write_scenario(tmp_path, problem), {"stopping.tolerance": [0.1, 0.2]}, seeds=2)
+    assert means == [mean_of(problem)] * 4
+
+
+@pytest.fixture
+def uploads(monkeypatch):
+    sent, upload = [], ArrayUploads._upload
+
+    def note(self, worker, file):
+        sent.append((worker, str(file)))
+        return upload(self, worker, file)
+
+    monkeypatch.setattr(ArrayUploads, "_upload", note)
+    return sent
+
+
+@pytest.mark.processes
+@pytest.mark.broker
+def test_a_dask_worker_gets_only_the_arrays_of_its_agents(url, uploads, tmp_path, capsys):  # noqa: F811
+    problem = pair_problem()
+    assert main(["run", str(write_scenario(tmp_path, problem)), "--workers", url, "--json"]) == 0
+    assert_answer(vicinal.open_run(json.loads(capsys.readouterr().out)["run_dir"]).values, problem)
+    assert len(uploads) == len(set(uploads)) == 4  # two workers, each with a shard and the offset
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts a process on each of three Dask workers")
+def test_a_dask_worker_gets_each_array_of_a_sweep_once(url, uploads):  # noqa: F811
+    problem = pair_problem()
+    assert sweep(PAIR, seeds=6, workers=url, **problem) == [mean_of(problem)] * 6
+    assert len(uploads) == len(set(uploads)) == 9
