@@ -8,7 +8,7 @@ import tempfile
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import LoadedScenario
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from vicinal.runner._judge.result import Result
+    from vicinal.runner._keywords import AllModesKeywords
 
 _REFERENCE = "in processes"
 _PROCESS_OPTIONS = ("broker", "ca", "cert", "key")
@@ -42,7 +43,7 @@ class _ModeRun:
     error: RunFailed | None = None
 
 
-def assert_same_in_all_modes(source: Any, **arguments: Any) -> Result:
+def assert_same_in_all_modes(source: Any, **arguments: Unpack[AllModesKeywords]) -> Result:
     """Assert that every agent sends the same messages and returns the same result in processes, in virtual
     time and in lockstep. A scenario with faults has no run in lockstep.
 
@@ -82,12 +83,13 @@ def assert_same_in_all_modes(source: Any, **arguments: Any) -> Result:
             raise TypeError(
                 f"assert_same_in_all_modes() has no argument {name!r}, because it runs every mode"
             )
-    warn = arguments.pop("warn", lambda text: logging.getLogger("vicinal").warning("%s", text))
-    loaded = _load_scenario(source, arguments, warn)
-    modes = _list_modes(loaded, arguments)
+    remaining: dict[str, Any] = dict(arguments)
+    warn = remaining.pop("warn", lambda text: logging.getLogger("vicinal").warning("%s", text))
+    loaded = _load_scenario(source, remaining, warn)
+    modes = _list_modes(loaded, remaining)
     with tempfile.TemporaryDirectory(prefix="vicinal-") as folder:
         runs = {
-            mode: _run_mode(loaded, {"out": Path(folder, str(k)), "plot": False, **arguments, **options})
+            mode: _run_mode(loaded, {"out": Path(folder, str(k)), "plot": False, **remaining, **options})
             for k, (mode, options) in enumerate(modes.items())
         }
     for notice in dict.fromkeys(notice for run in runs.values() for notice in run.notices):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Any, Literal, TypedDict, Unpack
 
 Verdict = Literal["pass", "fail", "does not apply", "not checked", "shown"]
 
@@ -73,8 +73,21 @@ class Check:
         return measured(self.name, self.number, tolerance, reason, self.flaw)
 
 
+class CheckDisplay(TypedDict, total=False):
+    """The attributes of a ``Check`` that affect only how it is shown."""
+
+    value: str
+    group: str
+    statement: str
+
+
 def measured(
-    name: str, number: float, tolerance: float, reason: str, flaw: str | None = None, **more: str
+    name: str,
+    number: float,
+    tolerance: float,
+    reason: str,
+    flaw: str | None = None,
+    **more: Unpack[CheckDisplay],
 ) -> Check:
     """Return a check that passes if ``number <= tolerance``. It always fails if the number is NaN or if
     ``flaw`` describes another defect.
@@ -83,7 +96,7 @@ def measured(
     return Check(name, "pass" if passes else "fail", number, tolerance, reason, flaw, **more)
 
 
-def shown(name: str, number: float | None, reason: str = "", **more: str) -> Check:
+def shown(name: str, number: float | None, reason: str = "", **more: Unpack[CheckDisplay]) -> Check:
     """Return an informational check, which displays a number and neither passes nor fails."""
     return Check(name, "shown", number, None, reason, **more)
 

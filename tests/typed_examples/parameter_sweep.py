@@ -1,0 +1,26 @@
+"""A sweep over a parameter of a protocol."""
+
+import vicinal
+
+from .protocol_function import INPUTS, PATH, average
+
+
+def main() -> None:
+    grid = {"mechanism.rules.step": [0.3, 0.4]}
+    table = vicinal.sweep(
+        PATH,
+        grid,
+        protocol=average,
+        private=INPUTS,
+        rules={"step": 0.4},
+        expected=3,
+        lockstep=True,
+        library="pyarrow",
+    )
+    assert table["mechanism.rules.step"].to_pylist() == [0.3, 0.4]
+
+
+def mistakes() -> None:
+    vicinal.sweep("star-9", seed=3)  # type: ignore[call-arg]
+    vicinal.sweep("star-9", {"topology.agents": 9})  # type: ignore[dict-item]
+    vicinal.sweep(PATH, protocol=average, keep_arrays="yes")  # type: ignore[arg-type]
