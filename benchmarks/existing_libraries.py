@@ -1,16 +1,23 @@
 """Explore unmodified libraries from PyPI, and replay each failure in a new process.
 
     python -m benchmarks.existing_libraries [LIBRARY ...] [--seeds 3] [--steps 50000]
+    python -m benchmarks.existing_libraries --costs [--baseline PYTHON]
 
-The libraries are installed into a folder of their own, which only this benchmark imports from.
-The exit code is 1 if a search misses a known bug, or a failure is not replayed.
+The libraries are installed into a folder of their own, which only this benchmark imports from. Where Linux
+allows it, they run in a network namespace without any route.
+The exit code is 1 if a search misses a known bug or reports another, a failure is not replayed, or a cost
+exceeds its limit.
 """
 
 import argparse
+import functools
 import importlib
 import json
 import logging
 import os
+import resource
+import shutil
+import statistics
 import subprocess
 import sys
 import time
@@ -18,20 +25,28 @@ from pathlib import Path
 
 from vicinal.agents import Failure, Simulation, explore
 
-REQUIREMENTS = Path(__file__).parent / "peers" / "libraries.txt"
-# The start of each known bug's description, and the file in which it raises.
+PEERS = Path(__file__).parent / "peers"
+REQUIREMENTS = PEERS / "libraries.txt"
+# Parts of each known bug's description.
 KNOWN_BUGS = {
     "kademlia": ("ValueError: max()", "network.py"),
     "raftos": ("KeyError: 'request_id'", "state.py"),
+    "swim": (" sees {",),
     "aiocoap": None,
+    "aiohttp": None,
 }
+MAX_COST_RATIO = 1.2
+CONNECTIONS = 2000
+TIMING_REPEATS = 5
 
 
 def install_libraries():
     folder = Path(sys.prefix) / "libraries" / "site-packages"  # so that failures name their lines as such
-    if not folder.exists():
+    installed = folder / REQUIREMENTS.name
+    if not installed.exists() or installed.read_text() != REQUIREMENTS.read_text():
         install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target", folder]
-        subprocess.run([*install, "--requirement", REQUIREMENTS], check=True)
+        subprocess.run([*install, "--upgrade", "--requirement", REQUIREMENTS], check=True)
+        shutil.copy(REQUIREMENTS, installed)
     return folder
 
 
@@ -55,16 +70,33 @@ def replay(case, request):
     return {"digest": None}
 
 
+def connect_in_turn(case, request):
+    net = Simulation(case.GRAPH, case.agent, intercept=True, rules=request, duration=1e6).run()
+    assert net.results["client"] == request["requests"]
+    return {"mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024}
+
+
 def work(action, library, request):
     logging.disable()  # the libraries log every timeout
-    case = importlib.import_module(f"benchmarks.peers.with_{library}")
-    print(json.dumps({"search": search, "replay": replay}[action](case, request)))
+    case = importlib.import_module(f"with_{library}")
+    actions = {"search": search, "replay": replay, "connect": connect_in_turn}
+    print(json.dumps(actions[action](case, request)))
 
 
-def call_worker(folder, *task):
+@functools.cache
+def find_isolation():
+    """Return the start of a command that runs without a network, or [] if this system has none."""
+    command = ["unshare", "--net"] if os.geteuid() == 0 else ["unshare", "--net", "--map-root-user"]
+    if shutil.which("unshare") and subprocess.run([*command, "true"]).returncode == 0:
+        return command
+    print("no network namespace is available, so only `intercept` keeps the libraries off the network")
+    return []
+
+
+def call_worker(folder, *task, python=sys.executable):
     # raftos iterates over a set of addresses, whose order depends on the hashes of strings.
-    environment = {**os.environ, "PYTHONPATH": str(folder), "PYTHONHASHSEED": "0"}
-    command = [sys.executable, "-m", __spec__.name, "--work", json.dumps(task)]
+    environment = {**os.environ, "PYTHONPATH": f"{folder}{os.pathsep}{PEERS}", "PYTHONHASHSEED": "0"}
+    command = [*find_isolation(), python, "-P", __file__, "--work", json.dumps(task)]
     return json.loads(subprocess.run(command, env=environment, stdout=subprocess.PIPE, check=True).stdout)
 
 
@@ -84,7 +116,30 @@ def try_library(folder, library, seed, steps):
     is_replayed = again["digest"] == outcome["digest"]
     print(f"{heading}: {outcome['reason']}")
     print(f"  shrunk to {describe_faults(outcome['faults'])}; replayed: {is_replayed}", flush=True)
-    return is_replayed and all(text in outcome["reason"] for text in KNOWN_BUGS[library] or ())
+    known_bug = KNOWN_BUGS[library]
+    return is_replayed and known_bug is not None and all(text in outcome["reason"] for text in known_bug)
+
+
+def compare_memory(folder):
+    """Print the peak memory of a run, and of one with ten times the connections. Return their ratio."""
+    peaks = []
+    for count in (CONNECTIONS, 10 * CONNECTIONS):
+        peaks.append(call_worker(folder, "connect", "aiohttp", {"requests": count})["mib"])
+        print(f"aiohttp, {count:,} connections in turn: {peaks[-1]:.0f} MiB", flush=True)
+    return peaks[1] / peaks[0]
+
+
+def compare_speed(folder, baseline):
+    """Print the time of the same searches with another vicinal and with this one. Return the median ratio."""
+    ratios = []
+    for seed in range(TIMING_REPEATS):
+        other = call_worker(folder, "search", "kademlia", {"seed": seed}, python=baseline)
+        this = call_worker(folder, "search", "kademlia", {"seed": seed})
+        assert this["digest"] == other["digest"]
+        print(f"kademlia, seed {seed}: {this['seconds']:.2f} CPU s, baseline {other['seconds']:.2f}")
+        ratios.append(this["seconds"] / other["seconds"])
+    print(f"median ratio: {statistics.median(ratios):.2f}", flush=True)
+    return statistics.median(ratios)
 
 
 def main():
@@ -92,6 +147,8 @@ def main():
     parser.add_argument("libraries", nargs="*", metavar="LIBRARY", help=f"of {', '.join(KNOWN_BUGS)}")
     parser.add_argument("--seeds", type=int, default=3)
     parser.add_argument("--steps", type=int, default=50_000)
+    parser.add_argument("--costs", action="store_true", help="measure memory and speed instead")
+    parser.add_argument("--baseline", metavar="PYTHON", help="a Python with another version of vicinal")
     parser.add_argument("--work", type=json.loads, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.work:
@@ -99,6 +156,10 @@ def main():
     if unknown := set(arguments.libraries) - KNOWN_BUGS.keys():
         parser.error(f"no library {min(unknown)!r}; expected some of {', '.join(KNOWN_BUGS)}")
     folder = install_libraries()
+    if arguments.costs:
+        ratios = [compare_speed(folder, arguments.baseline)] if arguments.baseline else []
+        ratios.append(compare_memory(folder))
+        return int(max(ratios) > MAX_COST_RATIO)
     outcomes = [
         try_library(folder, library, seed, arguments.steps)
         for library in arguments.libraries or KNOWN_BUGS

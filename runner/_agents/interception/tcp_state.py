@@ -49,6 +49,11 @@ class TcpState:
         self._unannounced_room = 0
 
     @property
+    def is_connected(self) -> bool:
+        """Whether at least one direction is open."""
+        return self.established and not self.broken and not (self.sent_eof and self.received_eof)
+
+    @property
     def is_readable(self) -> bool:
         """Whether a read would return or fail at once."""
         return self.broken or self.received_eof or bool(self.unread)
