@@ -73,6 +73,16 @@ def test_the_replay_compares_arrays_within_its_tolerance(change, code, run, caps
     assert ("value[1234]" in capsys.readouterr().out) == bool(code)
 
 
+def test_altering_the_input_of_one_run_changes_no_other_run(tmp_path):
+    problem = pair_problem()
+    loaded = load_scenario(write_scenario(tmp_path, problem))
+    for out in ("first", "second"):
+        vicinal.run(loaded, lockstep=True, out=out)
+    name = str(ArrayFile.in_memory(problem["rules"]["offset"]))
+    np.save(tmp_path / "first" / name, problem["rules"]["offset"] + 1)
+    assert (main(["check", "first"]), main(["check", "second"])) == (2, 0)
+
+
 def test_the_advice_on_a_file_too_large_for_include_names_the_key(tmp_path, monkeypatch):
     monkeypatch.setattr(bundle, "_MAX_DATA_BYTES", 100)
     (tmp_path / "reader.py").write_text("def read(config):\n    yield open('a.npz')\n")
