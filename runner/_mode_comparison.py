@@ -60,20 +60,11 @@ def assert_same_in_all_modes(source: Any, **arguments: Unpack[AllModesKeywords])
             synchronous rounds.
 
     Examples:
-        The processes import the protocol, so save it in a module:
-
-        ```python
-        # comparing.py
-        from vicinal.mechanisms import Say
-
-
-        def local_maximum(config):
-            heard = yield Say(config.private)
-            return max(config.private, *heard.messages.values())
-        ```
-
-        >>> from comparing import local_maximum
+        >>> from vicinal.mechanisms import Say
         >>> from vicinal.runner.testing import assert_same_in_all_modes
+        >>> def local_maximum(config):
+        ...     heard = yield Say(config.private)
+        ...     return max(config.private, *heard.messages.values())
         >>> assert_same_in_all_modes([("a", "b")], protocol=local_maximum, private={"a": 1, "b": 2}).values
         {'a': 2, 'b': 2}
     """

@@ -70,7 +70,7 @@ def test_a_protocol_needs_neither_inputs_nor_a_record(tmp_path):
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"protocol": lambda config: None}, "top level of a module"),
+        ({"protocol": 3}, "top level of a module"),
         ({"mechanism": "summary"}, "only one of the two"),
         ({"private": {(0, 0): [1.0]}}, "an input for every agent"),
         ({"private": {**DATA, "stranger": [1.0]}}, "stranger: no such agent"),
@@ -88,8 +88,6 @@ def test_a_result_that_is_not_finite_names_the_agent(tmp_path):
         run(tmp_path, protocol=return_nan)
 
 
-def test_a_function_of_the_main_script_runs_only_in_this_process(tmp_path, monkeypatch):
+def test_a_function_of_the_main_script_can_be_given_by_name(tmp_path, monkeypatch):
     monkeypatch.setattr(sys.modules["__main__"], "diffuse", diffuse, raising=False)
-    with pytest.raises(vicinal.UserError, match="virtual=True"):
-        run(tmp_path, protocol="__main__:diffuse", lockstep=False)
     assert run(tmp_path, protocol="__main__:diffuse").mean == pytest.approx(expected(0.2).mean())

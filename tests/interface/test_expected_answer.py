@@ -194,8 +194,6 @@ def test_a_sweep_counts_the_rounds_to_the_tolerance(tmp_path):
     table = vicinal.sweep(GRAPH, grid, lockstep=True, out=tmp_path / "sweep", library="pyarrow", **PROBLEM)
     assert table["rounds_to_tolerance"].to_pylist() == [*map(count_rounds_to_tolerance, (0.3, 0.4)), None]
     assert table["kept"].to_pylist() == [True, True, False]
-    with pytest.raises(UserError, match="a sweep cannot use a lambda"):
-        vicinal.sweep(GRAPH, grid, **(PROBLEM | {"expected": lambda inputs: 3.0}))
 
 
 def test_the_figure_of_a_sweep_shows_the_convergence(tmp_path):

@@ -49,6 +49,23 @@ def kernel(tmp_path, monkeypatch):
             process.kill()
 
 
+@pytest.mark.processes
+def test_the_code_of_cells_runs_in_processes_and_an_error_names_its_cell(kernel):
+    _, client = kernel
+
+    def execute(code):
+        return client.execute_interactive(code, output_hook=lambda message: None, timeout=120)["content"]
+
+    execute(SETUP + UTILITY + "quick = {'record.every': 0}")
+    reply = execute(
+        "assert round(vicinal.run([(0, 1)], overrides=quick, **own).allocation['1'][0], 3) == 2.5"
+    )
+    assert reply["status"] == "ok", reply
+    execute("async def agent(node):\n    1 / 0")
+    reply = execute("from vicinal.agents import launch\nlaunch([(0, 1)], agent)")
+    assert "division by zero (cell In[3], line 2)" in reply["evalue"]
+
+
 @pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp_path):
@@ -69,7 +86,6 @@ def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp
 
     reply = execute(UTILITY + "round(vicinal.run([(0, 1)], lockstep=True, **own).allocation['1'][0], 3)")
     assert "2.5" in shown, reply.get("evalue")
-    assert "move it to a module" in execute("vicinal.run([(0, 1)], **own)")["evalue"]
     assert "dataclass" in execute("vicinal.run([(0, 1)], utilities={0: abs, 1: abs})")["evalue"]
     execute("vicinal.sweep('star-9', lockstep=True, library='pyarrow')")
     assert any(text.startswith("1 of 1 runs") for text in shown)

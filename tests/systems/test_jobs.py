@@ -80,6 +80,24 @@ def test_protocol_function_gives_the_bits_of_lockstep(user):
     assert results == user.result_of("mine.toml", "--lockstep")["values"]
 
 
+SCRIPT = """
+import vicinal
+from vicinal.mechanisms import Say
+def mix(config):
+    heard = yield Say(config.private)
+    return STEP * sum(heard.messages.values())
+STEP = 0.25
+problem = {"protocol": mix, "private": {"a": 0, "b": 8}}
+print(vicinal.run([("a", "b")], plot=False, **problem).values["a"])
+print(*vicinal.sweep([("a", "b")], seeds=2, jobs=2, lockstep=True, library="pyarrow", **problem)["mean"])
+"""
+
+
+def test_a_script_without_a_guard_runs_its_function_in_processes(user):
+    (user.folder / "study.py").write_text(SCRIPT)
+    assert user.run("python", "study.py").out.split() == ["2.0", "1.0", "1.0"]
+
+
 # Like Jupyter, this calls `launch` inside a selector loop, which cannot start processes on Windows.
 LAUNCH_IN_NOTEBOOK = """
 import asyncio, json, users_code

@@ -56,17 +56,10 @@ def test_a_flood_is_named_and_counted():
     assert snapshot.dropped == {"inbox-full": 1101 - 1024}
 
 
-async def _nested(node): ...
-
-
-_nested.__qualname__ = "f.<locals>._nested"
-
-
 @pytest.mark.parametrize(
     ("arguments", "error", "text"),
     [
         ({"agent": agents.misspelt}, TypeError, "async def"),
-        ({"agent": _nested}, ValueError, "top level of a module"),
         ({"duration": 0}, ValueError, "duration"),
         ({"hosts": 3}, ValueError, "hosts: got 3; expected 1 to 2"),
         ({"rules": {"x": {1}}}, TypeError, "rules: .*JSON data"),

@@ -2,6 +2,7 @@
 
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -9,6 +10,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal.mechanisms import Say
+from vicinal.runner._scripts import pickler
 from vicinal.runner._sweep.finished_cells import FinishedCells
 from vicinal.runner._sweep.workers import connection, dispatcher, tasks
 from vicinal.runner.errors import RunFailed, UserError
@@ -108,6 +111,20 @@ def test_rows_equal_those_of_a_local_sweep_with_their_curves_and_errors(url, sce
     assert [row["kept"] for row in remote] == [True] * 4 + [None] * 4
     assert str(Path(scenario).with_name("swept_mean.py")) in remote[-1]["error"]
     assert len(remote[0]["curve.error"]) > 1
+
+
+@pytest.mark.extended("starts real processes")
+def test_workers_run_closures_unless_their_python_differs(url, monkeypatch):
+    def mix(config, step):
+        heard = yield Say(config.private)
+        return step * sum(heard.messages.values())
+
+    grid = {"mechanism.function": [partial(mix, step=0.25), partial(mix, step=0.5)]}
+    options = {"protocol": mix, "private": {"a": 0, "b": 8}, "lockstep": True, "workers": url}
+    assert [row["mean"] for row in sweep([("a", "b")], grid, **options)] == [1.0, 2.0]
+    monkeypatch.setattr(pickler, "PYTHON_VERSION", "cpython 3.2")
+    with pytest.raises(UserError, match=r"worker .* the script runs in cpython 3\.2"):
+        sweep([("a", "b")], grid, **options)
 
 
 @pytest.mark.extended("starts real processes")

@@ -71,6 +71,13 @@ async def test_processes_take_a_function_that_returns_plain_values(process_netwo
     assert [reports[node]["result"] for node in RING] == [1.5, [0.0, 1.0], None, ["text", 2]]
 
 
-async def test_processes_refuse_a_local_function(process_network):
-    with pytest.raises(ValueError, match="top level of a module"):
-        await process_network(RING, lambda config: add_neighbours(config))
+@pytest.mark.processes
+async def test_processes_take_a_local_function(process_network):
+    factor = 3
+
+    def scale(config):
+        heard = yield Say(config.private)
+        return factor * sum(heard.messages.values())
+
+    reports = await process_network([(0, 1)], scale, private={0: 1, 1: 2})
+    assert [reports[node]["result"] for node in (0, 1)] == [6, 3]

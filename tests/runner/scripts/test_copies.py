@@ -1,0 +1,163 @@
+"""Test what a copy of a script's code holds, names and refuses."""
+
+import gc
+import random
+import re
+from dataclasses import replace
+from functools import partial
+
+import numpy as np
+import pytest
+
+import vicinal
+from vicinal.agents import Simulation, launch
+from vicinal.node.protocol._script_objects import script_objects
+from vicinal.runner._agents.interception.stand_ins import EPOCH
+from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.runner._scripts.main_guard import is_script_unguarded
+from vicinal.runner.testing import assert_same_in_all_modes
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+PAIR = [("a", "b")]
+MIX = "\ndef mix(config):\n    yield Say()\n    return {}\n"
+
+
+def copy_of(name):
+    return copy_script_code([f"__main__:{name}"]).load()[f"__main__:{name}"]
+
+
+def test_a_copy_keeps_its_file_name(script):
+    main = script("def f(): pass")
+    assert copy_of("f").__code__.co_filename == main.__file__
+
+
+def test_the_global_generators_are_not_copied(script):
+    script(
+        "from random import random, gauss\nfrom numpy.random import rand\ndef f(): return random, gauss, rand"
+    )
+    assert copy_of("f")() == (random.random, random.gauss, np.random.rand)
+
+
+def test_closures_go_on_sharing_a_variable(script):
+    main = script("""
+        def make(count):
+            def add():
+                nonlocal count
+                count += 1
+            def f():
+                add()
+                return count
+            return f
+        f = make(5)
+    """)
+    copied = copy_of("f")
+    assert (copied(), copied(), main.f()) == (6, 7, 6)
+
+
+def test_a_recursive_function_gets_a_new_cache(script):
+    main = script("@functools.lru_cache(7)\ndef f(k): return 2 * f(k - 1) if k else 1")
+    main.f(5)
+    copied = copy_of("f")
+    assert copied(2) == 4
+    assert copied.cache_info() == (0, 3, 7, 3)
+
+
+def test_intercept_replaces_a_clock_in_copied_globals(script):
+    script("from time import time\nasync def agent(node): node.broadcast(0); return time()")
+    snapshot = Simulation(PAIR, copy_of("agent"), intercept=True).run()
+    assert snapshot.results["a"] == pytest.approx(EPOCH, abs=1)
+
+
+def test_another_version_of_python_does_not_read_the_pickle(script):
+    script("def f(): pass")
+    copy = replace(copy_script_code(["__main__:f"]), python="cpython 3.2", data="")
+    with pytest.raises(ValueError, match=r"the script runs in cpython 3\.2, but"):
+        copy.load()
+
+
+@pytest.mark.parametrize(
+    ("source", "named"),
+    [
+        ("W = np.ones(2)\nSTEP = 0.1\nunused = [1]\ndef g(): return W\ndef f(): return g() * STEP", "W"),
+        ("def f(w=[1]): pass", "the default of w in f"),
+        ("f = functools.partial(lambda w, step: 0, w=[1], step=2)", "the argument w of <lambda>"),
+        ("class S:\n    def mix(self): pass\nf = S().mix", "self in mix"),
+        ("lookup = {'a': 1}.get\ndef f(): return lookup('a')", "lookup"),
+        ("BIDS = [1]\nclass f:\n    def protocol(self): pass\n    def optimum(self): return BIDS", "BIDS"),
+        ("class f:\n    bids = [1]", "f.bids"),
+        ("import networkx\nkeep = networkx.filters.hide_nodes([1])\ndef f(): return keep(1)", "keep"),
+        (
+            "from numpy import exp, mean\nfrom random import gauss\ndef f(): return exp, mean, gauss, Say",
+            None,
+        ),
+        (
+            "import dataclasses\n@dataclasses.dataclass\nclass f:\n    x: int = 1\n    curvature = (1, 2)",
+            None,
+        ),
+        ("import enum\nclass P(enum.Enum):\n    BID = 1\ndef f(): return P.BID, __name__", None),
+        ("import typing\nclass f(typing.NamedTuple):\n    x: int = 1", None),
+    ],
+)
+def test_one_notice_names_the_copied_data(script, source, named):
+    script(source)
+    notices = []
+    copy_script_code(["__main__:f"], notices.append)
+    assert [re.search("copy of (.*);", notice)[1] for notice in notices] == ([named] if named else [])
+
+
+@pytest.mark.parametrize(
+    ("top", "reason"),
+    [
+        ("import threading\nthing = [threading.Lock()]", "cannot pickle .*lock"),
+        ("thing = np.zeros(2**22)", "exceed 32 MiB"),
+        ("import typing\nthing = typing.NewType('thing', int)", "only be imported"),
+        ("@functools.singledispatch\ndef thing(x): pass", "move it to a module"),
+        ("thing = {'all': [BIDS]}", "private inputs of all"),
+    ],
+)
+def test_what_cannot_be_copied_is_refused_by_name_before_the_start(script, tmp_path, top, reason):
+    main = script(f"BIDS = {{'a': 1, 'b': 2}}\n{top}\ndef helper(): return thing" + MIX.format("helper()"))
+    with pytest.raises(vicinal.UserError, match=f"^thing cannot be copied to other processes: .*{reason}"):
+        vicinal.run(PAIR, protocol=main.mix, private=main.BIDS)
+    assert not (tmp_path / "runs").exists()
+
+
+async def test_every_way_to_processes_refuses_code_that_reaches_all_inputs(script, process_network):
+    main = script("BIDS = {'a': 1, 'b': 2}\nasync def agent(node): return BIDS" + MIX.format("len(BIDS)"))
+    loaded = scenario_from_arguments(PAIR, protocol=main.mix, private=main.BIDS)
+    for start in (
+        partial(vicinal.run, loaded),
+        partial(vicinal.run, loaded, seed=1),
+        partial(assert_same_in_all_modes, PAIR, protocol=main.mix, private=main.BIDS),
+        partial(launch, PAIR, main.agent, private=main.BIDS),
+    ):
+        with pytest.raises(vicinal.UserError, match="BIDS cannot be copied"):
+            start()
+    with pytest.raises(vicinal.UserError, match="BIDS cannot be copied"):
+        await process_network(PAIR, main.mix, private=main.BIDS)
+    assert vicinal.run(loaded, lockstep=True, plot=False).values["a"] == 2
+
+
+def test_a_closure_is_kept_only_as_long_as_its_scenario(script):
+    main = script(MIX.format(3))
+    loaded = scenario_from_arguments(PAIR, protocol=partial(main.mix))
+    path = loaded.spec.mechanism.function
+    result = vicinal.run(loaded, lockstep=True, plot=False)
+    del loaded
+    gc.collect()
+    assert result.values["a"] == 3
+    assert path not in script_objects
+
+
+@pytest.mark.parametrize(
+    ("source", "is_unguarded"),
+    [
+        ("pass", True),
+        ("# if __name__ == '__main__':", True),
+        ("if __name__ == '__main__': pass", False),
+        ("import multiprocessing\nif multiprocessing.parent_process() is None: pass", False),
+    ],
+)
+def test_a_guard_is_recognised(script, source, is_unguarded):
+    script(source)
+    assert is_script_unguarded() == is_unguarded
