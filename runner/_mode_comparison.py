@@ -135,8 +135,9 @@ def _run_mode(loaded: LoadedScenario, options: Mapping[str, Any]) -> _ModeRun:
     from vicinal.runner import api
 
     run = _ModeRun()
+    options = {**options, "_traces": run}
     try:
-        run.result = api.run(loaded, warn=run.notices.append, _traces=run.traces, **options)
+        run.result = api.run(loaded, warn=run.notices.append.traces, **options)
     except RunFailed as error:
         run.error = error
     return run

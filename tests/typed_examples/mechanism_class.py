@@ -19,10 +19,10 @@ from vicinal.mechanisms import (
 class SecondPrice(DirectMechanism[float]):
     claims = Claims("individual-rationality")
 
-    def protocol(self, agent: str, private: float, routes: Routes) -> Protocol:
-        heard = yield Say(private)
+    def protocol(self, agent: str, bid: float, routes: Routes) -> Protocol:
+        heard = yield Say(bid)
         ((rival, rival_bid),) = heard.messages.items()
-        if (private, agent) > (rival_bid, rival):
+        if (bid, agent) > (rival_bid, rival):
             return Allocation([1.0], payment=rival_bid)
         return Allocation([0.0])
 

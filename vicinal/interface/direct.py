@@ -105,7 +105,7 @@ class DirectMechanism(Mechanism, Generic[T]):
     # This is set only on an agent's instance of the mechanism. The runner has a separate instance without it.
     _agent_config: AgentConfig
 
-    def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
+    def protocol(self, agent: AgentId, private: T, routes: Routes, /) -> Generator[Say, Heard, AgentResult]:
         """Run one agent and return its result, usually an ``Allocation``.
 
         All agents must return in the same round.
@@ -118,7 +118,7 @@ class DirectMechanism(Mechanism, Generic[T]):
         """
         raise NotImplementedError(f"{type(self).__name__} must implement protocol()")
 
-    def utility(self, private: T, allocation: Sequence[float]) -> float:
+    def utility(self, private: T, allocation: Sequence[float], /) -> float:
         """Return the value of an allocation, in money, to an agent with this private input."""
         raise NotImplementedError(f"{type(self).__name__} must implement utility()")
 
