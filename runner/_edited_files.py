@@ -11,16 +11,20 @@ from vicinal.topologies._user_code.bundle import collect_user_files
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from vicinal.node.protocol._script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 
 
-def list_module_digests(loaded: LoadedScenario, protocol: str) -> dict[str, tuple[str, str]]:
+def list_module_digests(
+    loaded: LoadedScenario, protocol: str, script: ScriptCopy | None
+) -> dict[str, tuple[str, str]]:
     """Return the file and SHA-256 of each of the user's modules that agents may import, for ``ImportGuard``.
 
     ``protocol`` is the agents' entry point, which a test may name without a scenario.
     """
+    entry_points = [protocol] if script is None else [protocol, *script.modules]
     modules = {}
-    for bundle in (collect_user_files([protocol], loaded.path.parent), loaded._bundle):
+    for bundle in (collect_user_files(entry_points, loaded.path.parent), loaded._bundle):
         digests = {bundle.paths[name]: digest for name, digest in bundle.digests.items()}
         modules |= {
             name: (str(path), digests[path]) for name, path in bundle.modules.items() if path in digests

@@ -1,6 +1,7 @@
 """Test that a run or sweep uses its files as they were when it began."""
 
 import hashlib
+import importlib
 import json
 from pathlib import Path
 
@@ -144,3 +145,35 @@ def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, 
     }
     with pytest.raises(RunFailed, match=f"{name} changed during the run"):
         vicinal.run("study.toml", overrides=overrides, hosts=1)
+
+
+def copy_calling(name, monkeypatch):
+    """Return a closure, which processes get as a copy, that calls a function of the study's module."""
+    monkeypatch.syspath_prepend(Path.cwd())
+    function = getattr(importlib.import_module("edited_mean"), name)
+
+    def protocol(config):
+        return (yield from function(config))
+
+    return {
+        "protocol": protocol,
+        "private": {0: 1.0, 1: 2.0},
+        "rules": {"step": 0.1, "edit": "edited_mean.py"},
+    }
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_a_restarted_agent_names_an_edited_module_that_copied_code_imports(monkeypatch):
+    append("edited_mean.py", EDIT_AND_CRASH)
+    problem = copy_calling("edit_and_crash", monkeypatch)
+    with pytest.raises(RunFailed, match=r"edited_mean\.py changed during the run"):
+        vicinal.run([(0, 1)], **problem, overrides={"recovery.restart": True, "record.every": 0}, hosts=1)
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_a_sweep_stops_at_an_edited_module_that_copied_code_imports(monkeypatch):
+    problem = copy_calling("average", monkeypatch)
+    with after_rows(1, lambda: write("edited_helper.py", 1)), pytest.raises(UserError, match="edited_helper"):
+        vicinal.sweep([(0, 1)], **problem, seeds=2, lockstep=True, jobs=2)
