@@ -17,6 +17,7 @@ PARTS = {
     "runs": "whole_runs",
     "launchers": "launchers",
     "own": "own_protocol",
+    "data": "real_data",
     "scale": "scale",
     "central": "beside_central",
     "meters": "meter_files",

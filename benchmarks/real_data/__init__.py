@@ -1,0 +1,1 @@
+"""What vicinal adds when a protocol function handles data and models of real size."""
