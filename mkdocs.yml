@@ -114,7 +114,7 @@ nav:
       - Algorithms in rounds:
           - Write and test a protocol in rounds: guides/protocol.md
           - Compare algorithms for a paper: guides/experiments.md
-          - Long steps and large messages: guides/large-workloads.md
+          - Data sets and large models: guides/large-workloads.md
       - Async protocols:
           - Find and debug rare bugs: guides/find-bugs.md
           - Check a replicated store: guides/async-stores.md

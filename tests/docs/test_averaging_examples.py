@@ -82,13 +82,6 @@ def test_the_compared_algorithms_find_the_mean(function):
         np.testing.assert_allclose(result, names["mean"](VALUES))
 
 
-def test_the_few_rounds_of_training_keep_the_mean_and_narrow_the_spread():
-    train = read_definitions("guides/large-workloads.md", "def train")["train"]
-    results = [value for _, value in run_protocol(train)]
-    assert np.mean(results) == pytest.approx(MEAN, rel=1e-6)  # float32
-    assert np.std(results) < np.std(list(VALUES.values()))
-
-
 def test_the_template_finds_the_mean():
     names = {}
     exec(TEMPLATE_MODULES["protocol"]["my_protocol.py"], names)
