@@ -68,6 +68,7 @@ _PAGES = {
         node.consensus.extremes node.consensus.flooding node.consensus.sealed node.consensus.survey
         node.consensus.spanning_tree node.consensus.ratio node.consensus.metropolis
         node.consensus.flow node.consensus.trimmed node.consensus.counters node.consensus.windows
+        averages.*
         """,
     ),
     "learning": (
