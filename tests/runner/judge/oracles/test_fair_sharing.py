@@ -1,0 +1,95 @@
+"""The numbers of the mechanisms that share power between types of household."""
+
+from functools import cache
+
+import numpy as np
+import pytest
+
+from tests.runner.judge.altered_runs import build_split_scenario, play
+from tests.runner.judge.oracles.comparing import (
+    EVERYBODY,
+    assert_check_numbers,
+    assert_numbers,
+    by_agent,
+    each_seed,
+)
+
+TYPES = np.array([[5.0, 6.0, 5.0, 5.0], [6.0, 6.0, 5.0, 6.0]])  # one row per component
+COST = 0.1
+MINIMUM = 2.5
+LARGEST_SHARE = 12.0  # beyond it, the higher type's value falls
+
+
+def value(x):
+    return TYPES * x - x**2 / 4
+
+
+def welfare(x):
+    return value(x).sum() - COST * (x.sum(axis=1) ** 2).sum()
+
+
+def gini(x):
+    return abs(x[:, None] - x).mean() / (2 * x.mean())
+
+
+@cache
+def play_sharing(mechanism):
+    scenario = build_split_scenario(mechanism)
+    scenario["environment"] = {
+        "kind": "types",
+        "valuation": "grid",
+        "cost": COST,
+        "minimum": MINIMUM,
+        "types": [5.0, 6.0],
+        "values": by_agent(TYPES),
+    }
+    return play(scenario)
+
+
+@each_seed
+@pytest.mark.parametrize("mechanism", ["fair", "fair-bayesian", "clarke", "peak-price"])
+def test_errors_welfare_and_inequality(mechanism, seed):
+    honest = play_sharing(mechanism)
+    run = honest.scatter(seed, "allocation", "tax").add(EVERYBODY[seed], "tax", 8.0)
+    due = honest.read("allocation", EVERYBODY).reshape(2, 4)  # tests/mechanisms/fair checks the agents' rule
+    x, tax = (run.read(field, EVERYBODY).reshape(2, 4) for field in ("allocation", "tax"))
+    # At the optimum, TYPES - x / 2 equals the marginal cost 2 COST sum(x). Nobody is at the minimum.
+    peaks = 2 * TYPES.sum(axis=1, keepdims=True) / (1 + 16 * COST)
+    best = 2 * (TYPES - 2 * COST * peaks)
+    share_value = np.maximum(value(due), value(best)).max(axis=1, keepdims=True)
+    shortfall = max(0.0, MINIMUM - x.min())
+    tax_scale = max(abs(tax).sum(), share_value.max())
+    result = run.judge()
+    assert_numbers(
+        result,
+        allocation=by_agent(x),
+        due=by_agent(due),
+        taxes=by_agent(tax),
+        tax_sum=tax.sum(),
+        tax_scale=tax_scale,
+        efficient_gini=gini(value(best)[0]),
+        efficient_peak=peaks[0],
+        supply_cost=COST * (x.sum(axis=1) ** 2).sum(),
+        optimal_welfare=welfare(best),
+        benchmark_welfare=welfare(best),
+    )
+    welfare_scale = max(welfare(best), tax_scale) if mechanism == "clarke" else welfare(best)
+    expected = {
+        "efficiency": (welfare(best) - welfare(x)) / welfare_scale,
+        "prescribed-shares": abs(x - due).max() / LARGEST_SHARE,
+        "individual-rationality": max(0.0, ((tax - value(x)) / share_value).max()),
+        "feasibility": shortfall if mechanism == "peak-price" else shortfall / LARGEST_SHARE,
+        "Gini index": gini(value(x)[0]),
+        "Gini of taxes": gini(tax.ravel()),
+        "spread of taxes": tax.std(ddof=1),
+        "peak": x[0].sum(),
+        "welfare": welfare(x),
+    }
+    assert_check_numbers(result, expected)
+
+
+def test_the_gain_of_a_household_that_reported_the_wrong_type():
+    # At a fixed price the higher type buys 2 units more, which lose the lower type 2^2 / 4.
+    result = play_sharing("peak-price").with_fields(["a3"], kind=1).judge()
+    best_share = 2 * (6.0 - 4 * COST * TYPES[0].sum() / (1 + 16 * COST))
+    assert_check_numbers(result, {"best-deviation": 1.0 / value(best_share).max()})

@@ -1,0 +1,67 @@
+"""Compare a sweep's metrics and summaries with values that are worked out independently."""
+
+import numpy as np
+import pytest
+from scipy import stats
+
+from tests.runner.judge.altered_runs import build_scenario
+from vicinal.runner._sweep.measurement import measure_scenario
+from vicinal.runner._sweep.statistics import estimate_mean, summarise_by_parameters
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+
+def test_the_metrics_of_a_run_that_stopped_early():
+    scenario = build_scenario("private-goods")
+    sigma = np.array([18.0, 19.0, 15.0, 22.0])
+    scenario["utilities"]["agents"] = {f"a{k}": {"theta": -1.0, "sigma": x} for k, x in enumerate(sigma, 1)}
+    loaded = scenario_from_arguments(
+        scenario, overrides={"stopping.max_rounds": 5, "environment.capacities": [9.0]}
+    )
+    result, row = measure_scenario(loaded, lockstep=True, gain=False)
+    x, prices, taxes = (
+        np.ravel(list(column.values())) for column in (result.allocation, result.prices, result.taxes)
+    )
+    best = (sigma - 14.0) / 2  # at the price 14, the shares add up to 9
+    expected = {
+        "agents": 4,
+        "diameter": 3,
+        "play_rounds": 5,
+        "messages": 6 * row["rounds"],
+        "published": 4 * row["rounds"],
+        "distance": abs(x - best).max() / best.max(),
+        "price_error": abs(prices / 14.0 - 1).max(),
+        "welfare": (sigma - x) @ x,
+        "welfare_missing": (sigma - best) @ best - (sigma - x) @ x,
+        "tax_sum": taxes.sum(),
+        "tax_scale": abs(taxes).sum(),
+    }
+    assert {name: row[name] for name in expected} == pytest.approx(expected)
+    assert (row["kept"], row["bytes"], row["virtual_seconds"]) == (False, None, None)
+
+
+def test_each_combination_has_the_statistics_of_its_own_rows():
+    groups = {(1, "ring"): [3.0, -1.0], (1, "star"): [0.0, 9.0, 2.5], (2, "ring"): [-4.0, 1.0, 1.0, 30.0]}
+    rows = [
+        {"size": size, "graph": graph, "x": x, "error": None, "kept": x <= 0}
+        for (size, graph), values in groups.items()
+        for x in values
+    ]
+    summary = summarise_by_parameters(
+        sorted(rows, key=lambda row: row["x"]), ["size", "graph"], ["x"], "student"
+    )
+    assert [(group["runs"], group["broken"]) for group in summary] == [(4, 3), (2, 1), (3, 2)]
+    for group in summary:
+        values = groups[tuple(group["parameters"].values())]
+        interval = stats.ttest_1samp(values, 0.0).confidence_interval()
+        x = group["metrics"]["x"]
+        assert (x.mean, x.deviation, x.low, x.high) == pytest.approx(
+            (np.mean(values), stats.tstd(values), *interval)
+        )
+
+
+def test_the_bootstrap_of_zeros_and_ones_has_binomial_quantiles():
+    estimate = estimate_mean([1.0] * 90 + [0.0] * 210, "bootstrap")
+    # Resampling may move a quantile to the next count.
+    assert (300 * estimate.low, 300 * estimate.high) == pytest.approx(
+        stats.binom.interval(0.95, 300, 0.3), abs=1.01
+    )
