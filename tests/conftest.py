@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import os
 import signal
@@ -36,6 +37,13 @@ settings.load_profile("laws")
 
 # The largest number of tests in a file that counts as short. Longer files start early enough in any case.
 SHORT_FILE = 5
+
+
+@pytest.fixture(scope="session", autouse=True)
+def outside_the_checkout(tmp_path_factory: pytest.TempPathFactory):
+    """Work in an empty folder, so that runs and sweeps without ``out`` leave nothing in the checkout."""
+    with contextlib.chdir(tmp_path_factory.mktemp("cwd")):
+        yield
 
 
 @pytest.hookimpl(optionalhook=True)

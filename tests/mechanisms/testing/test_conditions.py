@@ -28,13 +28,30 @@ class OpensDifferentlyEachTime(mutants.Mutant):
         return super().opening() + 1e-12 * next(self.openings)
 
 
+class PeeksIntoOtherViews(mutants.Mutant):
+    """A mutant whose view, and not only its response, depends on what the others last saw."""
+
+    seen = 0.0
+
+    def view(self, said):
+        view = super().view(said)
+        self.seen = float(view.demands[0])
+        others = sum(other.seen for other in self.everybody.values() if other is not self)
+        return replace(view, demands=view.demands + 1e-9 * others)
+
+
 class TaxIsNotANumber(mutants.Mutant):
     def outcome(self, message, view):
         return replace(super().outcome(message, view), tax=float("nan"))
 
 
 @pytest.mark.parametrize(
-    ("contract", "name"), [(OpensDifferentlyEachTime, "deterministic"), (TaxIsNotANumber, "well formed")]
+    ("contract", "name"),
+    [
+        (OpensDifferentlyEachTime, "deterministic"),
+        (PeeksIntoOtherViews, "distributed"),
+        (TaxIsNotANumber, "well formed"),
+    ],
 )
 def test_a_contract_with_one_defect(contract, name):
     assert check(contract, samples.ring(3), without=CONTRACT_CHECKS.keys() - {name}).broken == (name,)
@@ -130,13 +147,13 @@ def test_a_violation_in_the_last_fault_schedule(loaded, monkeypatch):
     def run_seed(seed, scenarios):
         return SimpleNamespace(violations=["another result"] if seed == 2 else [])
 
-    monkeypatch.setattr(scenario_checks, "run_seed", run_seed)
+    monkeypatch.setattr("vicinal.runner._simulate.run_cases.run_seed", run_seed)
     assert not scenario_checks._check_same_result_under_faults(loaded, 2).broken
     assert scenario_checks._check_same_result_under_faults(loaded, 3).broken
 
 
 def test_a_protocol_that_imports_a_slow_package(loaded, monkeypatch):
-    monkeypatch.setattr(scenario_checks, "find_slow_import", lambda module: "scipy")
+    monkeypatch.setattr("vicinal.interface.plugins.find_slow_import", lambda module: "scipy")
     assert scenario_checks._check_no_slow_imports(loaded).broken
 
 

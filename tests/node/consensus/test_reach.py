@@ -44,6 +44,12 @@ def test_given_diameter_is_accepted_only_if_it_bounds_all_distances(n, seed, off
             play()
 
 
+def test_a_triangle_has_the_diameter_one():
+    hears = {"a": ["b", "c"], "b": ["a", "c"], "c": ["a", "b"]}
+    ended = lockstep.run({i: confirm_diameter(i, 1) for i in hears}, hears)
+    assert (ended.results, ended.rounds) == (dict.fromkeys(hears, 3), 2)
+
+
 def test_diameter_below_one_is_refused():
     with pytest.raises(ValueError, match="expected a diameter >= 1, got 0"):
         next(confirm_diameter("a", 0))
