@@ -84,7 +84,6 @@ def test_underbidding_gains_when_agents_pay_their_bids(tmp_path):
     assert deviate(f"{result.run_dir}/resolved.json", "2", "0.5", tmp_path) == (1.5, 1.5)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_auction_passes_the_conformance_kit():
     report = vicinal.mechanisms.check_scenario(AUCTION, storms=5)
     assert not report.broken, report
@@ -186,7 +185,6 @@ def test_a_scenarios_own_class_keeps_its_settings_in_a_comparison(caplog):
     assert not caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("entry", [{"name": authored.PostedPrice}, authored.RefusesSeven])
 def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp_path):
     scenario = two_bidders("PostedPrice", price=2.0)

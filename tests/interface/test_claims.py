@@ -30,7 +30,6 @@ def run(tmp_path, loaded):
     return vicinal.run(loaded, lockstep=True, plot=False, out=tmp_path / "run")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
     result = run(tmp_path, load(tmp_path, "Moulin"))
     assert (result.welfare, result.optimal_welfare, result.passed) == (4.5, 5.5, True)
@@ -42,7 +41,6 @@ def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
     assert main(["simulate", str(tmp_path / "scenario.json"), "--seeds", "0-1", "--jobs", "1"]) == 0
 
 
-@pytest.mark.further_cases(core=["Bankruptcy-20.0-failed5"])
 @pytest.mark.parametrize(
     ("name", "markup", "failed"),
     [
@@ -68,7 +66,6 @@ def test_mistakes_in_claims_are_named(tmp_path):
         Claims("budget balance")
 
 
-@pytest.mark.further_cases(core=["Favouritism-settings3-broken3"])
 @pytest.mark.parametrize(
     ("name", "settings", "broken"),
     [

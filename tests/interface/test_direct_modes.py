@@ -38,7 +38,7 @@ def _in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["2"])
 @pytest.mark.parametrize("seed", range(12))
 def test_lockstep_and_the_virtual_network_agree_on_any_connected_graph(seed):
     helpers = random.Random(seed).sample(list(HELPERS), len(HELPERS))
@@ -69,7 +69,7 @@ def test_a_number_that_is_not_finite_gives_one_line(field, message, mode):
     assert "\n" not in str(failure.value)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_a_tree_sum_on_a_directed_graph_is_right_or_names_a_one_way_edge(mode):
     refusals = []

@@ -44,7 +44,6 @@ def count_rounds_to_tolerance(step):
     return np.flatnonzero(errors_after_rounds(step) > 1e-6)[-1] + 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mode", [{}, {"virtual": True}])
 def test_a_diffusion_converges_at_the_second_eigenvalue_of_its_matrix(run, mode):
     result = run(**mode)
@@ -70,7 +69,6 @@ def test_agents_do_not_get_the_answer_and_other_scenarios_keep_their_keys(run):
     assert plain.resolved()["mechanism"].keys() == {"name", "function", "rules"}
 
 
-@pytest.mark.further_cases(core=["<lambda>-overrides1-0.0", "<lambda>-overrides2-3.0"])
 @pytest.mark.parametrize(
     ("expected", "overrides", "error"),
     [
@@ -125,7 +123,6 @@ def test_an_invalid_answer_is_refused_before_the_run(run, tmp_path, arguments, c
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_an_agent_that_is_down_for_good_is_named_and_not_judged(run, caplog):
     crash = {"kind": "crash", "at": 0.1, "agents": ["3"], "down": "forever"}
@@ -145,7 +142,6 @@ def test_a_stored_run_is_shown_without_calling_its_function(run, monkeypatch):
     assert read_scene(Path(result.run_dir)).aim is None
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_above_1000_entries_only_the_return_value_is_judged(run):
     result = run(private={node: [float(node)] * 1001 for node in GRAPH})
     assert result.passed
@@ -188,7 +184,6 @@ def test_the_page_shows_the_error_of_the_check(run):
     np.testing.assert_allclose(shown, errors_after_rounds(0.3)[1:-1] / 10, rtol=1e-6)  # frames are float32
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_sweep_counts_the_rounds_to_the_tolerance(tmp_path):
     grid = {"mechanism.rules.step": [0.3, 0.4, 0.7]}
     table = vicinal.sweep(GRAPH, grid, lockstep=True, out=tmp_path / "sweep", library="pyarrow", **PROBLEM)
@@ -226,7 +221,6 @@ def test_positive_measurements_get_a_true_logarithmic_axis_unless_one_is_chosen(
         scale_of(fast, "signed", scale="log")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_template_runs_and_is_checked(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert main(["new", "mine.toml", "--mechanism", "protocol"]) == 0

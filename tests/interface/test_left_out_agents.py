@@ -36,7 +36,6 @@ def run_async(run):
     return run_async
 
 
-@pytest.mark.further_cases(core=["arguments0"])
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -36,7 +36,6 @@ def list_page_series(result):
     return follower.frames.names
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_the_values_of_record_initial_are_treated_as_initial(tmp_path):
     own = run(tmp_path / "own", mechanism=Guess)
     assert open_runs([Path(own.run_dir)])[0].record.names == ("guess", "initial.guess")

@@ -35,7 +35,6 @@ class TakeOne(DirectMechanism[float]):
         return 0.0
 
 
-@pytest.mark.further_cases(core=["broadcast-lockstep"])
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 @pytest.mark.parametrize("direct", [False, True], ids=["broadcast", "direct"])
 def test_each_listener_of_a_protocol_function_edits_its_own_copy(mode, direct, tmp_path):

@@ -42,7 +42,7 @@ def load(command):
     return decide_command.build_scenario(_build_parser().parse_args(["decide", *command.split()]))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("command", "expected"),
     [
@@ -107,7 +107,6 @@ def test_mistakes_are_named(command, message, capsys):
     assert message in capsys.readouterr().err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_repeated_columns_give_the_first_optimum_and_exact_losses():
     rng, orders = np.random.default_rng(0), np.array(list(itertools.permutations(range(6))))
     for _ in range(100):
@@ -118,7 +117,6 @@ def test_repeated_columns_give_the_first_optimum_and_exact_losses():
             assert found.loss[i, j] == totals.max() - totals[orders[:, i] == j].max() + weights[i, j]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_prices_with_forbidden_pairs_match_an_enumeration():
     rng, orders = np.random.default_rng(1), np.array(list(itertools.permutations(range(5))))
     for _ in range(100):
@@ -140,7 +138,6 @@ def test_prices_with_forbidden_pairs_match_an_enumeration():
             assert found.row_prices[i, j] == (others.max() - others[gets].max() if gets.any() else 2**62)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_forbidden_pair_never_occurs_and_fails_the_run_if_reported():
     loaded, run = play("items", [[3, 2, 1]] * 3, {"forbidden": {"a00": ["3"]}})
     assert run.results["a00"]["allocation"][2] == 0.0
@@ -159,7 +156,7 @@ def test_hold_keeps_a_bid_that_wins_the_favourite():
     assert set(run.results["a00"]["bids"]) == {2 * UNIT}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("option", "winner"), [("", "Tea"), ("--sheet=May", "Soup")])
 def test_a_workbook_gives_the_winner_of_the_chosen_sheet(option, winner, capsys):
     with pd.ExcelWriter("t.xlsx") as book:

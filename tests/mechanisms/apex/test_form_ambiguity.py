@@ -211,7 +211,7 @@ def test_a_faulty_table_of_capacities_is_refused(table, message):
         load(CHOICES, "--capacity places.csv")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_nobody_gets_a_closed_item(capsys):
     parse(CHOICES)
     options = "--capacity 2 --capacity Chess=0 --json --out=run --set=mechanism.rounds=100"

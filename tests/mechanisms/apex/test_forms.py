@@ -129,7 +129,7 @@ def test_ambiguous_answers_are_refused(text, message, tmp_path):
         read(tmp_path, text)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_damaged_exports_give_scores_or_a_clear_error(tmp_path):
     cases = [(join(GOOGLE, layout), options) for layout, options, _ in LAYOUTS.values()] + [(QUALTRICS, "")]
     rng, errors = random.Random(0), []

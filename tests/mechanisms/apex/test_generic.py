@@ -39,7 +39,7 @@ def run(out, mechanism, **keys):
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("problem", "name", "keys"),
     [
@@ -64,7 +64,6 @@ def test_charges_equal_their_closed_forms():
     assert menu.approximate_vcg_charge(0.5) == pytest.approx(0.5**2 / 2 * variance, rel=1e-10)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_quadratic_charges_approximate_exact_ones(tmp_path):
     exact, quadratic = (
         run(tmp_path / c, Voting, charges=c, beta=100.0, cap=2.0, rounds=5) for c in ("exact", "quadratic")
@@ -97,7 +96,7 @@ def test_faulty_optimiser_is_named(fault, message, tmp_path):
     assert list((tmp_path / "run").rglob("*.parquet"))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_reviewer_example_respects_loads_and_conflicts(tmp_path):
     pytest.importorskip("scipy")
     overrides = {"mechanism.rounds": 3, "mechanism.max_gain": 1.0}
@@ -116,7 +115,6 @@ def test_reviewer_example_respects_loads_and_conflicts(tmp_path):
     assert main(["check", str(result.run_dir)]) == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_sweep_accepts_an_outcome_column_named_like_a_metric(tmp_path):
     options = ["--set", "mechanism.rounds=10", "--seeds", "0-0", "--jobs", "1", "--lockstep", "--quiet"]
     assert main(["sweep", BUDGETING, *options, "--set", "record.plot=false", "--out", str(tmp_path)]) == 0
@@ -171,7 +169,6 @@ def test_a_common_outcome_is_drawn_once(tmp_path):
     assert [bar.vertices[1, 1] for bar in axes.collections[0].get_paths()] == result.allocation["a00"]
 
 
-@pytest.mark.further_cases(core=["apex-budgeting-4"])
 @pytest.mark.parametrize("name", [BUDGETING, "fair-unequal-3"])
 def test_classes_of_vicinal_run_in_the_standard_images(name, tmp_path):
     assert main(["compose", name, "--out", str(tmp_path / "project")]) == 0

@@ -55,7 +55,6 @@ def one_choice_vote(votes, **mechanism):
     return judged(*play("alternatives", rows, {"alternatives": len(votes)}, **mechanism))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_vote_leads_with_its_tally_and_fewer_votes_give_a_lower_chance(capsys):
     assert main(["decide", "vote", "days.csv", "--set=mechanism.rounds=200", "--out=run"]) == 0
     assert capsys.readouterr().out.split("\n")[3].strip() == "votes: Friday 7, Wednesday 7, Monday 4"
@@ -63,7 +62,6 @@ def test_a_vote_leads_with_its_tally_and_fewer_votes_give_a_lower_chance(capsys)
     assert stored["allocation"]["v0"] == pytest.approx([0.42, 0.16, 0.42], abs=0.01)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_inverted_tally_fails_and_names_the_rule_that_works():
     result = one_choice_vote([7, 7, 4], rule="root")
     (check,) = (check for check in result.checks if check.name == "tally")
@@ -72,7 +70,6 @@ def test_an_inverted_tally_fails_and_names_the_rule_that_works():
     assert '"steady"' in check.flaw
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_pace_inverts_a_close_tally():
     assert verdicts(one_choice_vote([11, 10, 6], rule="pace"))["tally"] == "fail"
 
@@ -108,7 +105,6 @@ def test_invalid_exclusions_are_named(excluded, message):
         play("alternatives", [[1, 2, 3]] * 2, {"excluded": excluded})
 
 
-@pytest.mark.further_cases(core=["--rule total"])
 @pytest.mark.parametrize("option", ["--only-ranked", "--rule total"])
 def test_everybody_gets_a_listed_project_with_its_rank(option):
     result = decide(f"assign choices.csv {option}")
@@ -130,7 +126,7 @@ def test_only_agents_that_cannot_be_placed_get_nothing(options, places):
     assert list(load(f"assign items.csv {options}").spec.environment.capacities[3:]) == places
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("rule", ["lottery", "total"])
 def test_a_forbidden_pair_leaves_nobody_alone_without_need(rule):
     result = decide(f"match left.csv right.csv --forbid Ben Y --rule {rule}")
@@ -139,7 +135,6 @@ def test_a_forbidden_pair_leaves_nobody_alone_without_need(rule):
     assert main(["check", "run"]) == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_total_assignments_and_their_ties_match_an_enumeration():
     rng = np.random.default_rng(0)
     for _ in range(20):
@@ -153,7 +148,6 @@ def test_total_assignments_and_their_ties_match_an_enumeration():
         assert (result.tie, result.passed) == (len(best) > 1, True)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_total_matchings_match_an_enumeration():
     rng = np.random.default_rng(1)
     for _ in range(20):
@@ -165,7 +159,6 @@ def test_total_matchings_match_an_enumeration():
         assert (result.welfare, result.passed) == (alone.sum() + best, True)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_tie_is_announced_and_drawn_by_the_seed():
     rows = {"a00": [0.1, 0.3, 0.0], "a01": [0.2, 0.0, 0.2]}
     winners = set()
@@ -182,7 +175,7 @@ def test_a_tie_is_announced_and_drawn_by_the_seed():
     assert winners == {"1", "2"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", ["apex-voting-31", "apex-matching-9"])
 def test_the_total_rule_gives_the_same_outcome_on_a_lossy_network(name):
     options = {"plot": False, "overrides": {"mechanism.rule": "total", "topology.agents": 9}}

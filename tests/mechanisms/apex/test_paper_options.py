@@ -47,7 +47,7 @@ def get_check(result, name):
     return next(check for check in result.checks if check.name == name)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("mechanism", ["apex-voting", "apex-allocation"])
 @pytest.mark.parametrize("budget", [1.0, 0.1])
 def test_equal_budgets_give_the_bits_of_one_common_budget(run, mechanism, budget):
@@ -56,7 +56,6 @@ def test_equal_budgets_give_the_bits_of_one_common_budget(run, mechanism, budget
     assert listed.numbers == common.numbers
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_equal_budgets_give_the_same_bits_with_an_own_optimiser(run):
     common = run(Voting, rounds=10)
     listed = run(Voting, rounds=10, token_budgets=dict.fromkeys(SCORES, 1.0))
@@ -77,7 +76,7 @@ def competitive_equilibrium():
     }
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_unequal_budgets_reach_the_competitive_equilibrium_of_these_incomes(run):
     result = run("apex-allocation", token_budgets=BUDGETS, rounds=1000)
     assert result.passed
@@ -88,7 +87,7 @@ def test_unequal_budgets_reach_the_competitive_equilibrium_of_these_incomes(run)
     assert result.delta < 0.02
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_own_optimiser_shares_a_contested_item_in_the_ratio_of_the_budgets(run):
     result = run(Items, {"a": [1.0, 0.0], "b": [1.0, 0.0]}, token_budgets={"a": 3.0, "b": 1.0}, rounds=200)
     assert result.passed
@@ -97,7 +96,6 @@ def test_an_own_optimiser_shares_a_contested_item_in_the_ratio_of_the_budgets(ru
     assert 190 < result.spent["b"] <= 200
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_equal_treatment_compares_only_agents_with_the_same_budget(run):
     scores = {agent: [1.0, 0.0, 0.0] for agent in "abc"}
     result = run("apex-allocation", scores, token_budgets={"a": 2, "b": 1, "c": 1}, rounds=200)
@@ -106,7 +104,6 @@ def test_equal_treatment_compares_only_agents_with_the_same_budget(run):
     assert result.unequal == ["b", "c"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_tally_is_not_checked_if_budgets_differ(run):
     scores = {"a": [1.0, 0.0, 0.0], "b": [0.0, 1.0, 0.0], "c": [0.0, 1.0, 0.0]}
     result = run("apex-voting", scores, token_budgets={"a": 10, "b": 1, "c": 1}, rounds=100)
@@ -154,7 +151,7 @@ def settle_assignment(bids, beta):
     return settle_round(bids, sinkhorn, lambda x: (UTILITIES * x).sum(axis=1), lambda x: beta * entropy(x))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_vote_with_a_falling_weight_has_the_trace_of_a_plain_loop(run):
     keys = {"rule": "add", "eta": 0.1, "start": 1.0, "beta": 4.0, "final_beta": 1.0}
     result = run("apex-voting", token_budgets=BUDGETS, **keys)
@@ -194,7 +191,6 @@ def test_charges_and_certificates_use_the_weight_of_each_round(run, mechanism, k
     result.plot("certificates", out=Path(result.run_dir, "certificates.png"))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_own_regulariser_may_depend_on_the_round_and_on_earlier_outcomes(run):
     result = run(Anchored, rounds=12)
     lotteries = []

@@ -62,7 +62,7 @@ def test_competitive_equilibrium_is_recognised():
     assert vcg_prices(bids[:, None] * utilities) == pytest.approx([8 / 7, 0, 20 / 7, 0], abs=1e-8)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_equal_preferences_give_equal_utilities():
     row = [0.0, 0.2, 0.5, 0.9, 1.0]
     results, again = play(nx.cycle_graph(5), [row] * 5, rounds=1000)
@@ -71,7 +71,7 @@ def test_equal_preferences_give_equal_utilities():
     assert again.compare_with_equilibrium()["delta"] <= 0.01
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_twenty_agents_come_close_to_equal_incomes():
     rng = np.random.default_rng(0)
     scores = (0.7 * rng.random(20) + 0.3 * rng.random((20, 20))).tolist()
@@ -82,7 +82,6 @@ def test_twenty_agents_come_close_to_equal_incomes():
     assert all(r.spent <= r.budget for r in results.values())
 
 
-@pytest.mark.further_cases(core=["sides1"])
 @pytest.mark.parametrize("sides", [None, [["a00", "a01"], ["a02", "a03", "a04"]]])
 def test_outcome_depends_on_the_bids_and_not_on_the_graph(sides):
     rng = np.random.default_rng(3)
@@ -102,7 +101,7 @@ def test_outcome_depends_on_the_bids_and_not_on_the_graph(sides):
         assert len({r.drawn for r in found[0].values()}) == 5
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("sides", [None, [["a00", "a01"], ["a02", "a03", "a04"]]])
 def test_no_false_report_beats_the_certificate(sides):
     rng = np.random.default_rng(4)
@@ -115,7 +114,7 @@ def test_no_false_report_beats_the_certificate(sides):
         assert again.best_misreport_gain(agent, 60, 0) <= result.bound + 1e-9
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_two_pairs_that_want_the_same_partner_take_turns():
     """Test that agents who compete for the same partner each get that partner half of the time.
 
@@ -130,7 +129,6 @@ def test_two_pairs_that_want_the_same_partner_take_turns():
     assert results["a00"].bids[900] / 2**20 == pytest.approx(2.0, abs=0.1)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_agent_that_prefers_no_partner_stays_unmatched():
     sides = [["a00", "a01"], ["a02", "a03", "a04"]]
     scores = [[0.5, 1.0, 0.9], [0.5, 1.0, 0.9], [1.0, 0.9], [1.0, 0.9], [1.0, 0.9]]

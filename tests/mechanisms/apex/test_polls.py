@@ -155,7 +155,6 @@ def test_yes_ranks_before_maybe(text, options, decide):
     assert decide("assign", text, options)["drawn_names"] == {"Ada": "Mon", "Ben": "Tue"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("yes", "no", "cells"), [("Yes", "No", ""), ("OK", "", ""), ("Ja", "Nein", "--cells Ja=1")]
 )
@@ -166,7 +165,6 @@ def test_only_ticked_slots_are_assigned_on_request(yes, no, cells, decide):
     assert result["drawn_names"] == {"Ada": "Mon", "Ben": "(nothing)", "Cem": "Tue"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_refused_slot_is_not_a_first_choice(decide):
     assert decide("assign", "Name,Mon,Tue Ada,Yes,No Ben,No,No")["rank_counts"] == {"1": 1, "not ranked": 1}
 

@@ -88,7 +88,7 @@ def test_sums_that_do_not_fit_into_63_bits_are_refused():
         load_scenario("apex-voting-31", ["mechanism.cap=1000000.0"])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", NAMES)
 def test_run_under_faults_equals_the_fault_free_run_and_passes_its_checks(tmp_path, kind):
     storm = """
@@ -107,7 +107,6 @@ durable = "round"
     assert (rough.allocation, rough.spent, rough.restarts) == (calm.allocation, calm.spent, 1)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_others_go_on_without_somebody_who_leaves(tmp_path):
     more = '[faults]\nevent = [{ kind = "leave", at = 0.2, agents = ["a02"] }]'
     result = run(scenario(tmp_path, "items", more=more), virtual=True, plot=False, out=tmp_path / "run")

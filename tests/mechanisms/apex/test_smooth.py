@@ -46,7 +46,6 @@ def test_a_small_weight_ends_near_the_best_assignment():
     assert chances.max(axis=2).min() > 0.5
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_sampled_assignments_follow_the_lottery_probabilities():
     chances = solve_regularised_assignments(
         np.random.default_rng(0).uniform(0, 2, (1, 4, 4)), "entropy", 1.0
@@ -57,7 +56,6 @@ def test_sampled_assignments_follow_the_lottery_probabilities():
     assert np.abs(counts - chances).max() < 0.01
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_two_pairs_bid_what_the_closed_form_says():
     """Test that bids in a symmetric two-by-two matching converge to their closed-form equilibrium.
 
@@ -75,7 +73,7 @@ def test_two_pairs_bid_what_the_closed_form_says():
         assert result.spent == pytest.approx(again.total_charge(agent), abs=1e-9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_common_ranks_on_both_sides_give_everybody_an_equal_chance_of_everybody():
     ranks = [k / 2 for k in range(3)]
     sides = [["a00", "a01", "a02"], ["a03", "a04", "a05"]]
@@ -85,7 +83,7 @@ def test_common_ranks_on_both_sides_give_everybody_an_equal_chance_of_everybody(
         assert result.allocation == pytest.approx((1 / 3,) * 3, abs=0.02)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", ["entropy", "log", "inv"])
 def test_no_false_report_beats_the_certificate_of_a_lottery(kind):
     scores = np.random.default_rng(6).random((4, 4)).tolist()

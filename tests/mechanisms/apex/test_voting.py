@@ -97,7 +97,7 @@ def test_utility_and_charge_grow_with_the_bid_and_no_bid_costs_more_than_its_cei
     ) == pytest.approx(2.0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_outcome_depends_on_the_bids_and_not_on_the_graph():
     graphs = [nx.cycle_graph(5), nx.star_graph(4), nx.complete_graph(5), nx.path_graph(5)]
     for lag in (1, 3, 50):
@@ -136,7 +136,6 @@ def test_pipelined_voters_decide_in_every_message_round():
     assert derive_voting_parameters({**RULES, "lag": None}, 100)[0].lag == 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_voter_resumed_from_a_snapshot_sends_the_same_messages():
     parts = parts_of(nx.path_graph(4), SCORES[:4], rounds=40)
     seen = []
@@ -165,7 +164,7 @@ def test_voter_resumed_from_a_snapshot_sends_the_same_messages():
             )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
     results = vote(parts_of(nx.cycle_graph(5), SCORES, rounds=150, rule="root"))
     own = {i: {"scores": row} for i, row in zip(results, SCORES, strict=True)}
@@ -182,7 +181,6 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
         assert gain >= certificate.bound - 1e-3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_compromise_wins():
     """Test that a compromise wins the vote. The voters are evenly split between two favourites, but all rate
     the compromise almost as highly.
@@ -192,7 +190,6 @@ def test_the_compromise_wins():
     assert results["a00"].allocation[1] > 0.99
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_indifferent_voter_pays_nothing_and_has_no_influence():
     with_one = vote(parts_of(nx.complete_graph(5), [*SCORES[:4], [2.0, 2.0, 2.0]], beta=2.0))
     without = vote(parts_of(nx.complete_graph(4), SCORES[:4], beta=2.0))
@@ -216,7 +213,6 @@ def sum_altering_voter(part, steps):
             return stop.value
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("graph", [nx.cycle_graph(5), nx.path_graph(5), nx.star_graph(4)])
 def test_agent_that_alters_a_broadcast_sum_is_named_by_everybody(graph):
     parts = parts_of(graph, SCORES)

@@ -39,7 +39,6 @@ def run_example(monkeypatch):
     return lambda name: runpy.run_path(str(DOCS / "examples" / "convex" / f"{name}.py"))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_garage_keeps_its_limit_at_the_least_cost(run_example, capsys):
     names = run_example("garage")
     assert "scheduled: peak 40 kW" in capsys.readouterr().out
@@ -47,7 +46,7 @@ def test_the_garage_keeps_its_limit_at_the_least_cost(run_example, capsys):
     assert names["result"].cost == pytest.approx(best, rel=2e-6)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.filterwarnings("ignore:the matrix subclass:PendingDeprecationWarning")
 def test_nodal_prices_match_pypower(run_example):
     pytest.importorskip("pypower")
@@ -57,7 +56,6 @@ def test_nodal_prices_match_pypower(run_example):
     assert names["result"].cost == pytest.approx(names["reference"]["f"], rel=1e-7)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_feeder_stores_what_its_line_cannot_carry(run_example, tmp_path, monkeypatch):
     folder = tmp_path / "simbench" / "networks" / "1-complete_data-mixed-all-2-sw"
     folder.mkdir(parents=True)
@@ -89,7 +87,7 @@ def read_street(folder):
     return tariff, households
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_street_gets_the_bills_of_an_independent_model(capsys):
     folder = DOCS / "examples" / "convex" / "street"
     result = vicinal.run(folder / "street.toml", lockstep=True, plot=False)

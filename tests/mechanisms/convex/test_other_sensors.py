@@ -161,7 +161,7 @@ def test_a_pause_in_a_table_of_clock_times_continues_past_midnight(day):
     assert read(text, {"start": "2027-01-05", "hours": 1}, column="Yield")[0] == [h in day for h in range(24)]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("keys", [{}, {"gaps": "zero"}])
 @pytest.mark.parametrize("jitter", [0, 0.9])
 def test_clock_times_with_milliseconds_keep_their_pause(keys, jitter):
@@ -267,7 +267,7 @@ def test_what_alternates_evenly_and_states_no_other_unit_is_a_register(header):
     assert read(text, column="use", time="time")[0] == [1] * 3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("layout", ["columns", "rows"])
 @pytest.mark.parametrize("twin", ["Export", "Export (kWh)", "Export (to the grid)"])
 def test_a_register_that_counts_now_and_then_is_zero_otherwise(layout, twin):
@@ -332,7 +332,6 @@ def test_hourly_energies_among_quarter_hours_are_counted_once():
     assert read(text, column="Hour")[0] == [2, 4, 8]
 
 
-@pytest.mark.further_cases(core=["missing0"])
 @pytest.mark.parametrize("missing", [[1], [2], [1, 2], [1, 2, 3], [2, 3, 4], [1, 3, 4], [1, 3, 4, 6, 8]])
 def test_a_missing_reading_after_a_change_to_quarter_hours_is_a_gap(missing):
     hours = pd.date_range("2027-01-04 18:00", periods=24, freq="h")

@@ -34,7 +34,6 @@ def test_every_limit_can_be_drawn(tmp_path):
         result.plot(what="loads:transfomer")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_compare_runs_both_rules_on_a_table_of_devices():
     devices = {0: {"device": "generator", "high": 9, "quadratic": 1}, 1: {"device": "load", "power": 7}}
     rules = {rule: {"name": "clearing", "prices": rule} for rule in ("newton", "admm")}
@@ -49,7 +48,6 @@ def test_show_lists_the_devices(capsys):
     assert "car  device vehicle  power" in capsys.readouterr().out
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_agent_keeps_its_colour_in_all_charts():
     result = run(STREET, {"environment.limits.plug": {"agents": ["van"], "upper": 20}})
     all_three, van = result.plot(what=["loads:transformer", "loads:plug"]).axes

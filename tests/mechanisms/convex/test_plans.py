@@ -60,7 +60,7 @@ def garage(seed):
     return instances.one_day(rng, 24, agents, {"cable": {"upper": 17.0}})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @both_rules
 def test_thin_charging_becomes_spells_above_the_minimum(rule):
     result = run(instances.scenario(street({"car": CAR, "house": LOAD}, 12), rule), out="run")
@@ -70,7 +70,7 @@ def test_thin_charging_becomes_spells_above_the_minimum(rule):
     assert main(["check", "run"]) == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(3))
 def test_a_rounded_garage_charges_every_car_near_the_integer_optimum(seed):
     environment = garage(seed)
@@ -93,7 +93,6 @@ def test_a_rounded_garage_charges_every_car_near_the_integer_optimum(seed):
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_extra_cost_of_rounding_is_that_of_the_integer_optimum():
     environment = street({"car": CAR | {"energy": 12.0}, "house": LOAD}, 2, tariff=[0.1, 0.3])
     result = run(instances.scenario(environment))
@@ -102,7 +101,6 @@ def test_the_extra_cost_of_rounding_is_that_of_the_integer_optimum():
     assert result.rounding_cost == pytest.approx(0.2 * 3.14, abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_cars_that_fit_into_one_period_each_do_not_split_the_cheapest():
     agents = {"a": CAR | {"energy": 8.0}, "b": CAR | {"energy": 8.0}}
     environment = street(agents, 3, upper=10.5, tariff=[0.3, 0.1, 0.2])
@@ -112,7 +110,7 @@ def test_cars_that_fit_into_one_period_each_do_not_split_the_cheapest():
     assert totals(result) == pytest.approx({"a": 1.2, "b": 1.2}, abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_flexible_device_makes_room_for_a_minimum_power(capsys):
     result = run(STREET, {"environment.agents.van.min_power": 4.14})
     assert (result.verdict, result.bills["van"]["bought"]) == ("kept", pytest.approx(12))
@@ -122,7 +120,6 @@ def test_a_flexible_device_makes_room_for_a_minimum_power(capsys):
     assert "rounded to min_power" in capsys.readouterr().err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_identical_cars_take_turns_on_a_cable_that_fits_one():
     agents = dict.fromkeys("abc", CAR | {"energy": 8.28})
     result = run(instances.scenario(street(agents, 6, upper=4.14)))
@@ -144,7 +141,6 @@ def test_a_car_behind_one_meter_draws_on_the_grid_to_reach_its_minimum():
     assert totals(result)["car"] == pytest.approx(4.5, abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_run_fails_if_no_rounding_keeps_the_limits():
     environment = street({"car": CAR, "roof": {"device": "load", "power": -1.25}}, 12)
     environment["limits"]["cable"]["lower"] = 0.0
@@ -189,7 +185,6 @@ def test_a_night_rate_below_the_export_price_is_planned():
     assert "export_price exceeds the tariff in period 0" in result.notices[0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_energy_sold_above_the_tariff_is_billed_at_its_true_price():
     agents = {"house": LOAD, "roof": {"device": "generator", "high": 3}}
     result = run(instances.scenario(street(agents, 2, tariff=[0.085, 0.28], export_price=0.15)), out="run")
@@ -198,7 +193,6 @@ def test_energy_sold_above_the_tariff_is_billed_at_its_true_price():
     assert main(["check", "run"]) == 0
 
 
-@pytest.mark.further_cases(core=["keys0-1"])
 @pytest.mark.parametrize(("keys", "count"), [({}, 1), ({"export_price": 0.3}, 0), ({"tariff": 0.0}, 0)])
 def test_selling_at_the_full_tariff_gets_a_notice(keys, count):
     agents = {"house": LOAD, "roof": {"device": "generator", "high": 3}}
@@ -226,7 +220,6 @@ def test_a_room_out_of_reach_is_planned_with_a_notice(rule, keys, first, words):
     assert words in result.notices[0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_heat_pump_ends_at_its_end_temperature_and_the_table_shows_the_states():
     agents = {"home": [PUMP | {"start": 21, "outside": 0, "end": 21}, BATTERY], "shop": LOAD}
     environment = street(agents, 4, tariff=[0.1, 0.2, 0.4, 0.3], export_price=0.05)
@@ -260,7 +253,6 @@ def test_bad_input_is_named(overrides, message):
         run(STREET, overrides)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_stored_utility_passes_only_as_this_or_the_last_version_found_it(tmp_path):
     result, private = run(out="run"), load_scenario(STREET).utilities
     path = tmp_path / "run" / "result.json"

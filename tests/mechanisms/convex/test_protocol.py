@@ -61,7 +61,7 @@ def test_processes_give_the_bits_of_lockstep_whatever_the_number_of_blas_threads
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_steps_do_not_grow_with_the_number_of_agents():
     environment, steps = instances.fleet(8), []
     for copies in (1, 5):
@@ -146,7 +146,6 @@ def test_prices_are_fixed_up_to_a_constant_if_capacity_equals_need():
     assert np.diff(prices) == pytest.approx([0.2, -0.1], abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_watts_take_the_same_steps_as_kilowatts():
     environment = instances.feeder(5, 6, room=2.0)
     first, second = (run(instances.scenario(instances.in_units(environment, k, 1))) for k in (1, 1e3))

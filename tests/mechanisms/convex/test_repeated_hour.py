@@ -21,7 +21,7 @@ def list_alternating_rows(exports):
     return [f"{clock},{kind},{k + 1}" for k, (clock, kind) in enumerate(zip(CLOCKS, kinds, strict=True))]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("direction", [1, -1], ids=["oldest first", "newest first"])
 def test_each_pattern_of_import_and_export_keeps_its_hours(direction):
     for exports in list(itertools.product([0, 1], repeat=5))[1:]:

@@ -49,7 +49,6 @@ def test_one_shot_game_has_its_closed_form_at_every_belief():
             assert low[i, j] == 1.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_diagonal_at_one_half_is_that_of_the_measured_table():
     _, found, high, low, _, _ = table(0.5)
     assert found.residual <= 1e-6
@@ -61,7 +60,7 @@ def test_diagonal_at_one_half_is_that_of_the_measured_table():
     assert (low[4:10, 4:] == 1.0).all()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_patient_agents_have_an_equilibrium_at_every_belief():
     book, found, high, low, expensive, cheap = table(0.95)
     assert found.residual <= 1e-6
@@ -83,7 +82,7 @@ def test_patient_agents_have_an_equilibrium_at_every_belief():
     assert (theta[..., 0, :] == theta.transpose(1, 0, 2, 3)[..., 1, :]).all()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_beliefs_without_an_equilibrium_are_named_with_the_best_residual():
     rule = rules(0.5, stages=3, unexpected="keep")
     book = cached_solver(rule, ["a", "b"]).solve_policy()
@@ -94,7 +93,6 @@ def test_beliefs_without_an_equilibrium_are_named_with_the_best_residual():
     assert f"best residual found is {found.residual:.3g}" in text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_truncated_recursion_is_reported():
     book = cached_solver(rules(0.95, endless=True, sweeps=5), ["a", "b"]).solve_policy()
     assert "has not converged: after 5 sweeps" in why_not_equilibrium(book, book.measure_equilibrium_error())
@@ -194,7 +192,6 @@ def test_beliefs_are_a_martingale(seed, unexpected):
     assert (told[:, :, known] == pi[:, known]).all()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_three_agents_have_an_equilibrium_and_nobody_gains_by_leaving_it():
     rule = rules(0.9, stages=2, priors={"a": 0.3, "b": 0.5}, players=("a", "b", "c"), prior=0.7, grid=4)
     book = cached_solver(rule, ["a", "b", "c"]).solve_policy()

@@ -48,7 +48,7 @@ def test_the_inspection_game_prints_and_exports_its_mixed_equilibrium(tmp_path, 
     assert capsys.readouterr().out.splitlines()[0] == "agent,role,action.1,payoff"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_game_that_is_solved_by_history_shows_the_strategies_after_the_actions_taken():
     players = REPUTATION["players"] | {"a": REPUTATION["players"]["a"] | {"type": "tough"}}
     result = play_and_judge(load_pair(REPUTATION | {"players": players}, refine=1))

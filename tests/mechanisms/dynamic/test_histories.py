@@ -42,7 +42,7 @@ def load_pair(environment, **settings):
     return load_scenario("contribution-ring-5", tables | {"mechanism": {"name": "dynamic-game", **settings}})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("delta", [0.9, 1.0])
 def test_the_reputation_game_has_its_closed_form(delta):
     loaded = load_pair(REPUTATION | {"delta": delta}, refine=1)
@@ -62,7 +62,7 @@ def test_the_reputation_game_fails_on_the_grid_alone():
     assert result.gain == pytest.approx(largest_gain(policy_of(loaded)))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("game", [THREE_COSTS, pytest.param(FOUR_STAGES, marks=pytest.mark.slow)])
 def test_contribution_games_meet_the_tolerance(game):
     loaded = load_pair(game)

@@ -27,7 +27,6 @@ def judged(changed=(), alter=None):
     return evaluate_reports(loaded, RunReports("run", "lockstep", reports, seconds))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_two_agents_play_on_default_settings():
     result = judged()
     assert result.passed
@@ -49,7 +48,7 @@ def in_unit(unit, endless):
     return judged({"environment": game, "mechanism.unexpected": "intuitive2", "mechanism.grid": 5})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("endless", [False, True])
 @pytest.mark.parametrize("unit", [1e-6, 1e9])
 def test_the_unit_of_rewards_changes_nothing(unit, endless):
@@ -60,7 +59,6 @@ def test_the_unit_of_rewards_changes_nothing(unit, endless):
     assert [law.verdict for law in scaled.laws] == [law.verdict for law in usual.laws]
 
 
-@pytest.mark.further_cases(core=["beliefs-value5"])
 @pytest.mark.parametrize(
     ("field", "value"),
     [
@@ -81,7 +79,6 @@ def test_an_altered_field_is_named(field, value):
     assert f"agent a reports {field}" in judged(alter={field: value}).verdict
 
 
-@pytest.mark.further_cases(core=["residual-equilibrium"])
 @pytest.mark.parametrize(
     ("number", "law"),
     [

@@ -61,7 +61,7 @@ def test_all_hold_the_same_public_beliefs_bit_for_bit():
     assert [int(x) for x in ended.results["b"].allocation] == [b for _, b in first.actions]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_mean_payoffs_match_the_equilibrium_values():
     contract = rules(0.8, stages=2, priors={"a": 0.3, "b": 0.4})
     everything = reachable_beliefs.enumerate_reachable_beliefs(
@@ -103,7 +103,6 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages():
         assert stop.value.value == results[i]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_table_that_is_not_an_equilibrium_is_rejected():
     told = parts(rules(0.5, stages=2))
     other = rules(0.5, stages=2)
@@ -122,7 +121,7 @@ def test_agent_with_different_beliefs_is_named():
         played(told)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_inexact_equilibrium_ends_the_game_unless_allowed():
     contract = rules(0.5, stages=3, unexpected="keep")
     with pytest.raises(NoEquilibrium, match="no exact solution: at the beliefs a "):
@@ -149,7 +148,7 @@ def test_beliefs_about_a_deviator_follow_its_actions():
     assert lying.results["a"].beliefs[1][0] == (1.0, 0.0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_no_strategy_gains_while_the_others_keep_to_the_equilibrium(tmp_path):
     loaded = load_scenario("contribution-ring-5", ["environment.stages=4"])
     for types in ("{a00=1.2, a02=1.2}", "{a00=0.2, a02=1.2}", "{a00=1.2, a02=0.2}", "{a00=0.2, a02=0.2}"):
@@ -161,7 +160,7 @@ def test_no_strategy_gains_while_the_others_keep_to_the_equilibrium(tmp_path):
                 assert all(payoff(kind(size), 1) <= honest + 1e-9 for size in kind.sizes)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", ["contribution-ring-5", "run-or-rest-path-4", "contribution-endless-ring-6"])
 def test_bundled_scenarios_meet_their_guarantees(name, tmp_path):
     found = run(name, virtual=True, out=tmp_path / "run", plot=False)
@@ -170,7 +169,6 @@ def test_bundled_scenarios_meet_their_guarantees(name, tmp_path):
     assert found.astray == 0
 
 
-@pytest.mark.further_cases(core=["True-does not apply"])
 @pytest.mark.parametrize(("unguaranteed", "verdict"), [(False, "fail"), (True, "does not apply")])
 def test_a_gain_between_grid_points_fails_unless_accepted(unguaranteed, verdict):
     """With a discount factor of 0.95 and a prior of 0.5, play reaches beliefs between the grid points."""
@@ -183,7 +181,6 @@ def test_a_gain_between_grid_points_fails_unless_accepted(unguaranteed, verdict)
     assert 1e-6 < held["best-deviation"].number < found.approximate < 0.01
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_a_finite_game_may_be_undiscounted():
     loaded = load_scenario("contribution-ring-5", ["environment.delta=1", "environment.stages=2"])
     assert play_and_judge(loaded).passed
@@ -286,7 +283,7 @@ def test_too_many_beliefs_are_refused_quickly():
         )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_run_without_an_equilibrium_is_refused_before_it_starts(tmp_path):
     with pytest.raises(
         (UserError, RunFailed), match=r"no exact solution: at the beliefs a00 .*--unguaranteed"

@@ -12,7 +12,7 @@ from vicinal.mechanisms.dynamic._protocol import reachable_beliefs
 from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_game_refused_under_keep_is_solved_at_every_grid_point():
     game = sample_game(8)
     kept, solved = (

@@ -205,7 +205,6 @@ CORN = {
 }
 
 
-@pytest.mark.further_cases(core=["2-types0"])
 @pytest.mark.parametrize(("agents", "types"), CORN)
 def test_budget_balance_keeps_the_incentive_margin_with_independent_types(agents, types):
     """Test the margin by which a truthful report pays more than a lie, when taxes are budget-balanced. A
@@ -241,7 +240,6 @@ def test_the_conditions_suffice_and_are_not_necessary():
     assert max(abs(sum(paid)) for paid in taxes.values()) < 1e-9
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_random_priors_are_identifiable_for_three_agents_but_not_two():
     rng = random.Random(1)
     for agents, holds in ((2, False), (3, True)):
@@ -290,7 +288,6 @@ def test_agent_with_a_wrong_solution_is_named_by_all(monkeypatch):
         lockstep.run(protocols, {i: part.hears for i, part in parts.items()})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_misreport_does_not_pay_in_expectation(tmp_path):
     """Test that misreporting loses in expectation, by running the protocol for every type profile and
     weighting the liar's gains by their probabilities.
@@ -359,7 +356,6 @@ UNIQUE = {
 }
 
 
-@pytest.mark.further_cases(core=["2-types0"])
 @pytest.mark.parametrize(("agents", "types"), UNIQUE)
 def test_unique_truthful_equilibrium_leaves_the_pinned_margin(agents, types):
     """Test the taxes that make truthful reporting the only equilibrium. Under them, a truthful report must
@@ -407,7 +403,6 @@ def test_the_truth_is_the_only_equilibrium_of_three():
     assert found == [((0, 1),) * agents]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_named_tax_rules_work_in_a_distributed_run(tmp_path):
     found = run("fair-unique-6", lockstep=True, out=tmp_path / "run", plot=False)
     assert found.passed

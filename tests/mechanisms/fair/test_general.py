@@ -37,7 +37,7 @@ def test_equal_agents_get_the_outcome_of_fair(valuation, cost, eps):
     assert table.taxes[:2, 0, 1, 1] == pytest.approx(expected.taxes, abs=1e-9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("incentives", ["dominant", "bayesian"])
 def test_example_maximises_the_fair_objective(incentives, tmp_path):
     result = vicinal.run(
@@ -58,7 +58,6 @@ def test_example_maximises_the_fair_objective(incentives, tmp_path):
     assert np.ravel(list(result.allocation.values())) == pytest.approx(best.x, abs=1e-6)
 
 
-@pytest.mark.further_cases(core=["1e-06"])
 @pytest.mark.parametrize("unit", [1e-6, 1.0, 1e6])
 def test_truth_is_optimal_under_correlated_personal_beliefs(unit):
     types = {"a": [3 * unit, unit, 2 * unit], "b": [unit, 4 * unit]}
@@ -74,7 +73,6 @@ def test_truth_is_optimal_under_correlated_personal_beliefs(unit):
     assert payoffs.argmax(axis=1).tolist() == [0, 1, 2]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("incentives", ["dominant", "bayesian"])
 def test_every_check_can_fail(incentives):
     game = load_scenario(EXAMPLE).game()
@@ -147,7 +145,7 @@ def test_three_identical_households_pay_nothing():
     assert own._tabulate_shares_and_taxes("abc").taxes[:, 1, 1, 1] == pytest.approx([0, 0, 0], abs=1e-12)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("incentives", ["dominant", "bayesian"])
 def test_identical_agents_swap_taxes_when_they_swap_reports(incentives):
     """Agents a, c and d list the same types and prior in different orders; b has another prior."""

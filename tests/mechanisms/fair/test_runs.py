@@ -39,7 +39,7 @@ def loaded(tmp_path, *overrides, mechanism="fair"):
     return load_scenario(path, overrides)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_bundled_scenarios_meet_their_guarantees(tmp_path):
     found = run("fair-linear-50", lockstep=True, out=tmp_path / "linear", plot=False)
     assert found.passed
@@ -93,7 +93,6 @@ def test_resolved_scenario_round_trips(tmp_path):
     assert sorted(own["theta"] for own in again.utilities.values()) == [0.5, 0.5, 0.5, 1.0, 1.0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_no_misreport_pays_for_any_types_of_the_others(tmp_path):
     """Truthful reporting is strictly optimal for every agent in every type profile."""
     for types in itertools.product((0.5, 1.0), repeat=5):
@@ -133,7 +132,7 @@ def test_revealing_another_type_than_committed_ends_the_run_everywhere(tmp_path)
         assert ended[i].startswith("agent a00 opened another value than it had committed to")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("topology", ["small", "small-directed"])
 def test_random_faults_do_not_change_the_result(topology):
     names = [n for n in plugins.mechanism_names() if "types" in plugins.load_mechanism(n).environments]

@@ -133,7 +133,6 @@ def test_no_report_pays_better_than_the_truth(setting, agents, strict):
             assert honest >= -1e-9
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_maximum_fairness_matches_the_closed_form_for_linear_valuations():
     assert f"{largest_truthful_eps(LINEAR, 50):.4f}" == "14.2857"
     for agents, low, high in itertools.product((2, 7, 50), (0.3, 0.75), (1.0, 4.0)):
@@ -143,7 +142,7 @@ def test_maximum_fairness_matches_the_closed_form_for_linear_valuations():
     assert find_untruthful_case(LINEAR.with_fairness(14.29), 50) is not None
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_fairness_is_unbounded_with_a_minimum():
     assert largest_truthful_eps(GRID, 100) is None
     assert fair_shares_by_type(GRID.with_fairness(0.1999), (90, 10)) == (0.1, 0.1)

@@ -205,20 +205,20 @@ def check(graph, utilities, contract):
 SMALL = tree(7)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_binary_tree_of_31_reaches_the_promised_accuracy(seed):
     graph = tree(31)
     check(graph, thesis(graph, seed), rules())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_erdos_renyi_graph_of_31_reaches_the_promised_accuracy():
     graph = erdos_renyi(31, 0.3, seed=0)
     check(graph, thesis(graph, 0), rules(tolerance=1e-6))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("tolerance", [1e-3, 1e-6])
 @pytest.mark.parametrize("name", ["one-way ring with chords", "random directed"])
 def test_directed_graphs_reach_the_promised_accuracy(name, tolerance):
@@ -245,7 +245,7 @@ def public(features=1, **more):
     return contract
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_public_goods_on_a_binary_tree_of_31_reach_the_promised_accuracy(seed):
     graph = tree(31)
@@ -267,7 +267,7 @@ def test_two_public_features_reach_the_promised_accuracy():
     check(graph, thesis(graph, 2, goods=2), public(2, tolerance=1e-5))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("goods", [2, 3])
 @pytest.mark.parametrize("mechanism", ["private-goods", "public-goods"])
 def test_goods_that_interact_reach_the_promised_accuracy_in_the_block_norm(mechanism, goods):
@@ -321,12 +321,11 @@ def rounds_of_the_thesis(seed, name, parameters):
     raise AssertionError("not in 30,000 rounds")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_private_goods_take_the_median_rounds_on_the_median_instance():
     assert rounds_of_the_thesis(1, "er", "proof") == 3650
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_tuned_parameters_need_at_most_a_seventh_of_the_rounds_on_the_median_instance():
     assert rounds_of_the_thesis(1, "tree", "tuned") <= rounds_of_the_thesis(1, "tree", "proof") / 7
 
@@ -367,7 +366,6 @@ def test_prices_and_taxes_are_those_of_the_optimum():
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_all_agents_leave_in_the_same_round():
     graph = random_graph(8, 3, directed=True)
     all_parts = parts(graph, thesis(graph, 1), rules())
@@ -377,7 +375,7 @@ def test_all_agents_leave_in_the_same_round():
     assert len({say.kind for says in log.said.values() for say in says[-1:]}) == 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("graph", [SMALL, DIRECTED], ids=["tree", "directed"])
 def test_order_of_stepping_changes_no_bit(graph):
     utilities, contract = thesis(graph, 1), rules()

@@ -143,7 +143,7 @@ def test_final_messages_are_within_the_tolerance_of_the_threshold(seed, factor):
     assert len(tags) == 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_play_without_an_anchor_violates_the_tolerance():
     """Test that treating one small step as convergence violates the accuracy guarantee. When updates arrive
     one at a time, a small step does not imply a small error.
@@ -202,7 +202,7 @@ def rules(n, tolerance=1e-6):
 GRAPHS = {"tree": tree(7), "er": erdos_renyi(8, 0.4, seed=3), "directed": one_way_ring(5, ((0, 2),))}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("name", GRAPHS)
 def test_allocation_meets_the_tolerance_and_all_stop_in_the_same_pulse(name, seed):
@@ -228,7 +228,7 @@ def lossy(loss, longest):
     return fate
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_resuming_a_whole_run_from_a_snapshot_repeats_its_messages():
     graph = GRAPHS["tree"]
     given = parts(graph, thesis(graph, 1), rules(len(graph), 1e-2))

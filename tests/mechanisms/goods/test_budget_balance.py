@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
-import pytest
 
 from tests.runner.results import result_of
 from vicinal.mechanisms.goods._protocol.agent import allocate
@@ -23,7 +22,6 @@ def test_zero_taxes_count_as_balanced_despite_rounding():
     assert result_of(tax_sum=1.0, tax_scale=2.0, guaranteed=False).passed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_equivocating_in_the_last_message_fails_the_guarantee():
     """Test that a run fails if an agent sends one neighbour an altered last message. The alteration changes
     that neighbour's tax but no allocation.

@@ -197,7 +197,7 @@ def fixed_point_outcomes(contracts, listens, rounds=6000):
             for i in contracts}  # fmt: skip
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("kind", "off"), [("private", 1e-5), ("public", 1e-3)])
 def test_with_the_printed_exponents_the_outcome_is_not_the_optimum_on_a_directed_graph(kind, off):
     """Test that a misprint in the thesis gives a suboptimal outcome on a directed graph.

@@ -112,7 +112,6 @@ def test_no_row_of_the_jacobian_exceeds_the_bound(joint):
     assert np.abs(beta.jacobian()).sum(axis=1).max() <= bound + 1e-10
 
 
-@pytest.mark.further_cases(core=["tree"])
 def test_one_round_never_stretches_a_distance_by_more_than_the_bound(joint):
     beta, utilities, _ = joint
     a = -1 / (2 * utilities.theta[:, 0])
@@ -141,7 +140,6 @@ def test_spectral_radius_is_below_the_bound(joint):
     assert np.abs(np.linalg.eigvals(jacobian)).max() < 1
 
 
-@pytest.mark.further_cases(core=["tree"])
 @pytest.mark.parametrize("name", GRAPHS)
 def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(name):
     graph = GRAPHS[name]

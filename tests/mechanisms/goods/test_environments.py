@@ -155,7 +155,7 @@ def test_the_private_optimum_is_found_for_any_capacity(seed, k, capacities, mix)
     assert (np.abs(x.sum(axis=0) - c) <= 1e-10 * size).all()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_order_of_agents_does_not_change_a_bit():
     utilities = drawn("all", 2, 4)
     turned = dict(reversed(utilities.items()))
@@ -168,7 +168,7 @@ def test_the_order_of_agents_does_not_change_a_bit():
         assert all(a.allocation[i].tobytes() == b.allocation[i].tobytes() for i in utilities)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_thousand_agents_take_a_few_evaluations_each(monkeypatch):
     utilities = drawn("log-cosh", 1, 2, agents=1000)
     calls = []

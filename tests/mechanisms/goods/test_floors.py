@@ -74,7 +74,6 @@ def test_random_trees_come_to_the_constrained_optimum(seed, mechanism):
     assert free >= 1
 
 
-@pytest.mark.further_cases(core=["2"])
 @pytest.mark.parametrize("seed", range(4))
 def test_the_constrained_optimum_is_that_of_a_convex_program(seed):
     pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")

@@ -271,7 +271,7 @@ def test_every_dynamic_meets_the_tolerance(mechanism, name, instance):
     assert all(r.satisfied for r in got.results.values())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("mechanism", ["private-goods", "public-goods"])
 def test_fictitious_play_converges_at_a_polynomial_rate(mechanism):
     graph, utilities = INSTANCES["tree"](1)
@@ -286,7 +286,7 @@ def test_fictitious_play_converges_at_a_polynomial_rate(mechanism):
     assert max(errors(played(graph, utilities, contract).results, utilities, contract)) < 1e-3 * far[-2]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_step_size_does_not_show_convergence_for_dynamics_with_memory():
     """In fictitious play the step size underestimates the error, while the residual bounds it correctly."""
     graph, utilities = INSTANCES["tree"](1)
@@ -403,7 +403,6 @@ def test_play_resumes_from_every_snapshot(name):
     assert checked >= 60
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_diverging_play_is_stopped_and_reported():
     graph = tree(7)
     contract = rules(
@@ -413,7 +412,7 @@ def test_diverging_play_is_stopped_and_reported():
         played(graph, thesis(graph, 1), contract)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_unguaranteed_play_that_converges_stops_without_a_guarantee():
     graph, utilities = INSTANCES["tree"](1)
     contract = rules("private-goods", parameters="explicit", xi=0.8, delta=95.0, unguaranteed=True)
@@ -519,7 +518,7 @@ MEDIANS = {
 }
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("name", "dynamic"),
     [pytest.param(*case, marks=[pytest.mark.slow] if case[0] == "tree" else []) for case in MEDIANS],
@@ -530,6 +529,6 @@ def test_median_rounds_of_public_goods_are_those_of_the_spec(name, dynamic):
     assert sorted(counts)[2] == MEDIANS[name, dynamic]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_mean_of_the_last_ten_takes_as_long_as_in_the_spec_on_the_instance_of_the_median():
     assert rounds_to(erdos_renyi(31, 0.3, 1), 1, {"dynamics": "k-period", "k": 10}) == 298

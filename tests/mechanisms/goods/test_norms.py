@@ -142,7 +142,7 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
 # Private and public goods, block norm (Euclidean over goods) ---------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("goods", [2, 3])
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("kind", CONDITIONS)
@@ -171,7 +171,6 @@ def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
                 assert sums[k, 1 + r] == pytest.approx(XI * (row if r == k else 1.0), rel=0, abs=1e-9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_scalar_row_sums_can_exceed_1_where_the_block_norm_is_below_1():
     """Test that the maximum norm can fail to prove convergence for non-separable utilities (thesis erratum
     E9).
@@ -214,7 +213,7 @@ def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
         assert sums[:, 0].max() == pytest.approx(expected, abs=0.006)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", CONDITIONS)
 @pytest.mark.parametrize("separable", [True, False])
 def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separable):

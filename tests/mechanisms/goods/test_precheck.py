@@ -32,7 +32,6 @@ SLOW = 'mechanism={parameters="explicit", xi=0.9999, delta=3.0}'
 MIXED = ("utilities.curvature={uniform=[0.41, 2.4]}", 'topology={generator="ring", agents=3}')
 
 
-@pytest.mark.further_cases(core=["binary-tree-31-overrides0"])
 @pytest.mark.parametrize(
     ("name", "overrides"),
     [
@@ -130,7 +129,7 @@ def test_vicinal_run_refuses_before_anything_is_written(tmp_path, capsys):
     assert "--unguaranteed" in error
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_vicinal_run_unguaranteed_runs_without_a_guarantee(tmp_path, capsys):
     out = tmp_path / "run"
     overrides = [

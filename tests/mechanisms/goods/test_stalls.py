@@ -43,7 +43,7 @@ def assert_stalled(results, text):
     assert text in reason
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("mode", ["rounds", "free"])
 @pytest.mark.parametrize("name", MECHANISMS)
 def test_a_tolerance_below_rounding_stalls(name, mode):
@@ -54,7 +54,7 @@ def test_a_tolerance_below_rounding_stalls(name, mode):
         assert lockstep.run_block(block_of(parts), observe).results == results
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("name", "delta"), [("tables", 0.5), ("summary", 4 / (1 + 33**0.5))])
 def test_an_asynchronous_cycle_stalls(name, delta):
     # With this price scale ``delta``, the best-response map has an eigenvalue of modulus 1, so the agents'

@@ -39,7 +39,6 @@ def test_agents_that_report_nothing_bind_nobody():
     assert min_capacity_per_user({"l1": 1.0}, [frozenset()]) == 0.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_equilibrium_of_the_second_mechanism_is_maxmin_optimal():
     supplies = {"l1": 1.0, "l2": 3.0}
     every = reports_on(supplies)
@@ -66,7 +65,6 @@ def test_every_equilibrium_of_the_second_mechanism_is_maxmin_optimal():
         assert equilibria
 
 
-@pytest.mark.further_cases(core=["nash-private"])
 @pytest.mark.parametrize("name", [*GIVEN, "rand10x8"])
 @pytest.mark.parametrize("truth", ["dominant", "nash"])
 def test_all_get_the_maxmin_amount_to_the_last_bit(tmp_path, name, truth):

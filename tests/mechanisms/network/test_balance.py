@@ -11,7 +11,6 @@ from tests.mechanisms.network.literal import off_equilibrium
 from vicinal.mechanisms.network._protocol.contracts import refunds
 
 
-@pytest.mark.further_cases(core=["5"])
 @pytest.mark.parametrize("n", [5, 6, 9])
 def test_eight_power_sums_equal_the_literal_double_sums(n):
     rng = np.random.default_rng(n)

@@ -96,7 +96,7 @@ tolerance = 1e-4
 """
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     path = tmp_path / "public.toml"
     path.write_text(PUBLIC)
@@ -120,7 +120,7 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     assert {i for i, *_ in seen} | {j for _, j, _ in seen} == {"b", "c", "d"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("name", ["network-corn-5", "network-microgrid-7"])
 def test_sums_survive_random_faults_and_crashes(name, seed):
@@ -166,7 +166,7 @@ def carried(scenario):
     return numbers, words
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("mechanism", ["unicast", "linear"])
 def test_convergecast_sends_less_data_on_a_crowded_link(tmp_path, mechanism):
     path = tmp_path / "many.toml"

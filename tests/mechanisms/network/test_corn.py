@@ -29,7 +29,6 @@ def late(errors):
     return tuple(max((k + 1 for k, e in enumerate(errors) if e >= t), default=0) for t in (1e-2, 1e-4, 1e-6))
 
 
-@pytest.mark.further_cases(core=["dynamics0-moves0"])
 @pytest.mark.parametrize(
     ("dynamics", "moves"),
     [

@@ -35,7 +35,6 @@ def shares_of(contracts, tables):
     return {i: c.share(tables, factor) for i, c in contracts.items()}
 
 
-@pytest.mark.further_cases(core=["corn-False-1.0"])
 @pytest.mark.parametrize("scale", [1.0, 3.7])
 @pytest.mark.parametrize("strong", [False, True])
 @pytest.mark.parametrize("kind", ["corn", "line"])
@@ -57,7 +56,6 @@ def test_unicast_equilibria(kind, strong, scale):
     assert outcome_measures.worst_overload(contracts, {i: s.allocation for i, s in found.items()}) == 0.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("rules", [{"strong": False}, {"strong": True}])
 def test_multicast_play_ends_at_an_equilibrium(rules):
     contracts = instances.tree(**rules)
@@ -68,7 +66,6 @@ def test_multicast_play_ends_at_an_equilibrium(rules):
     assert min(outcome_measures.participation_gains(contracts, steps[-1].shares).values()) >= 0.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one_cannot():
     """Test that agents can exploit the multicast tax refund as printed in the thesis (erratum E1).
 
@@ -111,7 +108,6 @@ def test_linear_equilibria_exist_for_every_eta(balance, eta):
     assert balance == "weak" or abs(total) <= 1e-9 * size
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_local_public_goods_end_balanced_and_nobody_deviates():
     contracts = instances.local_goods()
     _, steps = run(contracts, PriceDynamics("fast"), 200)
@@ -220,7 +216,6 @@ def test_naive_transients_exceed_the_capacity_until_projected():
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_round_of_play_is_feasible_for_all_mechanisms():
     for kind in ("corn", "line", "tree", "five", "local_goods"):
         contracts = getattr(instances, kind)()

@@ -50,7 +50,7 @@ def without_skipping(protocol):
         heard = yield say
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("flows", "overrides", "sums"),
     [
@@ -103,7 +103,7 @@ def test_a_constant_excess_does_not_shorten_the_step():
         assert price.price == announced + 1.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_crowded_link_stops_when_only_rounding_error_is_left():
     # The run must stop although rounding leaves some capacity unused. This link has so many users that even
     # two ulps (units in the last place) of its capacity are worth more than 16 times the rounding error of

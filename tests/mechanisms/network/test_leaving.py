@@ -113,7 +113,6 @@ def test_remaining_agents_match_the_reduced_scenario_bit_for_bit(tmp_path, name,
     assert found.rounds > expected.rounds
 
 
-@pytest.mark.further_cases(core=["network-corn-5-gone0"])
 @pytest.mark.parametrize(
     ("name", "gone"), [("network-corn-5", ("a1",)), ("network-microgrid-7", ("house-2",))]
 )
@@ -236,7 +235,7 @@ def test_silence_is_not_taken_as_zero_usage():
 STORM = {"loss": 0.1, "duplicate": 0.1, "delay": [0.001, 0.05]}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("name", "gone", "overrides"),
     [
@@ -311,7 +310,7 @@ def test_agent_in_a_too_small_component_stops_using_capacity():
     assert ledger.amounts == dict.fromkeys(parts, 0.0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_agent_resumed_from_a_snapshot_continues_with_the_remaining_agents():
     scenario = loaded("network-abilene-18", "stopping.tolerance=1e-14", "stopping.max_rounds=8")
     parts = without(scenario.parts("test"), ("f12",))

@@ -133,7 +133,6 @@ def test_random_multicast_networks_are_settled_in_fifteen_moves(once, seed):
     assert outcome_measures.worst_overload(contracts, shares) == 0.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
     contracts = instances.tree()
     optimum = solve_welfare_program(
@@ -154,7 +153,7 @@ def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
     assert step.residual <= 1e-9
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result():
     scenario = load_scenario("network-multicast-9", [NEWTON, "mechanism.start=1.0"])
     parts = scenario.parts("test")
@@ -188,7 +187,7 @@ def test_restored_receiver_continues_bit_for_bit():
         assert one.tables == two.tables
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_newton_path_survives_faults_without_exceeding_a_capacity(once):
     chosen = [NEWTON, "topology.links=ring", "stopping.max_rounds=6"]
     parts, made = load_scenario("network-multicast-9", chosen).parts("test"), []

@@ -196,7 +196,7 @@ def test_agent_resumed_from_a_snapshot_follows_the_same_path(name):
     assert resumed.results == ended.results
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("name", "victim"), [("network-corn-5", "a2"), ("network-microgrid-7", "bakery")])
 def test_newton_path_survives_faults_without_exceeding_a_capacity(name, victim):
     parts, made = load_scenario(name, [NEWTON, "topology.links=ring"]).parts("test"), []

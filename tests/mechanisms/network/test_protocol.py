@@ -95,7 +95,7 @@ TWELVE = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "mechanism.moves
 STORM = {"loss": 0.2, "duplicate": 0.2, "delay": [0.001, 0.08]}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("name", ["network-corn-5", "network-multicast-9", "network-wireless-8"])
 def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, seed):
@@ -151,7 +151,7 @@ def test_using_allocations_at_once_would_exceed_a_capacity():
     assert outcome_measures.worst_overload(contracts, mixed) > 1e-3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_state_loss_restarts_all_agents_within_the_capacities():
     scenario = loaded("network-wireless-8", "stopping.max_rounds=12")
     parts = scenario.parts("test")
@@ -168,7 +168,7 @@ def test_state_loss_restarts_all_agents_within_the_capacities():
     assert ledger.over == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
     scenario = loaded(name, *TWELVE)
@@ -202,7 +202,6 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
         assert resumed.results == ended.results
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_members_and_relays_receive_a_links_messages():
     scenario = loaded("network-abilene-18", "stopping.max_rounds=3")
     carriers = {}

@@ -33,7 +33,7 @@ def responders(contracts, dynamics=STRATEGIC):
     return {i: create_taker(c, dynamics) for i, c in contracts.items()}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", ["network-corn-5", "network-multicast-9", "network-microgrid-7"])
 def test_agents_respond_as_in_sequential_play_bit_for_bit(name):
     chosen = ["mechanism.prices=strategic", "mechanism.start=1.2", "stopping.max_rounds=9"]
@@ -70,7 +70,7 @@ def test_every_message_is_the_best_response_to_the_last_tables(kind):
         assert {n: without_tail(two.tables[n][i]) for n in c.channels} == best.quotes
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("start", [0.3, 1.2, 4.0])
 def test_best_responses_stay_away_from_the_optimum_and_regret_does_not_vanish(start):
     contracts = instances.corn()
@@ -128,7 +128,7 @@ def test_two_members_of_a_group_close_the_gap_of_its_price_twice():
     assert own - 1.5 == pytest.approx((1 - 2) * (3.0 - 1.5), abs=1e-6)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_full_best_responses_make_multicast_prices_diverge_and_quarter_steps_leave_them_stuck():
     contracts = instances.tree()
     steps = list(
@@ -144,7 +144,6 @@ def test_full_best_responses_make_multicast_prices_diverge_and_quarter_steps_lea
     assert max(group_price(step, contracts, "l2") for step in steps) < 4.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_linear_prices_that_start_too_low_are_never_raised():
     contracts = instances.five()
     steps = list(
@@ -157,7 +156,7 @@ def test_linear_prices_that_start_too_low_are_never_raised():
     assert errors[-1] == pytest.approx(errors[10], rel=1e-3)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_linear_prices_that_start_too_high_creep_down():
     contracts = instances.five()
     steps = list(
@@ -171,7 +170,7 @@ def test_linear_prices_that_start_too_high_creep_down():
     assert max(distances(contracts, steps)[80:]) > 1e-2
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("start", [0.3, 1.2, 4.0])
 def test_with_a_public_good_best_responses_stay_away_from_the_optimum(start):
     contracts = instances.local_goods()
@@ -193,7 +192,7 @@ def test_gap_of_strategic_play_bounds_the_welfare_loss(kind):
         assert optimum.welfare - welfare <= step.gap + 1e-12 * max(1.0, step.gap)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", ["network-multicast-9", "network-microgrid-7"])
 def test_usage_respects_capacities_although_best_responses_do_not_converge(name):
     chosen = ["mechanism.prices=strategic", "mechanism.start=1.2", "stopping.max_rounds=8"]

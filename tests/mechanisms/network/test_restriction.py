@@ -49,7 +49,6 @@ def told(mechanism, prices, links, groups, agents):
     )
 
 
-@pytest.mark.further_cases(core=["linear-newton"])
 @pytest.mark.parametrize("prices", ["fast", "newton"])
 @pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
 def test_restriction_equals_the_scenario_without_the_removed_agents(mechanism, prices):

@@ -19,7 +19,7 @@ def played(tmp_path, name, *overrides, **options):
     return run(name, overrides=overrides, out=tmp_path / "run", plot=False, **options)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", ["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 def test_virtual_run_meets_its_guarantee_and_reports_errors_and_regrets(tmp_path, name):
     result = played(tmp_path, name, "mechanism.moves=1", virtual=True)
@@ -42,7 +42,6 @@ def test_virtual_run_meets_its_guarantee_and_reports_errors_and_regrets(tmp_path
     assert written["steps"] == result.steps
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_strategic_play_warns_reports_error_and_regret_and_fails_its_guarantee(tmp_path):
     told = []
     result = played(tmp_path, "network-corn-strategic-5", virtual=True, warn=told.append)
@@ -59,7 +58,6 @@ def test_strategic_play_warns_reports_error_and_regret_and_fails_its_guarantee(t
     assert "best responses: they do not converge" in text.getvalue()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["network-multicast-9", "network-microgrid-7"])
 def test_strategic_play_of_other_mechanisms_fails_guarantee_but_keeps_capacity(tmp_path, name):
     told = []
@@ -74,7 +72,6 @@ def test_strategic_play_of_other_mechanisms_fails_guarantee_but_keeps_capacity(t
     assert next(law for law in result.checks if law.name == "proved gap").verdict == "pass"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_regrets_of_a_long_run_are_those_of_every_kth_step(tmp_path, monkeypatch):
     monkeypatch.setattr("vicinal.mechanisms.network._evaluation.iteration_metrics.MAX_REGRET_SEARCHES", 20)
     endless = ("mechanism.moves=1", "stopping.tolerance=1e-9", "stopping.max_rounds=50")
@@ -85,7 +82,6 @@ def test_regrets_of_a_long_run_are_those_of_every_kth_step(tmp_path, monkeypatch
     assert list(result.regrets) == sorted({*range(0, last + 1, stride), last})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_truncated_run_fails_its_guarantee(tmp_path):
     result = played(tmp_path, "network-abilene-18", "stopping.max_rounds=4", "record.every=0", virtual=True)
     assert not result.passed
@@ -98,7 +94,7 @@ def test_truncated_run_fails_its_guarantee(tmp_path):
     assert result.overshoot == 0.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_observed_stopping_ends_sooner_and_reports_no_certificate(tmp_path):
     overrides = ("record.every=0", "stopping.tolerance=1e-5")
     sooner = run(
@@ -114,7 +110,6 @@ def test_observed_stopping_ends_sooner_and_reports_no_certificate(tmp_path):
     assert later.passed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_unbalanced_taxes_fail_the_guarantee_and_are_marked(tmp_path):
     result = played(tmp_path, "network-corn-5", "record.every=0", virtual=True)
     assert result.passed
@@ -129,7 +124,6 @@ def test_unbalanced_taxes_fail_the_guarantee_and_are_marked(tmp_path):
         assert line.strip().startswith(mark)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_weak_balance_is_broken_by_a_deficit_alone(tmp_path):
     result = played(tmp_path, "network-corn-5", "mechanism.balance=weak", "record.every=0", virtual=True)
     assert result.passed
@@ -137,7 +131,6 @@ def test_weak_balance_is_broken_by_a_deficit_alone(tmp_path):
     assert result.imbalance == 0.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_table_shows_outcome_and_guarantees(tmp_path):
     result = played(tmp_path, "network-corn-5", virtual=True)
     text = io.StringIO()
@@ -158,7 +151,6 @@ def test_processes_over_a_broker_match_the_virtual_run_bit_for_bit(tmp_path):
         assert getattr(real, fact) == getattr(virtual, fact), fact
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_exact_result_passes_although_rounding_prevents_a_certificate(tmp_path):
     # Agents b and d each get half of link m. Their utilities are so flat there that nearby shares give the
     # same utility in float64. The two agents therefore cannot prove that their shares are accurate.

@@ -7,7 +7,7 @@ from tests.runner.judge.altered_runs import build_scenario
 from vicinal._cli.entry_point import main
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("base", "subclass"),
     [("unicast", "Unicast"), ("linear", "Linear"), ("multicast", "Renamed")],

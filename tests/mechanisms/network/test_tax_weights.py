@@ -43,7 +43,6 @@ def refused(name: str, *overrides: str) -> str:
     return str(seen.value)
 
 
-@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", NETWORKS)
 def test_bundled_networks_have_the_equilibrium_that_they_claim(name):
     assert precheck.find_precheck_problem(load_scenario(name)) is None
@@ -67,7 +66,7 @@ def test_multicast_refuses_weights_that_are_too_large_and_names_those_to_blame(o
     assert f"network-multicast-9.toml: {named}, with which agent {agent} gains " in said
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named_is_good():
     assert precheck.find_precheck_problem(load_scenario(ABILENE, [scaled_utilities_override(1e3)])) is None
     said = refused(ABILENE, scaled_utilities_override(1e3), "mechanism.eta=0.02")
@@ -82,7 +81,7 @@ def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named
     assert "gains" in refused(ABILENE, scaled_utilities_override(1e3), f"mechanism.eta={1.2 * largest}")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_largest_eta_scales_with_the_root_of_the_money_unit():
     # Eta weights the tax on unused capacity. The effect of that tax grows with (eta * price)^2, and must be
     # outweighed by the utilities' concavity, which grows only with the price. Multiplying all utilities by
@@ -98,7 +97,6 @@ def test_largest_eta_scales_with_the_root_of_the_money_unit():
     assert largest(1.0) / largest(1e4) == pytest.approx(1e2, rel=0.1)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_everywhere_balance_refuses_an_eta_that_breaks_individual_rationality():
     said = refused("network-wireless-8", "mechanism.eta=10.0")
     assert "mechanism.eta: is 10.0, with which agent t3 loses 7.22 by taking part in the equilibrium" in said
@@ -114,7 +112,7 @@ def test_on_one_link_every_eta_is_good():
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_show_says_whether_there_is_an_equilibrium():
     assert "[forecast]  none of the 9 agents was found" in format_scenario(
         load_scenario("network-multicast-9")

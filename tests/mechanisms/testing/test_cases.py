@@ -14,7 +14,7 @@ from vicinal.mechanisms.testing import SHAPES, check_case, round_number_case
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("shape", SHAPES)
 @pytest.mark.parametrize("mechanism", plugins.mechanism_names())
 def test_answer_and_verdict_do_not_depend_on_units(mechanism, shape):

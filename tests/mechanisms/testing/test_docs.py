@@ -23,6 +23,5 @@ def flats(monkeypatch):
         sys.modules.pop(name, None)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_market_passes_its_test():
     runpy.run_path(str(FLATS / "test_market.py"))["test_the_market_keeps_the_laws"]()

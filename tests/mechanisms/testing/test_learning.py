@@ -12,7 +12,7 @@ from vicinal.interface.learning.dynamics import OWN
 from vicinal.mechanisms.testing import BrokenLaw, check_learning, samples
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     "make",
     [Cournot, lambda: KPeriod(1), lambda: KPeriod(3), lambda: KPeriod(10), Fictitious, Exponential],
@@ -180,7 +180,6 @@ BROKEN = {
 }
 
 
-@pytest.mark.further_cases(core=["ForgetsANeighbour", "Single", "NoState"])
 @pytest.mark.parametrize("make", BROKEN, ids=lambda make: make.__name__)
 def test_each_mutant_fails_its_check(make):
     broken = set(check_learning(make).broken)
@@ -202,7 +201,6 @@ def test_a_state_of_other_than_plain_values_is_refused():
         check_learning(Odd)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_dynamic_that_never_learns_does_not_converge():
     class Deaf(Cournot):
         def update(self, said):
@@ -212,7 +210,6 @@ def test_a_dynamic_that_never_learns_does_not_converge():
     assert {"adaptive", "converges"} <= set(broken)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_check_uses_the_given_contracts():
     from tests.mechanisms.testing.mutants import builder
 

@@ -77,19 +77,16 @@ BROKEN = {
 }
 
 
-@pytest.mark.further_cases(core=["TaxIsAnArray", "PriceHasTwoAxes", "Float32Response"])
 @pytest.mark.parametrize("contract", BROKEN, ids=lambda contract: contract.__name__)
 def test_each_mutant_fails_only_its_own_check(contract):
     assert set(check(contract).broken) == BROKEN[contract]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_reading_hidden_state_is_distinguished_from_nondeterminism():
     assert check(mutants.SharesState)["deterministic"].number == 0
     assert check(mutants.RandomResponse).unchecked == ("distributed", "contraction")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages():
     _, nash = instance(builder(xi=0.99), TREE)
 
@@ -103,7 +100,6 @@ def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages(
     assert report.broken == ("best response is best",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_prize_at_the_nash_message_only_is_caught_there():
     honest, nash = instance(builder(), TREE)
 
@@ -130,7 +126,6 @@ def test_nash_message_wrong_in_an_unread_field_is_not_a_fixed_point():
     assert "n03" in report["fixed point"].reason
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("wrong", [0.5, np.nan])
 def test_a_given_nash_message_that_is_wrong_is_found_out(wrong):
     _, nash = instance(builder(), TREE)
@@ -158,7 +153,6 @@ def certificate(hears, xi, goods=1):
     return max(xi, *map(float, rows))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("hears", [TREE, ONE_WAY], ids=["tree", "one-way"])
 def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
     bound = certificate(hears, 0.995)
@@ -172,18 +166,15 @@ def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
     assert report.broken == ("contraction",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_too_small_a_price_scale_does_not_contract():
     report = check(None, build=builder(xi=0.995, margin=0.9), contraction=Contraction(0.9999))
     assert report.broken == ("contraction",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_bound_of_one_is_no_claim_of_contraction():
     assert check(PrivateGoods, contraction=Contraction(1.0)).broken == ("contraction",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_weights_of_the_norm_are_used():
     """Test that the contraction check applies the norm's weights.
 
@@ -199,7 +190,7 @@ def test_weights_of_the_norm_are_used():
     assert plain["contraction"].number > 1.02
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
     """Test that the Euclidean norm over goods (``block=True``) and the maximum norm give the same contraction
     factor if the two goods do not interact.
@@ -216,13 +207,11 @@ def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
 # Errata and other defects that fail several checks -------------------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_e1_exponent_one_is_caught_on_a_directed_graph_and_harmless_on_an_undirected_one():
     assert check(mutants.EchoOfOne, ONE_WAY).broken == ("efficient", "budget balance")
     assert check(mutants.EchoOfOne, TREE).broken == ()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_e3_missing_share_is_caught_with_and_without_the_nash_message():
     assert "best response is best" in check(mutants.NoEqualShare).broken
     nash = instance(builder(), TREE)[1]
@@ -233,7 +222,6 @@ def test_e3_missing_share_is_caught_with_and_without_the_nash_message():
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_flipped_signs_of_the_tax_are_caught():
     assert set(check(mutants.RewardsWrongProxies).broken) == {
         "concave",
@@ -245,7 +233,6 @@ def test_flipped_signs_of_the_tax_are_caught():
     assert "concave" not in broken
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_price_that_contains_the_own_message_is_caught():
     broken = set(check(mutants.PaysAnOwnPrice).broken)
     assert {"own price", "best response is best", "no profitable deviation"} <= broken
@@ -276,7 +263,6 @@ def test_the_report_is_an_assertion_with_the_whole_table():
     assert "taxes sum to 0.05" in text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_report_is_a_function_of_its_arguments():
     reports = [str(check(mutants.PriceTaking, seed=seed)) for seed in (0, 0, 1)]
     assert reports[0] == reports[1] != reports[2]
@@ -292,7 +278,6 @@ def test_unclaimed_property_is_not_checked():
         _ = report["kindness"]
 
 
-@pytest.mark.further_cases(core=["rejects invalid messages"])
 @pytest.mark.parametrize("name", ["refuses other bodies", "rejects invalid messages"])
 def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
     finding = check(mutants.AcceptsAnything, without=[name])[name]
@@ -300,7 +285,6 @@ def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
     assert "rejects invalid messages" in str(finding)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_without_a_problem_welfare_is_not_judged():
     utilities = samples.quadratics(TREE, eta=5.0)
     report = check_mechanism(builder(), TREE, utilities)
@@ -312,7 +296,6 @@ def test_contracts_of_other_agents_are_refused():
         check_mechanism(builder(), samples.binary_tree(3), samples.quadratics(TREE), Shares([5.0]))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_equilibrium_that_play_does_not_find_is_solved_for():
     """Test that Newton's method finds the equilibrium when best responses diverge.
 
@@ -325,7 +308,6 @@ def test_an_equilibrium_that_play_does_not_find_is_solved_for():
     check(None, build=builder(margin=0.2)).raise_if_broken()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_no_equilibrium_is_reported_as_such():
     class Chases(mutants.EqualSplit):
         def best_response(self, view):
@@ -350,7 +332,6 @@ def test_custom_message_space_needs_a_sampler():
     assert report.broken == ("efficient",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_incomplete_contract_error_names_what_is_missing():
     class Lacks(mutants.Mutant):
         residual = spread = None

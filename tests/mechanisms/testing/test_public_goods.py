@@ -49,7 +49,7 @@ def test_public_goods_pass_all_checks(graph, utilities):
     check_mechanism(public, hears, drawn, Common(goods)).raise_if_broken()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("utilities", ["bent", "woven"])
 @pytest.mark.parametrize("graph", ["tree", "one-way"])
 def test_private_goods_pass_all_checks_for_any_utilities(graph, utilities):
@@ -58,7 +58,6 @@ def test_private_goods_pass_all_checks_for_any_utilities(graph, utilities):
     check_mechanism(private, hears, drawn, Shares([5.0, -3.0])).raise_if_broken()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_fifth_term_is_what_anchors_the_public_response():
     """Test that the checks detect a public-goods tax that lacks its quadratic penalty on the agent's demand
     (the fifth term). The payoff stays concave, but ``best_response`` no longer maximises it.

@@ -43,7 +43,6 @@ def played(tmp_path, name, *overrides, **how):
     return {line.name: line for line in verify_run_directory(out).lines}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_json_lists_every_property_and_exit_code_shows_whether_all_hold(copy, capsys):
     assert entry_point.main(["check", str(copy), "--json"]) == 0
     found = json.loads(capsys.readouterr().out)
@@ -144,9 +143,6 @@ def no_tax(copy):
     tampering.accounts(copy, lambda accounts: accounts["a03"]["result"].pop("tax"))
 
 
-@pytest.mark.further_cases(
-    extended=["no_meta-", "old_format-", "torn_result-", "of_another_run-", "no_message-", "another_shape-"]
-)
 @pytest.mark.parametrize(
     ("harm", "complaint"),
     [
@@ -186,28 +182,25 @@ def test_path_that_is_not_a_directory_is_a_usage_error(tmp_path, capsys):
 # -- Tests of `vicinal check` on runs with other execution modes or settings --
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_asynchronous_run_passes_all_checks_that_need_no_rounds(tmp_path):
     lines = played(tmp_path, "star-9", "synchrony.mode=free")
     assert lines.pop(CONTRACTION).verdict == "does not apply"
     assert {line.verdict for line in lines.values()} == {"pass"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_dynamics_with_memory_have_no_per_round_contraction_factor(tmp_path):
     lines = played(tmp_path, "star-9", "learning.dynamics=k-period", "learning.k=2")
     assert lines.pop(CONTRACTION).verdict == "does not apply"
     assert {line.verdict for line in lines.values()} == {"pass"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_run_is_checked_among_the_remaining_agents(tmp_path):
     lines = played(tmp_path, "leaving-er-12")
     assert {line.verdict for line in lines.values()} == {"pass"}
     assert len((tmp_path / "run" / "accounts.jsonl").read_text().splitlines()) < 12
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_checks_that_need_a_record_are_skipped_without_one(tmp_path):
     lines = played(tmp_path, "star-9", "record.every=0", lockstep=True)
     assert lines[CONTRACTION].verdict == "not checked"
@@ -215,14 +208,12 @@ def test_checks_that_need_a_record_are_skipped_without_one(tmp_path):
     assert {line.verdict for line in lines.values()} == {"pass", "not checked"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_record_of_every_third_round_uses_the_cubed_contraction_factor(tmp_path):
     lines = played(tmp_path, "star-9", "record.every=3")
     assert {line.verdict for line in lines.values()} == {"pass"}
     assert lines[CONTRACTION].number < lines[CONTRACTION].tolerance
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_run_that_max_rounds_ended_fails(tmp_path):
     lines = played(tmp_path, "star-9", "stopping.max_rounds=5")
     assert "had not converged" in lines[STOP_ROUND_CHECK].flaw
@@ -246,7 +237,6 @@ class Bent:
 """
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", list(sys.path))
     (tmp_path / "bent.py").write_text(CUSTOM)

@@ -27,7 +27,6 @@ def report(directory, agents, /, **fields):
     tampering.accounts(directory, lambda accounts: [accounts[i]["result"].update(fields) for i in agents])
 
 
-@pytest.mark.further_cases(core=["agents-5-one"])
 @pytest.mark.parametrize("agents", [["a1"], ["a1", "a2", "a3", "a4"]], ids=["one", "all"])
 @pytest.mark.parametrize(
     ("field", "value"),
@@ -43,7 +42,6 @@ def test_disagreement_names_the_minority(directory):
     assert "agent a1: counts = [9, 9], but others" in flaws(directory)["accounts"]
 
 
-@pytest.mark.further_cases(core=["allocation-None"])
 @pytest.mark.parametrize("value", [None, "much", {}, ...])
 @pytest.mark.parametrize("field", ["tax", "allocation"])
 def test_malformed_or_missing_field_is_named(directory, field, value):
@@ -59,7 +57,6 @@ def test_stall_reason_is_reported(directory):
     assert flaws(directory)["stop-round"].endswith("(a1, a2): prices cycle")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("name", "change"),
     [
@@ -78,7 +75,6 @@ def test_edited_result_file_fails(directory, name, change):
     assert flaws(directory)["stored-result"].startswith(f"{name} = ")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_missed_minimum_and_welfare_are_listed(tmp_path, capsys):
     scenario = round_number_case("peak-price", "zeros").scenario(1.0, 1.0)
     out = tmp_path / "run"

@@ -10,7 +10,6 @@ from vicinal.runner._judge.split_runs import find_agents_without_result
 from vicinal.topologies import load_scenario
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("departures", "stranded"),
     [

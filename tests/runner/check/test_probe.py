@@ -59,7 +59,6 @@ LEAKS = {
 }
 
 
-@pytest.mark.further_cases(core=["reads what is private"])
 @pytest.mark.parametrize("leak", LEAKS)
 async def test_probe_reports_every_forbidden_access_that_a_broker_allows(ring, leak):
     more, complaint = LEAKS[leak]

@@ -42,7 +42,6 @@ def test_the_remaining_results_pass(tmp_path, scenario, lost):
     assert lost[0] in line.reason
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_wrong_result_still_fails(tmp_path):
     assert (
         "nash-message" in run_and_lose_reports(tmp_path / "run", "two-sided-log-15", ["s4"], bid=9.0).failed

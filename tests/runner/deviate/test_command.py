@@ -39,7 +39,7 @@ def test_command_writes_a_table_numbers_and_a_figure(tmp_path, capsys):
     assert (out / "resolved.json").is_file()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_json_output_is_one_object_equal_to_the_saved_file(tmp_path, capsys):
     out = tmp_path / "out"
     code, said, errors = run_command(
@@ -52,7 +52,6 @@ def test_json_output_is_one_object_equal_to_the_saved_file(tmp_path, capsys):
     assert [p["learning"]["rest"] for p in printed["points"]] == [True, False]
 
 
-@pytest.mark.further_cases(core=["-1:1:3"])
 @pytest.mark.parametrize("sizes", ["-1,1", "-1:1:3"])
 def test_sizes_may_begin_with_a_negative_one(tmp_path, capsys, sizes):
     star = ["deviate", "star-9", "--agent", "a02", "--strategy", "shift", *PLAIN]
@@ -61,7 +60,7 @@ def test_sizes_may_begin_with_a_negative_one(tmp_path, capsys, sizes):
     assert [p["size"] for p in json.loads(said)["points"]] == [-1.0, 0.0, 1.0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["0.6,0.8-expected1"])
 @pytest.mark.parametrize(
     ("sizes", "expected"),
     [("0.5:1.5:3", [0.5, 1.0, 1.5]), ("0.6,0.8", [0.6, 0.8, 1.0]), ("0.2:0.8:4", [0.2, 0.4, 0.6, 0.8, 1.0])],
@@ -108,7 +107,7 @@ def test_a_mistake_is_one_line_and_leaves_nothing_behind(arguments, message, tmp
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_documented_example_class_is_a_valid_strategy(tmp_path, capsys, monkeypatch):
     (tmp_path / "late.py").write_text(CODE)
     monkeypatch.chdir(tmp_path)
@@ -159,7 +158,7 @@ def test_over_a_broker_a_strategy_in_the_working_folder_gives_the_same_payoffs(t
     assert [p["learning"]["payoffs"] for p in there] == [p.learning.payoffs for p in here.points]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 @pytest.mark.vicinal_unchecked
 def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, caplog, over):
@@ -206,7 +205,6 @@ def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
     assert down != up
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_misreport_too_small_to_change_the_payoff_still_changes_a_report(tmp_path, capsys):
     lie = ("--agent", "a02", "--strategy", "shift", "--size", "1e-7", *PLAIN)
     _, said, _ = run_command(capsys, "deviate", "star-9", *lie, "--out", tmp_path / "out")

@@ -32,7 +32,7 @@ def check(mechanism, inputs):
     return check_scenario(load(mechanism, inputs), storms=0)["no profitable misreport"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", [kind for kind in random_games.KINDS if kind.startswith("finite")])
 def test_no_report_refutes_an_equilibrium_of_a_random_finite_game(kind):
     counts = random_games.count_outcomes(kind, seed=0, games=4)
@@ -40,7 +40,7 @@ def test_no_report_refutes_an_equilibrium_of_a_random_finite_game(kind):
     assert counts["refuted"] == counts["not checked"] == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", ["fixed cost, 1 market", "budget, 2 goods"])
 def test_scipy_refutes_no_equilibrium_of_a_random_game(kind):
     counts = random_games.count_outcomes(kind, seed=0, games=1)
@@ -57,13 +57,12 @@ def test_the_search_follows_the_edge_of_a_budget_to_the_reply_that_scipy_finds(k
     assert payoff == pytest.approx(game.best_payoff("a", game.private["b"]), rel=random_games.TOLERANCE)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_generators_refute_a_search_without_the_declared_values(monkeypatch):
     monkeypatch.setattr(DeclaredDomain, "list_declared_entries", lambda self, entry: [])
     assert random_games.count_outcomes("finite, words", seed=0, games=12)["refuted"]
 
 
-@pytest.mark.further_cases(core=["BraessWithEnum"])
 @pytest.mark.parametrize("mechanism", [declared.Braess, declared.BraessWithEnum])
 def test_every_declared_word_is_tried_and_the_result_is_exact(mechanism, caplog):
     loaded = load(mechanism, ROUTES)
@@ -75,13 +74,11 @@ def test_every_declared_word_is_tried_and_the_result_is_exact(mechanism, caplog)
     assert not caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_kit_fails_on_a_declared_word_that_nobody_holds():
     finding = check(declared.Braess, ["up", "up"])
     assert (finding.broken, finding.reason[:11]) == (True, "a gains 0.6")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_plain_text_is_not_checked(caplog):
     loaded = load(declared.BraessWithText, ROUTES)
@@ -112,13 +109,12 @@ def test_a_limit_that_leaves_out_a_declared_word_is_not_checked(caplog):
     assert "not checked: the limit of runs left too few" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_report_of_zero_avoids_a_fee():
     (found,) = vicinal.search_false_inputs(load(declared.EntryFee, [3.0, 7.0]), ["a"])
     assert (found.gain, found.input) == (5, {"value": 0})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_declared_bounds_are_tried_even_with_another_sign():
     (found,) = vicinal.find_equilibria(load(declared.PrizeAtTheBound, [1.0, 1.5]))
     assert found.reports == pytest.approx({"a": -7.5, "b": 900})
@@ -134,13 +130,12 @@ def test_a_gain_is_taken_neither_for_rounding_nor_for_a_role(mechanism, private_
     assert (finding.pays, finding.gain) == (True, gain)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_rounding_at_a_large_bound_is_no_gain():
     assert 1e12 + 5.4 - 1e12 > 5.4 + 2e-5
     assert not check(declared.Pivotal, [6.1, 5.4]).broken
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     post = {"name": rules.TradingPost, "prices": [1.0, 1.0]}
@@ -151,7 +146,6 @@ def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     assert "not checked: a gains" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
     sides = {"sell": (20.0, 1.0, 2.0), "buy": (12.0,)}
@@ -166,7 +160,7 @@ def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
     assert finding.reason.startswith("not checked: a gains 8 with side = buy")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("mechanism", "inputs"),
     [
@@ -191,7 +185,7 @@ def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
     assert "not checked: a gains 1 with student = True" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
     arguments = {"utilities": {"a": 3.0, "b": 7.0}, "lockstep": True, "library": "pandas"}
@@ -220,7 +214,7 @@ def test_agents_with_only_declared_choices_displace_no_other(caplog):
     assert "not checked: the limit of runs left too few" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_kink_among_several_numbers_is_named(caplog):
     loaded = load(declared.Complements, [{"x": 250.0, "y": 250.0}] * 2)

@@ -20,7 +20,7 @@ def find(mechanism, inputs, **options):
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("mechanism", "values", "reports", "ratio"),
     [
@@ -39,7 +39,7 @@ def test_reports_and_welfare_agree_with_the_closed_form(mechanism, values, repor
     assert not caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_shorter_steps_settle_best_replies_that_overshoot(caplog):
     (found,) = find(games.Kelly, [8.0, 1.0], tolerance=1e-4, runs=16)
@@ -47,7 +47,7 @@ def test_shorter_steps_settle_best_replies_that_overshoot(caplog):
     assert "not checked: the last search of a, b ended at the limit of 16 runs" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist(caplog):
     found = find(textbook.SecondPrice, [10.0, 9.0], starts=2, runs=20, seed=2)
@@ -60,13 +60,12 @@ def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist(ca
     assert "not checked: the last search of a, b ended at the limit of 20 runs" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_the_named_agents_lie():
     (found,) = find(games.Kelly, [9.0, 1.0], agents=["a"])
     assert found.reports == pytest.approx({"a": 2, "b": 1}, rel=0.01)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_reports_keep_their_sign_unless_asked():
     (kept,) = find(textbook.Facility, [1.0, 4.0], agents=["a"])
     (free,) = find(textbook.Facility, [1.0, 4.0], agents=["a"], any_sign=True)

@@ -35,13 +35,12 @@ def search(mechanism, private, runs=None):
     return vicinal.search_false_inputs(load(mechanism, private), ["a"], runs)[0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_search_finds_demand_reduction():
     found = search(textbook.FallingBids, BIDS)
     assert (found.gain, found.relative_gain, found.input) == (3, 0.5, {"value": [10, 0, 0]})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(3))
 def test_the_search_finds_the_best_number_of_units_in_a_random_auction(seed):
     rng = random.Random(seed)
@@ -63,7 +62,6 @@ def test_a_stated_limit_holds_and_says_what_it_left_out(caplog):
     assert "not checked: the limit of 5 runs left none for a to reorder" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", [str, "ABCD".index])
 def test_the_search_buries_a_rival_in_a_ranking_of_words_or_numbers(name):
     found = search(textbook.Borda, {i: list(map(name, ballot)) for i, ballot in BALLOTS.items()})
@@ -76,7 +74,7 @@ def test_any_exception_from_a_false_input_makes_it_unusable():
     assert not found.pays  # every lie that pays ends in 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("in_thread", [False, True])
 def test_an_endless_trial_is_cut_off_and_unusable(in_thread, monkeypatch, caplog):
     monkeypatch.setattr(input_trials, "MIN_CUT_OFF_SECONDS", 0.2)
@@ -90,7 +88,6 @@ def test_an_endless_trial_is_cut_off_and_unusable(in_thread, monkeypatch, caplog
     assert caplog.text.count("a reports value = -") == 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_lie_with_a_foreign_sign_comes_with_the_best_without(tmp_path, capsys):
     values = {"a": 14.0, "b": 10.0, "c": 6.0}
     scenario = {"topology": {"edges": PATH}, "environment": {"values": values}}
@@ -110,7 +107,6 @@ def test_a_search_without_a_usable_run_logs_that_nothing_was_checked(caplog):
     assert "not checked: no false input was usable" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("mechanism", "private", "reason"),
     [
@@ -127,7 +123,6 @@ def bid_for(room):
     return {i: {"value": value, "room": room} for i, value in zip("abc", (10.0, 7.0, 2.0), strict=True)}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_the_kit_gives_no_verdict_on_a_field_that_may_be_public(caplog):
     with caplog.at_level(logging.WARNING):

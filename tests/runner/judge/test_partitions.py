@@ -42,7 +42,6 @@ def totals(result):
     return [sum(result.allocation[i][0] for i in part.agents) for part in result.components]
 
 
-@pytest.mark.further_cases(core=["clarke"])
 @pytest.mark.parametrize("name", DIVISIBLE)
 def test_a_capacity_that_is_used_twice_fails_run_and_check(name, tmp_path):
     result, failed = play(tmp_path, DIVISIBLE[name])
@@ -51,7 +50,7 @@ def test_a_capacity_that_is_used_twice_fails_run_and_check(name, tmp_path):
     assert failed == ("shared-capacity",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["clarke"])
 @pytest.mark.parametrize("name", DIVISIBLE)
 def test_each_component_uses_its_members_share(name, tmp_path):
     result, failed = play(tmp_path, DIVISIBLE[name], "members")
@@ -59,7 +58,6 @@ def test_each_component_uses_its_members_share(name, tmp_path):
     assert (result.verdict, failed) == ("kept", ())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_each_component_has_its_own_table_of_taxes(tmp_path):
     overrides = scenario({}, "members")
     result = vicinal.run(
@@ -68,7 +66,6 @@ def test_each_component_has_its_own_table_of_taxes(tmp_path):
     assert (result.verdict, check(tmp_path / "run").failed) == ("kept", ())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("limit", "expected"), [(100.0, ()), (50.0, ("shared-capacity",))])
 def test_an_upper_limit_fails_only_if_the_total_demand_exceeds_it(limit, expected, tmp_path):
     result, failed = play(tmp_path, {**SUMMARY, "environment": {"capacities": [limit], "at_most": True}})
@@ -76,7 +73,6 @@ def test_an_upper_limit_fails_only_if_the_total_demand_exceeds_it(limit, expecte
     assert (result.passed, failed) == (not expected, expected)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_check_judges_every_component(tmp_path):
     play(tmp_path, SUMMARY, "members")
     for agent in (AGENTS[0], AGENTS[-1]):
@@ -89,7 +85,6 @@ def test_check_judges_every_component(tmp_path):
         final_reports.write_final_reports(tmp_path / "run", reports)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("capacity", "total"), [(None, 21.0), ("members", 18.0)])
 def test_the_share_of_a_dead_agent_is_reserved_on_request(capacity, total, tmp_path):
     death = {"kind": "crash", "at": 0.0, "agents": ["a03"], "down": "forever"}
@@ -98,7 +93,6 @@ def test_the_share_of_a_dead_agent_is_reserved_on_request(capacity, total, tmp_p
     assert (result.verdict, failed) == ("kept", ())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("capacity", "expected"), [(None, ("shared-capacity",)), ("members", ())])
 def test_an_agent_that_leaves_can_split_the_network(capacity, expected, tmp_path):
     path = {**SUMMARY, "topology": {"generator": "path", "agents": 7}, "recovery": {"capacity": capacity}}
@@ -106,7 +100,7 @@ def test_an_agent_that_leaves_can_split_the_network(capacity, expected, tmp_path
     assert (result.passed, failed) == (not expected, expected)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_item_cannot_go_to_two_components(tmp_path):
     items = {"kind": "items", "capacities": [5, 2], "scores": {i: [0, 1] for i in AGENTS}}
     result, failed = play(
@@ -116,7 +110,6 @@ def test_an_item_cannot_go_to_two_components(tmp_path):
     assert "shared-capacity" in failed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mechanism", [{"name": "maxmin"}, {"name": "trading-post", "rho": 0.0}])
 def test_a_link_serves_only_the_component_of_its_holder(mechanism, tmp_path):
     links = {"kind": "bandwidth", "links": {"x": 21.0}, "hosted": True, "needs": {i: ["x"] for i in AGENTS}}
@@ -129,7 +122,6 @@ def test_a_link_serves_only_the_component_of_its_holder(mechanism, tmp_path):
     assert "shared-capacity" in check(tmp_path / "run").failed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_agent_resumes_from_a_snapshot_with_its_members_share():
     loaded = scenario_from_arguments(scenario(GOODS, "members"))
     network = Network(loaded.parts("run"), protocol_of, faults={"event": [SPLIT]}, snapshot_every=1)

@@ -80,7 +80,6 @@ def test_asynchronous_play_ends_at_the_nash_message(name, weather):
     ticks(mechanism, nash, 1e-6, weather, seed=1)  # raises unless play converges
 
 
-@pytest.mark.further_cases(core=["private"])
 @pytest.mark.parametrize("name", CASES)
 def test_without_delay_and_loss_a_tick_is_a_round(name):
     mechanism, nash = CASES[name]()

@@ -189,7 +189,6 @@ def test_hessian_of_the_own_utility_is_negative_definite(mechanism):
         assert np.linalg.eigvalsh(game.hessian(mechanism, m, i, game.message(mechanism, m, i))).max() < -1e-4
 
 
-@pytest.mark.further_cases(core=["plain-quadratic"])
 @pytest.mark.parametrize("shape", ["quadratic", "log cosh"])
 @pytest.mark.parametrize("kind", VARIANTS)
 def test_nash_message_is_a_fixed_point_and_gives_the_optimum_and_balanced_taxes(kind, shape):
@@ -211,7 +210,7 @@ def test_nash_message_is_a_fixed_point_and_gives_the_optimum_and_balanced_taxes(
         assert abs(math.fsum(tax)) <= 1e-12 * scale
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", VARIANTS)
 def test_nobody_gains_by_deviating_from_the_nash_message(kind):
     tree = Tree(TREES["random"])
@@ -349,7 +348,7 @@ def test_weighted_rows_of_the_jacobian_are_the_stated_expressions(kind, name):
     np.testing.assert_allclose(rows[n:], 1 / kappa, rtol=1e-12)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", VARIANTS)
 def test_no_step_stretches_the_weighted_norm_beyond_the_certified_factor(kind):
     tree = Tree(TREES["random"])
@@ -458,7 +457,7 @@ def test_knowing_eta_only_anchored_contracts():
 # Rounds of play -----------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("n", "r1", "r2", "r4"), [(31, 1765, 620, 103), (127, 4350, 1560, 109)])
 def test_plain_takes_the_tabled_rounds(n, r1, r2, r4):
     tree, v = Tree(binary_tree(n)), thesis(n, 0)
@@ -470,7 +469,7 @@ def test_plain_takes_the_tabled_rounds(n, r1, r2, r4):
     assert [5 * math.ceil(taken[0] / 5), 5 * math.ceil(taken[1] / 5), taken[2]] == [r1, r2, r4]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_weighted_takes_the_tabled_rounds_on_a_tree_of_1023():
     mechanism = make("weighted", Tree(binary_tree(1023)), thesis(1023, 0))
     assert max(limit(mechanism, i, 1 / mechanism.v.curvature[0][i]) for i in range(1023)) == pytest.approx(
@@ -479,7 +478,7 @@ def test_weighted_takes_the_tabled_rounds_on_a_tree_of_1023():
     assert relative_rounds(mechanism) == 27
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("graph", "rounds"),
     [(nx.star_graph(1022), 11), (breadth_first_tree(nx.grid_2d_graph(31, 31)), 61)],
@@ -587,7 +586,6 @@ def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
         assert 0.9 * low <= relative_rounds(mechanism) <= 1.1 * high
 
 
-@pytest.mark.further_cases(core=["0-anchored private"])
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 @pytest.mark.parametrize("seed", range(3))
 def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
@@ -599,7 +597,7 @@ def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
     assert relative_rounds(mechanism) <= 110
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", ["plain", "weighted"])
 def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
     """Test that repeated best responses with log-cosh utilities come within 1e-6 of the optimum in 130

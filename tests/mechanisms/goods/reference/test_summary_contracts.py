@@ -259,7 +259,7 @@ def conformance_arguments(graph, v, kind):
     }
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("name", "utilities"), [("random", "quadratic"), ("grid", "bent")])
 @pytest.mark.parametrize("kind", VARIANTS)
 def test_every_variant_passes_all_checks(kind, name, utilities):
@@ -269,7 +269,7 @@ def test_every_variant_passes_all_checks(kind, name, utilities):
     ).raise_if_broken()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 def test_two_non_separable_goods_pass_all_checks(kind):
     graph = GRAPHS["path"]

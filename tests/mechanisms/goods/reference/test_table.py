@@ -132,7 +132,7 @@ def test_nobody_gains_by_deviating_from_the_nash_message(case):
 # Errata --------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_e1_exponent_one_is_wrong_where_the_echo_is_longer(kind):
     mechanism, nash, x, _ = instance(kind, "directed", 1)
@@ -415,7 +415,7 @@ def test_public_goods_take_the_tabled_rounds(graph, memory, median):
 
 # Of the five reference seeds, test only the one with the median round count. Running all five would take over
 # 15 seconds.
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("graph", "memory", "median"), [("tree", 1, 10269), ("er", 1, 3650), ("er", "exponential", 5481)]
 )
@@ -424,7 +424,7 @@ def test_private_goods_take_the_tabled_rounds(graph, memory, median):
     assert game.rounds(mechanism, nash, tolerance, 20_000, memory) == median
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_under_fictitious_play_the_error_decreases(kind):
     mechanism, nash, _ = table_instance(kind, "er", 0)

@@ -53,7 +53,7 @@ def test_scenarios_draw_the_instances_of_the_table(mechanism, graph, seed):
     assert loaded.contract().get("capacities", [0.0]) == [0.0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("graph", "dynamics", "memory"),
     [("er", "cournot", 1), ("er", "exponential", "exponential"), ("tree", "cournot", 1)],
@@ -66,7 +66,7 @@ def test_public_runs_take_the_rounds_of_the_independent_program(graph, dynamics,
     assert curve.nash_norm1 == pytest.approx(sum(np.abs(part).sum() for part in nash), rel=1e-12)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_distances_are_those_of_the_independent_program_in_every_round(kind):
     case = GoodsCase(f"{kind}-goods", "er", "cournot", 1)
@@ -84,7 +84,6 @@ def test_distances_are_those_of_the_independent_program_in_every_round(kind):
     assert (curve.reached, curve.played) == (None, 40)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_run_ends_in_the_first_round_within_the_tolerance():
     curve = run_case(SMALL)
     assert curve.reached == curve.played == curve.rounds[-1]

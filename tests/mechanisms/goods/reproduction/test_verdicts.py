@@ -41,7 +41,6 @@ def changed(before, after) -> set[tuple[str, str]]:
     return {key for key in before if before[key].verdict != after[key].verdict}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_published_data_matches_every_claim_but_the_known_difference():
     lines = lines_of(samples.curves())
     assert len(lines) == 33
