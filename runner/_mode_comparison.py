@@ -135,9 +135,9 @@ def _run_mode(loaded: LoadedScenario, options: Mapping[str, Any]) -> _ModeRun:
     from vicinal.runner import api
 
     run = _ModeRun()
-    options = {**options, "_traces": run}
+    options = {**options, "_traces": run.traces}
     try:
-        run.result = api.run(loaded, warn=run.notices.append.traces, **options)
+        run.result = api.run(loaded, warn=run.notices.append, **options)
     except RunFailed as error:
         run.error = error
     return run

@@ -52,7 +52,7 @@ def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
 
 @pytest.mark.further_cases(core=["flow-counters"])
 @pytest.mark.parametrize("rule", ["counters", "windows"])
-@pytest.mark.parametrize("primitive", GOSSIP_AVERAGES)
+@pytest.mark.parametrize("primitive", SCALAR_AVERAGES)
 def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
     result = solve(tmp_path / "run", [1e6 * k for k in range(8)], primitive, [f"stopping.rule={rule}"])
     assert all(abs(x - 3.5e6) <= 1e-6 for (x,) in result.values.values())
