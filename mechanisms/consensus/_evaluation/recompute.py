@@ -10,10 +10,7 @@ import networkx as nx
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.consensus._protocol.schema import typed_inputs, typed_results, typed_rules
 from vicinal.node.consensus._gossip.accuracy import COORDINATES_PER_BLOCK
-from vicinal.node.consensus._primitives.catalogue import (
-    EXACT_ALGORITHMS,
-    SCALAR_AVERAGES,
-)
+from vicinal.node.consensus._primitives.catalogue import EXACT_ALGORITHMS, SCALAR_AVERAGES
 from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus.trimmed import drop_extreme_values
 

@@ -10,9 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from vicinal.interface.footprint import Footprint
-from vicinal.node.consensus._primitives.catalogue import (
-    RELAYING_ALGORITHMS,
-)
+from vicinal.node.consensus._primitives.catalogue import RELAYING_ALGORITHMS
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:

@@ -8,9 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import AMOUNT_UNITS, MONEY_UNITS, CaseSampler
 from vicinal.mechanisms.testing.unit_invariance import Case
-from vicinal.node.consensus._primitives.catalogue import (
-    GOSSIP_AVERAGES,
-)
+from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -7,10 +7,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus._primitives.catalogue import (
-    AVERAGING_ALGORITHMS,
-    FINITE_ALGORITHMS,
-)
+from vicinal.node.consensus._primitives.catalogue import AVERAGING_ALGORITHMS, FINITE_ALGORITHMS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -22,13 +22,8 @@ from vicinal.node.consensus._gossip.accuracy import (
     point_range,
 )
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS, EdgeSchedule, uniform_from_key
-from vicinal.node.consensus._gossip.mixers import (
-    array_validator,
-)
-from vicinal.node.consensus._primitives.catalogue import (
-    GOSSIP_AVERAGES,
-    SCALAR_AVERAGES,
-)
+from vicinal.node.consensus._gossip.mixers import array_validator
+from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES, SCALAR_AVERAGES
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:

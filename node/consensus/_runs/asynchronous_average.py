@@ -18,9 +18,7 @@ from vicinal.node.consensus._gossip.accuracy import (
 )
 from vicinal.node.consensus._gossip.edge_schedule import EdgeSchedule
 from vicinal.node.consensus._gossip.mixers import array_validator
-from vicinal.node.consensus._primitives.catalogue import (
-    GOSSIP_AVERAGES,
-)
+from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES
 from vicinal.node.consensus._primitives.result import ConsensusAgentResult, graph_size_measurements
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say, shapes

@@ -7,11 +7,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.consensus._primitives.catalogue import (
-    FINITE_ALGORITHMS,
-    PRIMITIVES,
-    SCALAR_AVERAGES,
-)
+from vicinal.node.consensus._primitives.catalogue import FINITE_ALGORITHMS, PRIMITIVES, SCALAR_AVERAGES
 from vicinal.node.consensus._primitives.declaration import ScalarOptions
 from vicinal.node.consensus._primitives.finite import with_measurements
 from vicinal.node.consensus._primitives.result import (

@@ -17,10 +17,7 @@ from tests.node.instances import hears, random_graph
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.broker import codec
 from vicinal.node.consensus._analysis.reference_results import ConsensusProblem
-from vicinal.node.consensus._primitives.catalogue import (
-    ASYNCHRONOUS_ALGORITHMS,
-    PRIMITIVES,
-)
+from vicinal.node.consensus._primitives.catalogue import ASYNCHRONOUS_ALGORITHMS, PRIMITIVES
 from vicinal.node.consensus._primitives.finite import measure_extremum, with_measurements
 from vicinal.node.consensus._runs.asynchronous_run import run_asynchronous_consensus
 from vicinal.node.consensus._runs.synchronous_run import run_consensus
