@@ -25,7 +25,7 @@ MAX_PURE_CANDIDATES = 1_000_000
 # one by one. At either, a step along the path takes up to about a second. Two players with 12 types and 12
 # actions just fit.
 MAX_STEP_OPERATIONS = 40_000_000
-MAX_ACTION_PROFILES = 10_000
+MAX_ACTION_PROFILES = 2_500
 
 
 @dataclass(frozen=True, slots=True)
