@@ -138,6 +138,12 @@ async def test_every_way_to_processes_refuses_code_that_reaches_all_inputs(scrip
     assert vicinal.run(loaded, lockstep=True, plot=False).values["a"] == 2
 
 
+def test_a_protocol_may_be_a_method_or_a_callable_object(script):
+    solver = script("class Solver:\n    def __call__(self, config): yield Say(); return 3").Solver()
+    for protocol in (solver, solver.__call__):
+        assert vicinal.run(PAIR, protocol=protocol, lockstep=True, plot=False).values["a"] == 3
+
+
 def test_a_closure_is_kept_only_as_long_as_its_scenario(script):
     main = script(MIX.format(3))
     loaded = scenario_from_arguments(PAIR, protocol=partial(main.mix))
