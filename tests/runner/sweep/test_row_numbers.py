@@ -2,11 +2,13 @@
 
 import numpy as np
 import pytest
+from matplotlib.figure import Figure
 from scipy import stats
 
 from tests.runner.judge.altered_runs import build_scenario
+from vicinal.runner._sweep.figure import draw_metric_panels
 from vicinal.runner._sweep.measurement import measure_scenario
-from vicinal.runner._sweep.statistics import estimate_mean, summarise_by_parameters
+from vicinal.runner._sweep.statistics import MeanEstimate, estimate_mean, summarise_by_parameters
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
@@ -65,3 +67,31 @@ def test_the_bootstrap_of_zeros_and_ones_has_binomial_quantiles():
     assert (300 * estimate.low, 300 * estimate.high) == pytest.approx(
         stats.binom.interval(0.95, 300, 0.3), abs=1.01
     )
+
+
+def test_the_figure_has_each_mean_with_its_interval_and_marks_failed_runs():
+    metric = "rounds_to_tolerance"
+    cells = [
+        ("ring", 1, MeanEstimate(3, 5.0, 1.0, 4.0, 8.0), 0, 0),
+        ("ring", 2, MeanEstimate(0), 3, 0),
+        ("star", 1, MeanEstimate(1, 7.0), 0, 2),
+        ("star", 2, MeanEstimate(3, 2.0, 1.0, -1.0, 3.0), 0, 0),
+    ]
+    summary = [
+        {
+            "parameters": {"graph": graph, "step": step},
+            "runs": 3,
+            "failed": failed,
+            "broken": broken,
+            "metrics": {metric: estimate},
+        }
+        for graph, step, estimate, failed, broken in cells
+    ]
+    figure = Figure()
+    draw_metric_panels(figure, "sweep", summary, ["graph", "step"], [metric], "student")
+    (axes,) = figure.axes
+    assert [means.get_xydata().tolist() for means, _, _ in axes.containers] == [[[0, 5], [1, 7]], [[1, 2]]]
+    intervals = [[bar[:, 1].tolist() for bar in bars.get_segments()] for _, _, (bars,) in axes.containers]
+    assert intervals == [[[4, 8], [7, 7]], [[-1, 3]]]
+    assert [list(line.get_xdata()) for line in axes.lines if line.get_marker() == "x"] == [[1], [0]]
+    assert "1 to 3 seeds" in figure.get_suptitle()

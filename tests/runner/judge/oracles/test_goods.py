@@ -1,5 +1,6 @@
 """The numbers of private and public goods, from the closed form for quadratic utilities."""
 
+from dataclasses import replace
 from functools import cache
 
 import numpy as np
@@ -14,6 +15,7 @@ from tests.runner.judge.oracles.comparing import (
     by_agent,
     each_seed,
 )
+from vicinal.runner._judge.components import MembershipLog
 
 # An amount x is worth THETA x^2 + SIGMA x. Each row is a component. The last agent sells.
 THETA = np.array([[-1.5, -1.0, -0.8, -1.2], [-0.7, -1.1, -1.4, -0.9]])
@@ -105,3 +107,12 @@ def test_the_error_of_a_vcg_tax(error):
     result = run.add("a3", "tax", error).add("a1", "tax", -error / 2).judge()
     assert_numbers(result, payment_error_agent="a3", payment_agents=4)
     assert_check_numbers(result, {"vcg-payoffs": 0.5 / result.payment_scale})
+
+
+def test_an_agent_that_died_before_its_report_counts_for_the_optimum_but_not_for_the_welfare():
+    run = play_goods("summary")
+    reports = {agent: report for agent, report in run.reports.items() if agent != "a1"}
+    result = replace(run, reports=reports, roll=MembershipLog(died={"a1": 9.0})).judge()
+    best = np.array(list(map(share_efficiently, THETA, SIGMA)))
+    welfare = (THETA * best**2 + SIGMA * best).ravel()[1:].sum()
+    assert_numbers(result, welfare=welfare, optimal_welfare=welfare, allocation_error=0.0)

@@ -176,3 +176,22 @@ def test_recorded_flows_must_fit_in_every_round_and_balance_in_the_last(name, ro
 def test_a_payoff_below_or_above_the_best_response_fails(play_run, sign):
     check = play_run().add("a3", "tax", sign).verify()["best-deviation"]
     assert (check.number > check.tolerance, check.flaw is not None) == (sign > 0, sign < 0)
+
+
+@pytest.mark.parametrize(
+    ("name", "row", "error", "failed"),
+    [
+        ("allocation", 0, 0.1, set()),
+        ("allocation", 1, -0.1, {"feasibility"}),
+        ("tax", 1, 1.0, set()),
+        ("tax", 2, -1.0, {"taxes"}),
+        ("tax", 2, 99.0, {"taxes", "individual-rationality"}),
+    ],
+)
+def test_recorded_goods_must_fit_once_all_have_converged_and_balance_in_the_end(name, row, error, failed):
+    run = play_goods("private-goods")
+    series = {field: np.tile(run.read(field, AGENTS), (3, 1)) for field in ("allocation", "tax")}
+    series["residual"] = [[0.0, 1.0, 0.0, 0.0], [0.0] * 4, [0.0] * 4]
+    series[name][row, 2] += error
+    checks = run.verify(build_record(AGENTS, [5, 6, 7], series))
+    assert {name for name, check in checks.items() if check.verdict == "fail"} == failed
