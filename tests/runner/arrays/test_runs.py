@@ -131,10 +131,12 @@ def test_a_returned_array_must_be_finite():
 
 def test_without_the_key_large_arrays_become_lists_with_a_notice():
     private = {"a": np.zeros(100_001, bool), "b": {"array_file": "b.npy"}}
-    result = run("arrays:echo", private=private, keep_arrays=False)
+    warned = []
+    result = run("arrays:echo", private=private, keep_arrays=False, warn=warned.append)
+    assert sorted(warned) == sorted(result.notices)
     assert result.values["a"]["private"] == [False] * 100_001
     assert result.values["b"]["private"] == private["b"]
-    assert ["keep_arrays" in notice for notice in result.notices] == [True, True]
+    assert ["keep_arrays" in notice for notice in result.notices] == [True] * 3  # file, input and result
 
 
 def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, monkeypatch):

@@ -1,0 +1,33 @@
+"""The notice that a run would be faster with ``mechanism.keep_arrays``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+# Lists of this many numbers cost about a second in a run.
+NOTICE_ABOVE_NUMBERS = 100_000
+
+
+def describe_long_results(values: Mapping[str, object]) -> list[str]:
+    """Return a notice if the agents returned long lists of numbers. Many short values give none."""
+    counts = map(_count_numbers, values.values())
+    total = sum(count for count in counts if count > MAX_RECORDED_ENTRIES)
+    notice = (
+        f"the {total:,} returned numbers were stored as lists, which is slow; "
+        "return NumPy arrays, with mechanism.keep_arrays = true"
+    )
+    return [notice] if total > NOTICE_ABOVE_NUMBERS else []
+
+
+def _count_numbers(value: object) -> int:
+    """Count the numbers in those lists of JSON data that hold nothing else."""
+    if isinstance(value, dict):
+        return sum(map(_count_numbers, value.values()))
+    if not isinstance(value, list):
+        return 0
+    return len(value) if set(map(type, value)) <= {bool, int, float} else sum(map(_count_numbers, value))
