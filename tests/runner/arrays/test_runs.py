@@ -124,6 +124,14 @@ def test_an_argument_that_cannot_be_kept_is_named(array):
         run("arrays:echo", private={"a": 0, "b": {"x": [0, array]}})
 
 
+def test_one_file_can_hold_the_inputs_of_all_agents_but_one_array_cannot(tmp_path):
+    np.savez_compressed("all.npz", a=np.zeros(2), b=np.arange(3))
+    result = run("arrays:echo", private={"array_file": tmp_path / "all.npz"})
+    assert result.values["b"]["private"].tolist() == [0, 1, 2]
+    with pytest.raises(ScenarioError, match=r"got one array.*per agent"):
+        run("arrays:echo", private=np.eye(2))
+
+
 def test_a_returned_array_must_be_finite():
     with pytest.raises(RunFailed, match=r"return value of echo.*NaN or infinity"):
         run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
