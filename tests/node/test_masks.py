@@ -49,7 +49,6 @@ def ones(count):
     return [TreeAggregation([np.ones(1)])] * count
 
 
-@pytest.mark.extended("tries many random examples")
 @settings(max_examples=30, deadline=None)
 @given(st.lists(st.tuples(EXACT, EXACT, EXACT), min_size=3, max_size=5))
 def test_totals_are_correctly_rounded_and_no_carry_crosses_a_slot(terms):

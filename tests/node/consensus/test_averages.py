@@ -54,7 +54,7 @@ def test_ratio_keeps_every_agents_mass_after_every_step(graph, loss, delay, twic
         check_mass(net, x)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 @pytest.mark.parametrize("seed", range(3))
 def test_loss_delay_order_and_duplicates_do_not_change_the_mean(primitive, seed):
@@ -68,7 +68,7 @@ def test_loss_delay_order_and_duplicates_do_not_change_the_mean(primitive, seed)
     assert worst(net, x) < 1e-12
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 @pytest.mark.parametrize("crashed", [1, 5, 15])
 @pytest.mark.parametrize("memory", ["none", "old", "fresh"])
@@ -94,7 +94,7 @@ def test_restarts_without_and_with_old_snapshots_leave_the_mean_as_it_was(primit
     assert worst(net, x) < 1e-9
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_two_neighbours_that_crash_together_twice_leave_the_mean_as_it_was():
     hears = network("er")
     x = inputs(hears, 4)
@@ -111,7 +111,7 @@ def test_two_neighbours_that_crash_together_twice_leave_the_mean_as_it_was():
         assert worst(net, x) < 1e-11
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_resetting_the_receivers_sums_would_be_detected():
     """Test that ratio consensus gives a wrong mean if an agent restarts with only part of its state. This
     shows that the other tests can fail.
@@ -132,7 +132,7 @@ def test_resetting_the_receivers_sums_would_be_detected():
     assert worst(net, x) > 1e-4
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 def test_permanently_lost_neighbour_is_unwound_and_the_rest_find_their_mean(primitive):
     hears = network("er")
@@ -170,7 +170,7 @@ def test_late_link_starts_from_zero_and_uses_direct_messages():
     assert worst(net, x) < 1e-12
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_ratio_gives_the_sum_where_one_agent_has_all_the_weight():
     hears = network("er")
     x = inputs(hears, 6)

@@ -125,7 +125,6 @@ def stopping(graph, scripts, slack=0):
     return k, trees[min(graph)].depth + slack
 
 
-@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, slack=st.sampled_from([0, 0, 2]))
 def test_all_stop_together_two_tree_depths_after_convergence(data, graph, slack):

@@ -69,7 +69,7 @@ def test_the_tree_is_the_breadth_first_tree_of_the_smallest_id(graph):
         assert r.height == max((found[j].height + 1 for j in r.children), default=0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_smallest_id_anywhere_on_two_hundred_graphs():
     for seed in range(200):
         rng = random.Random(seed)
@@ -96,7 +96,7 @@ def test_tree_sum_refuses_what_it_could_not_add(value):
         next(tree_sum("a", (1.0, value)))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(3))
 def test_exact_primitives_are_bit_identical_to_lockstep_under_loss(seed):
     parts = parts_of(small_graph(seed))
@@ -134,7 +134,6 @@ def test_set_flooding_ends_in_d_rounds_and_sends_a_value_at_most_twice_per_link(
         assert any(len(got) < len(x) for got in lockstep.run(short, hears(graph)).results.values())
 
 
-@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(4))
 def test_asynchronous_set_flooding_survives_message_and_state_loss_and_stops(seed):
     graph = random_graph(9, seed, directed=False)

@@ -41,7 +41,6 @@ def bits(values):
 # Flooding ----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, spare=st.integers(0, 4), width=st.integers(1, 3))
 def test_flooding_gives_everybody_the_extremum_in_the_given_rounds(data, graph, spare, width):
@@ -160,7 +159,6 @@ def test_all_stop_in_the_round_that_the_definition_gives(data, graph, factor):
     assert verdict == k
 
 
-@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_nobody_stops_before_everybody_has_converged(data, graph, factor):
@@ -360,7 +358,6 @@ def test_play_with_counters_repeats_its_message_from_every_snapshot(played):
     check_first_say(factories, log)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_play_with_counters_ends_the_same_if_it_was_killed(played):
     """An agent that resumes from a snapshot gets the same result as an uninterrupted agent."""
     check_resumed_run(*played)

@@ -52,7 +52,7 @@ def assert_mean(result, values=VALUES, weights=None):
     assert result.passed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     "keys",
     [
@@ -97,7 +97,6 @@ def test_an_unreachable_tolerance_stalls(average):
     assert "rounding" in average(primitive="metropolis", overrides={"stopping.tolerance": 1e-30}).stalled
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_acceleration_needs_no_eigenvalue(average):
     values = np.arange(24.0)
     result = average(nx.path_graph(24), values, primitive="metropolis", accelerate=True)
@@ -105,7 +104,6 @@ def test_acceleration_needs_no_eigenvalue(average):
     assert result.primitive_rounds < np.log(1e-6) / np.log(result.second_eigenvalue) / 6
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("graph", "primitive"),
     [
@@ -161,7 +159,6 @@ def test_a_cut_edge_does_not_hold_up_a_ring(average, primitive, events, values):
     assert result.seconds < 8
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_partition_is_waited_for(average):
     overrides = {**ASYNCHRONOUS, "faults.event": [cut(0.15, 2, "01", "10", "23", "32")]}
     result = average(mode="virtual", overrides=overrides)
@@ -169,7 +166,7 @@ def test_a_partition_is_waited_for(average):
     assert result.seconds > 2
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_long_vectors_are_recorded_by_their_norm(average):
     values = np.random.default_rng(1).random((2, 100_000))
     result = average(nx.path_graph(2), values, mode="virtual")
@@ -178,7 +175,7 @@ def test_long_vectors_are_recorded_by_their_norm(average):
     assert result.quantities[0].values["0"] == pytest.approx([np.linalg.norm(values.mean(axis=0))])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_gradient_tracking_equals_the_central_fit(monkeypatch, tmp_path):
     folder = Path(__file__).parents[3] / "docs/examples/tracking"
     monkeypatch.syspath_prepend(folder)

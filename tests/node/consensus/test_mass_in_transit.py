@@ -6,7 +6,6 @@ from benchmarks.gossip_stopping import RIGHT, run_trial
 from vicinal import run
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 def test_two_agents_on_a_slow_lossy_link_reach_the_mean(tmp_path, rule):
     scenario = {
@@ -23,7 +22,6 @@ def test_two_agents_on_a_slow_lossy_link_reach_the_mean(tmp_path, rule):
 
 
 # A rule that compares only the current estimates stops too early on these seeds: for ratio, then for flow.
-@pytest.mark.further_cases(core=["1369"])
 @pytest.mark.parametrize("seed", [49, 131, 154, 223, 1369, 1888, 2242, 3481])
 def test_random_faults_give_the_mean(seed):
     assert run_trial(seed).verdict == RIGHT

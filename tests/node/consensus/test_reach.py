@@ -24,7 +24,6 @@ def graph_of(n, seed, directed):
     return nx.relabel_nodes(graph, {k: f"n{k:02}" for k in graph})
 
 
-@pytest.mark.extended("tries many random examples")
 @given(n=st.integers(2, 14), seed=st.integers(0, 1000), off=st.integers(-3, 3), directed=st.booleans())
 def test_given_diameter_is_accepted_only_if_it_bounds_all_distances(n, seed, off, directed):
     graph = graph_of(n, seed, directed)

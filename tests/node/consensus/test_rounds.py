@@ -56,7 +56,7 @@ def test_median_rounds_without_loss_match_the_spec_exactly(primitive, graph, per
     assert abs(statistics.median(found) - expected) <= 0.5, found
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("primitive", "graph", "percent", "expected"),
     cells(
@@ -71,7 +71,7 @@ def test_metropolis_rounds_match_the_spec_exactly(primitive, graph, percent, exp
     assert abs(statistics.median(found) - expected) <= 0.5, found
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["minimum-tree-30"])
 @pytest.mark.parametrize(
     ("primitive", "graph", "percent", "expected"), cells(lossless=False, primitives=BY_NUMPY, within=1600)
 )

@@ -80,7 +80,7 @@ def test_bundled_scenarios_give_the_right_result_in_the_pinned_rounds(name):
     assert (first.diameter, ended.rounds, first.rounds, converged) == PINNED[name]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("name", "primitive", "graph"),
     [
@@ -108,7 +108,7 @@ def test_exact_primitives_take_the_specified_rounds():
     assert 3 * height <= rounds <= 3 * height + 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_run_reports_the_round_when_all_estimates_were_correct(tmp_path):
     result = run("consensus-ratio-er-31", virtual=True, plot=False, out=tmp_path / "run")
     assert result.rounds_to_tolerance == PINNED["consensus-ratio-er-31"][3]

@@ -49,7 +49,6 @@ def at(script, k):
     return script[min(k, len(script) - 1)]
 
 
-@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph, factor):
@@ -125,7 +124,7 @@ def stopped(primitive, rule, x, neighbours, d, local):
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("rule", ["windows", "counters"])
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 def test_asynchronous_runs_stop_in_the_same_pulse_within_the_tolerance(rule, primitive):

@@ -175,12 +175,11 @@ def strongly_connected(n):
             yield named(graph)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_flooding_the_largest_eccentricity_is_enough_on_undirected_graphs():
     assert all(exact_by_maximum(random_graph(n, seed, directed=False)) for n in SIZES for seed in range(6))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
     """Test that agents can find the diameter of a directed graph by flooding their eccentricities. Each stops
     after round 2M + 2, where M is the largest eccentricity that it knows.
@@ -196,7 +195,7 @@ def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
     assert all(exact_by_maximum(random_graph(n, seed, directed=True)) for n in SIZES for seed in range(20))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("n", [4])
 def test_flooding_the_largest_eccentricity_is_enough_on_every_directed_graph_of_four(n):
     graphs = list(strongly_connected(n))

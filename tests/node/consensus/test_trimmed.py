@@ -45,7 +45,6 @@ def run_with_byzantine_agents(graph, x, f, liars, rounds, seed):
     return history
 
 
-@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(6))
 def test_honest_agents_agree_within_their_range_despite_f_byzantine_agents(seed):
     graph, f = named(nx.circulant_graph(14, [1, 2, 3, 4, 5])), 2
@@ -158,7 +157,6 @@ def two_communities(n, r, seed):
     return graph
 
 
-@pytest.mark.further_cases(core=["3-20"])
 @pytest.mark.parametrize("n", [20, 24, 30, 40, 60])
 @pytest.mark.parametrize("r", [3, 5])
 def test_a_cut_between_two_communities_is_found(n, r):

@@ -48,7 +48,6 @@ def lossy(loss, duplicates=0.2):
     return fate
 
 
-@pytest.mark.further_cases(core=["path-mix"])
 @pytest.mark.parametrize("make", [mix, whisper])
 @pytest.mark.parametrize("edges", [PATH, RING, CYCLE], ids=["path", "ring", "directed"])
 def test_results_equal_lockstep_bit_for_bit_under_any_delay(virtual_network, edges, make):
@@ -58,7 +57,6 @@ def test_results_equal_lockstep_bit_for_bit_under_any_delay(virtual_network, edg
         net.assert_equals_lockstep()
 
 
-@pytest.mark.extended("tries many random examples")
 @given(seed=st.integers(0, 2**32), loss=st.floats(0.0, 0.6), edges=st.sampled_from([PATH, RING, CYCLE]))
 @settings(max_examples=25, deadline=None, derandomize=True)
 def test_results_equal_lockstep_bit_for_bit_under_loss_duplication_and_reordering(seed, loss, edges):

@@ -84,7 +84,6 @@ def assert_equals_lockstep_of_what_is_left(net, make=long):
 # Continuing without a neighbour
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(3))
 def test_the_others_go_on_without_one_that_died(seed):
     net = network(seed=seed)
@@ -107,7 +106,6 @@ def test_agents_configured_to_wait_keep_waiting_for_a_lost_neighbour():
     assert net.agents["b"].waiting_for() == ("c",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_others_go_on_at_once_without_one_that_leaves_even_if_they_would_wait():
     net = Network(parts_of(RING, contract=SET, private=VALUES), long)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -120,7 +118,6 @@ def test_the_others_go_on_at_once_without_one_that_leaves_even_if_they_would_wai
     assert net.agents["b"].neighbours.absent == {"c": "has left permanently"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_partitioned_graph_ends_with_a_result_per_component():
     path = RING[:-1]
     net = network(path)
@@ -140,7 +137,6 @@ def test_isolated_agent_ends_with_its_own_value():
     assert net.agents["a"].result.value == (0.1,)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_agent_that_returns_after_being_given_up_is_readmitted():
     net = network(seed=1)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -154,7 +150,6 @@ def test_agent_that_returns_after_being_given_up_is_readmitted():
     assert_equals_lockstep_of_what_is_left(net)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_agent_that_was_only_slow_is_taken_back_by_all_its_neighbours():
     net = network(seed=2)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -165,7 +160,7 @@ def test_an_agent_that_was_only_slow_is_taken_back_by_all_its_neighbours():
     assert_equals_lockstep_of_what_is_left(net)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_partition_gives_two_components_that_merge_again():
     cut = {"event": [{"kind": "partition", "at": 1.0, "groups": [["a", "b", "c"]], "lasts": 4 * GRACE}]}
     net = network(seed=3, faults=cut, make=slowly)
@@ -182,7 +177,6 @@ def slowly(part, resume=None):
     return (yield from protocol_of(part))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_link_on_which_nothing_passes_in_one_direction_is_not_used_in_either():
     dead = {"link": [{"links": [["a", "b"]], "loss": 1.0}], "until": 1e6}
     net = network(seed=4, faults=dead)
@@ -192,7 +186,6 @@ def test_a_link_on_which_nothing_passes_in_one_direction_is_not_used_in_either()
     assert_equals_lockstep_of_what_is_left(net)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_broker_outage_longer_than_the_grace_period_evicts_nobody():
     net = network(seed=5)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -205,7 +198,7 @@ def test_broker_outage_longer_than_the_grace_period_evicts_nobody():
 # Tests of agents that join after the others have started
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_when_it_does():
     late = {"event": [{"kind": "join", "at": 2 * GRACE, "agents": ["c"]}]}
     net = network(faults=late, make=slowly)
@@ -218,7 +211,6 @@ def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_whe
     assert_equals_lockstep_of_what_is_left(net, slowly)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_agents_that_would_wait_wait_for_one_that_joins_late():
     late = {"event": [{"kind": "join", "at": 20.0, "agents": ["c"]}]}
     net = Network(parts_of(RING, contract=SET, private=VALUES), long, faults=late)
@@ -228,7 +220,6 @@ def test_agents_that_would_wait_wait_for_one_that_joins_late():
     net.assert_equals_lockstep()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_agent_that_joins_after_the_end_triggers_a_recomputation():
     late = {"event": [{"kind": "join", "at": 10 * GRACE, "agents": ["c"]}]}
     net = network(faults=late)
@@ -242,7 +233,6 @@ def test_agent_that_joins_after_the_end_triggers_a_recomputation():
 # Tests of losing a neighbour in asynchronous mode
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(2))
 def test_asynchronous_run_restarts_without_a_dead_agent(seed):
     net = network(contract=RATIO, seed=seed, make=protocol_of, synchrony="free", tick=0.05)
@@ -280,7 +270,7 @@ def test_loss_tolerant_protocol_is_notified_and_keeps_its_epoch(kill):
     assert all(abs(agent.result.estimate - mean) <= 1e-9 for agent in net.agents.values())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_slow_agent_rejoins_a_loss_tolerant_protocol_in_a_new_epoch():
     net = network(make=plain_averaging, synchrony="free", tick=0.05)
     net.run_until(lambda: net.agents["a"].round > 30)
@@ -458,7 +448,7 @@ def test_neighbour_state_is_ordered_and_small():
     assert known.current_config is part
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(6))
 def test_random_faults_end_with_the_lockstep_result_of_the_remaining_agents(seed):
     rng = random.Random(seed)

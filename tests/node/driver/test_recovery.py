@@ -74,7 +74,7 @@ def lossy(loss):
     return fate
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["path-whisper"])
 @pytest.mark.parametrize("protocol", [mix, whisper, stopping, nested])
 @pytest.mark.parametrize("edges", [PATH, CYCLE], ids=["path", "directed"])
 def test_a_killed_agent_comes_back_and_nothing_changes(virtual_network, edges, protocol):
@@ -195,7 +195,6 @@ def test_next_incarnation_appends_where_the_last_one_ended(tmp_path):
     assert disk(tmp_path).load()[1].log == [*HEARD, (b"more",)]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_log_cut_anywhere_gives_back_its_whole_entries(tmp_path):
     fill(tmp_path)
     path = tmp_path / "agent" / "log"

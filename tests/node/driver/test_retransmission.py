@@ -98,7 +98,7 @@ def ticks(wire, until, step=0.001):
     return times
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_slow_round_is_not_treated_as_message_loss():
     wire = Wire()
     wire.start()

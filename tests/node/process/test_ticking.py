@@ -72,7 +72,6 @@ async def tick_for(agents, seconds):
             await tick_agents_forever(agents, agents[0].loop.time)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_thousand_agents_tick_at_their_own_periods_cheaply(loop):
     agents = [Ticker(0.2 + 0.001 * (k % 100), loop, seed=k) for k in range(1000)]
     loop.run_until_complete(tick_for(agents, 1.5))

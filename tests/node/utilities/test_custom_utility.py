@@ -108,7 +108,6 @@ def test_demand_hint_saves_evaluations_and_changes_only_rounding():
 # -- curvature checks ---------------------------------------------------------------------------------
 
 
-@pytest.mark.extended("tries many random examples")
 @settings(max_examples=60, deadline=None)
 @given(st.floats(2.05, 50.0), st.floats(3.1, 40.0), st.sampled_from([0.0, 0.3, 10.0]))
 def test_a_curvature_above_its_bound_is_noticed_wherever_the_demand_is_beyond_the_edge(beyond, x, ridge):
@@ -121,7 +120,6 @@ def test_a_curvature_above_its_bound_is_noticed_wherever_the_demand_is_beyond_th
     assert caught.value.good == 0
 
 
-@pytest.mark.extended("tries many random examples")
 @settings(max_examples=60, deadline=None)
 @given(st.floats(0.01, 0.499), st.floats(3.1, 40.0))
 def test_a_curvature_below_its_bound_is_noticed(beyond, x):
@@ -195,7 +193,6 @@ def test_goods_wrongly_declared_separable_are_never_solved_wrongly():
 # -- computing the demand by inverting the gradient ---------------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
     def jump(x):
         return np.where(x < 1.0, 1.0 - x, -1.0 - x)
@@ -258,7 +255,6 @@ def test_the_solver_takes_few_evaluations_over_a_wide_range():
     assert max(counts) <= 25
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_goods_that_depend_on_each_other_are_solved_for_curvatures_of_any_width():
     """Test gradient inversion on non-separable utilities whose curvature changes at random positions and over
     random widths.

@@ -110,7 +110,6 @@ def test_the_curvature_between_any_two_points_is_within_the_bounds(utility, data
         assert np.linalg.norm(drop) <= highest[0] * length + np.linalg.norm(noise)
 
 
-@pytest.mark.extended("tries many random examples")
 @FEW
 @given(families, st.data())
 def test_only_utilities_without_interacting_goods_are_separable(utility, data):

@@ -65,7 +65,6 @@ def read_page_data(path):
     return json.loads(Path(path).read_text().partition('id="saved">')[2].partition("</script>")[0])["run"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_virtual_run_is_shown_in_seconds(command, scenario):
     printed = command("run", scenario, "--virtual", "--out", "run") + command("show", "run")
     assert "virtual time       2.0 s" in printed
@@ -91,7 +90,6 @@ def test_figures_have_an_axis_in_seconds(scenario, tmp_path):
     assert "2 agents, 2 s, passed" in repr(result)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_check_notices_an_edited_state(command, scenario):
     command("run", scenario, "--virtual", "--out", "run")
     reports = Path("run/accounts.jsonl")
@@ -99,7 +97,6 @@ def test_check_notices_an_edited_state(command, scenario):
     assert "FAIL: replay" in command("check", "run", code=1)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_violation_fails_its_check_and_the_page_has_the_diagram(command, scenario):
     printed = command("run", scenario, "--virtual", "--out", "run", code=1, settings=[CUT])
     assert "failed its checks: nobody_is_silent at 0.7" in printed

@@ -62,7 +62,7 @@ def list_messages(world):
     return [entry for entry in world.trace._last if entry[3] is not None and entry[1] == "delivered"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("fifo", [False, True])
 @pytest.mark.parametrize("name", ["metronome", "2pc"])
 def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
@@ -81,7 +81,7 @@ def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
     assert strikes > 20
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("name", "bug"), [("2pc", "send-before-log"), ("push-sum", "lost-mass")])
 def test_a_planted_bug_is_found_shrunk_and_reproduced_by_the_printed_line(name, bug):
     graph, agent, options = PROTOCOLS[name]
@@ -100,7 +100,7 @@ def test_a_planted_bug_is_found_shrunk_and_reproduced_by_the_printed_line(name, 
     assert (again.value.digest, str(again.value)) == (found.digest, str(found))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["duplicate-observed1"])
 @pytest.mark.parametrize(
     ("only", "observed"),
     [
@@ -125,7 +125,7 @@ def test_only_the_chosen_class_is_injected_and_it_ends_before_the_quiet_period(o
     assert f"Not tried: {', '.join(without)}, clock drift, amnesia" in str(tried)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, capsys, caplog):
     monkeypatch.setattr(progress_counter, "LINE_EVERY", 0)
@@ -140,7 +140,7 @@ def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, ca
     assert "not checked: no condition was given" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_messages_that_multiply_do_not_stall_the_search(caplog):
     async def echo(node):
@@ -169,7 +169,7 @@ def test_messages_that_multiply_do_not_stall_shrinking():
     assert not shrinker._try({"duplicate": 0.5}, [])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_drift_breaks_a_lease_without_a_margin():
     async def lease(node):
         if node.id == "server":

@@ -20,7 +20,6 @@ from vicinal.runner._agents.world import World
 TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 
 
-@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("fifo", [False, True])
 def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fifo):
     setup, rng = build_setup(TRIANGLE, metronome, duration=0.8, fifo=fifo)[0], random.Random(0)
@@ -40,7 +39,6 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
     assert len(tactics) == 4
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_held_messages_arrive_before_the_quiet_period():
     latest = []
 
@@ -151,7 +149,6 @@ def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplo
     assert "not checked: no condition was given" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_search_goes_on_past_an_undecided_run_and_does_not_shrink_it():
     calls = []
 

@@ -107,7 +107,6 @@ def test_only_a_simulation_of_async_agents_takes_a_hold():
         load_scenario("ring-12", overrides={"faults.event": [HOLD | {"links": [["a00", "a01"]]}]})
 
 
-@pytest.mark.further_cases(core=["prevote-ignored"])
 @pytest.mark.parametrize("bug", STORIES)
 def test_a_story_fails_with_its_bug_and_passes_without(bug):
     with pytest.raises(Failure, match=r"^(linearizable|a_leader_exists)"):
@@ -123,7 +122,6 @@ def draw_failure(faults, last):
     return caught.value.diagram
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_diagram_shows_disturbed_messages_long_before_the_failure():
     cut = {"kind": "cut", "at": 0.45, "links": [["a", "b"]], "lasts": 0.1}
     diagram = draw_failure({"event": [HOLD, cut], "delay": [0.05, 0.05], "until": 0.15}, last=1400)
@@ -132,7 +130,6 @@ def test_the_diagram_shows_disturbed_messages_long_before_the_failure():
     assert re.search(r"a-xb: 0\.5\d+ \('odd', 5\)", diagram)
 
 
-@pytest.mark.further_cases(core=["3"])
 @pytest.mark.parametrize("last", [3, 1400])
 def test_different_lost_messages_are_similar_and_not_repeats(last):
     cut = {"kind": "cut", "at": 0, "links": [["a", "b"]], "lasts": 3.05}

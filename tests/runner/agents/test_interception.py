@@ -50,7 +50,6 @@ def run(agent, graph=PAIR, **options):
     return Simulation(graph, agent, intercept=True, **options).run()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_bug_of_a_library_is_found_shrunk_and_replayed():
     with pytest.raises(Failure) as caught:
         explore(PAIR, counter, without=["crash"], **OPTIONS)
@@ -63,7 +62,6 @@ def test_a_bug_of_a_library_is_found_shrunk_and_replayed():
     assert replayed.value.digest == found.digest
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_fixed_library_passes():
     tried = explore(PAIR, counter, without=["crash"], rules={"memory_seconds": 9}, steps=2000, **OPTIONS)
     assert tried.runs > 10

@@ -57,7 +57,6 @@ def compute_digests():
 DIGESTS = ["4cd6f21e4e72b0bd", "8d416f56cb509c39", "d834395a0b259d66", "033ef503c02e4b33"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_digests_are_the_same_on_every_python():
     assert compute_digests() == DIGESTS
 
@@ -122,7 +121,6 @@ def test_asyncio_behaves_as_on_a_real_loop():
     assert Simulation(ALONE, use_asyncio, audit=True).run().results["a"] == expected
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_one_module_uses_private_names_of_asyncio():
     private = re.compile(r"\basyncio(\.\w+)*\._[a-z]|\._log_traceback")
     files = [path for folder in ("node", "runner") for path in (ROOT / folder).rglob("*.py")]
@@ -131,7 +129,7 @@ def test_only_one_module_uses_private_names_of_asyncio():
     ]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_memory_does_not_grow_with_messages_cancelled_timers_or_handled_exceptions():
     async def fail():
         raise KeyError
@@ -364,7 +362,6 @@ def test_an_agent_that_never_suspends_is_named_with_its_line(monkeypatch):
     assert signal.getitimer(signal.ITIMER_VIRTUAL) == (0, 0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.skipif(not hasattr(signal, "SIGVTALRM"), reason="the watchdog needs a timer signal")
 @pytest.mark.filterwarnings("ignore:coroutine 'sleep' was never awaited")
 def test_a_loop_that_forgets_its_await_is_interrupted_outside_the_warning(monkeypatch):

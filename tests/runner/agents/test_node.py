@@ -197,7 +197,6 @@ def test_a_result_or_state_that_is_not_json_is_reported(value, what):
         Simulation(PAIR, agent).run()
 
 
-@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize(("body", "count", "kept"), [(0, 1500, 1024), (bytes(1_000_000), 10, 8)], ids=[1, 2])
 def test_a_flood_is_reported_and_displaces_no_other_sender(body, count, kept):
     async def agent(node):

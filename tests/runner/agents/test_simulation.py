@@ -112,7 +112,6 @@ def test_overlapping_crashes_last_until_the_later_end():
         assert sim.run_until(lambda net: "a" in net.states) == 3
 
 
-@pytest.mark.further_cases(core=["faults0-1"])
 @pytest.mark.parametrize(("faults", "share"), [({}, 1), ({"loss": 0.3}, 0.7), ({"duplicate": 0.5}, 1.5)])
 def test_rates_determine_how_many_messages_arrive(faults, share):
     assert Simulation(PAIR, beacon, faults=faults, duration=50).run().delivered == pytest.approx(
@@ -214,7 +213,6 @@ def test_the_diagram_shows_deliveries_and_losses_and_keeps_text_as_text():
     assert sim.diagram(last=1).count("\n") == 2
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_failure_shows_early_faults_folds_repeats_and_dates_late_messages():
     async def agent(node):
         async def read():

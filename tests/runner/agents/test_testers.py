@@ -45,13 +45,12 @@ def list_struck_agents(spare):
     return struck
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_no_kind_of_plan_strikes_a_spared_agent():
     expected = {(kind, name) for kind in ("crash", "pause", "partition") for name in ("s1", "s2")}
     assert list_struck_agents(["tester", "s0"]) == expected
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_pass_says_who_was_spared():
     def tester_never_crashed(net):
         return not net.states.get("tester", {}).get("restarted")
@@ -72,7 +71,7 @@ def test_a_wrong_list_of_spared_agents_is_refused(spare, text):
         explore(GRAPH, chatter, spare=spare)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_unmet_situation_mentions_its_own_memory():
     def take_notes(net):
         net.memory["noted"] = True

@@ -147,19 +147,16 @@ def test_the_numbers_of_a_list_may_be_public_unless_they_are_a_ranking(entry, ma
     assert has_several_fields(entry) is may_be_public
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_list_of_words_stays_in_a_record_with_numbers():
     assert not search(unguarded.RoomAuction, bid_for(["north", "upstairs"])).pays
     student = {"side": "student", "ranking": ["x", "y"]}
     assert student | {"ranking": ["y", "x"]} in reshape_input(student, [student])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_kit_accepts_a_misreport_that_is_an_array():
     assert not check_scenario(load(unguarded.ArrayBids, BIDS), storms=0)["no lie pays"].broken
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 def test_the_kit_says_so_if_no_report_was_changed(caplog):
     with caplog.at_level(logging.WARNING):
@@ -172,7 +169,6 @@ def test_the_kit_says_so_if_no_report_was_changed(caplog):
     assert finding.reason in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("mechanism", "broken"), [(textbook.SerialDictatorship, False), (unguarded.DictatorshipWithFee, True)]
 )
@@ -203,7 +199,7 @@ def test_signs_and_rankings_are_judged_by_the_true_values_under_the_same_key():
     assert not breaks_ranking([3, 0, 0], [[3, 2, 1], [3, 2, 1]])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_report_on_which_the_mechanism_exits_is_unusable():
     assert not check_scenario(load(unguarded.Exits, VALUES), storms=0).broken
     found = search(unguarded.Exits, VALUES)
@@ -225,7 +221,7 @@ def exit_without_arguments(number, frame):
     sys.exit("terminated")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["exit_once"])
 @pytest.mark.parametrize(
     "handler",
     [exit_once, exit_without_arguments, functools.partial(lambda text, *_: sys.exit(text), "terminated")],

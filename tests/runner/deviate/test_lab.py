@@ -99,7 +99,6 @@ def test_shifted_quadratic_loss_at_fixed_prices_matches_the_closed_form(shift):
     assert lost == pytest.approx(-(shift**2) / (4.0 * abs(theta)), rel=1e-9)
 
 
-@pytest.mark.further_cases(core=["shift-1.0-anchored"])
 @pytest.mark.parametrize("place", ["private", "anchored"])
 @pytest.mark.parametrize(("strategy", "size"), [("shift", 1.0), ("shift", -3.0), ("scale", 0.8)])
 def test_learners_converge_to_the_market_of_the_claimed_utilities(place, strategy, size):
@@ -117,7 +116,6 @@ def test_learners_converge_to_the_market_of_the_claimed_utilities(place, strateg
         assert point.learning.payoffs[i] == pytest.approx(payoff, rel=1e-4, abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_committed_deviation_pays_against_learners_but_not_fixed_messages():
     report = tried("private", "shift", 0.0, 0.5)
     honest, lie = report.points
@@ -175,7 +173,6 @@ def test_every_mechanism_supports_deviators(place):
     assert abs(honest.gains[agent]) <= 1e-9 * report.scale
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_other_agents_adapt_to_a_constant_allocation():
     (point,) = tried("public", "constant", 0.8).points
     assert point.learning.rest
@@ -185,7 +182,7 @@ def test_other_agents_adapt_to_a_constant_allocation():
         assert x[0] == pytest.approx(0.8, rel=1e-5)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_random_deviator_prevents_convergence_and_the_mean_is_evaluated():
     def play(draw):
         return tried("unicast", "randomise", 0.2, seed=draw).points[0].learning
@@ -197,7 +194,7 @@ def test_random_deviator_prevents_convergence_and_the_mean_is_evaluated():
     assert first.payoffs != play(2).payoffs
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_price_taker_of_a_public_good_causes_reported_divergence():
     report = tried("public", "price-take", 0.0, 1.0)
     learning = report.points[1].learning
@@ -206,7 +203,6 @@ def test_price_taker_of_a_public_good_causes_reported_divergence():
     assert json.loads(json.dumps(report.as_dict(), allow_nan=False))["points"][1]["learning"]["payoffs"] == {}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_several_deviators_are_evaluated_jointly_and_unilaterally():
     agents = ("a02", "a05")
     together = measure_deviation_gains(stage("private"), DeviateOptions(agents, "shift", (1.0,)))
@@ -217,7 +213,6 @@ def test_several_deviators_are_evaluated_jointly_and_unilaterally():
     assert point.gains["a02"] != alone.points[0].gains["a02"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_contract_that_charges_no_tax_is_detected(monkeypatch):
     charged = Contract.outcome
 
@@ -231,7 +226,6 @@ def test_contract_that_charges_no_tax_is_detected(monkeypatch):
     assert report.best_unilateral_deviation[2] == 1.0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_virtual_network_gives_the_same_bits():
     sizes = (0.8,)
     loaded = stage("public").loaded
@@ -245,7 +239,6 @@ def test_the_virtual_network_gives_the_same_bits():
     assert runs[0].rounds == runs[1].rounds
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_naive_iteration_is_compared_only_for_demand_misreports():
     assert not tried("unicast", "free-ride", 0.1).naive
     assert tried("unicast", "shift", 0.0).points[0].naive == {"a3": 0.0}

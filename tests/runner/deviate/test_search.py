@@ -43,7 +43,7 @@ def payoff_of_ann(theta, sigma):
     return -0.5 * share**2 + SIGMAS["ann"] * share - price * (share - 3)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_printed_false_input_gains_what_the_search_says(market, capsys):
     assert main(["deviate", market, "--search", "--agent", "ann", "--json", "--quiet"]) == 0
     found = json.loads(capsys.readouterr().out)
@@ -56,7 +56,6 @@ def test_the_printed_false_input_gains_what_the_search_says(market, capsys):
     assert found["runs"] <= 40
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_output_names_the_liar_and_calls_the_gain_a_lower_bound(capsys):
     assert main(["deviate", "network-corn-5", "--search", "--agent", "a3", "--runs", "4", "--quiet"]) == 0
     first, last = capsys.readouterr().out.splitlines()
@@ -65,7 +64,7 @@ def test_the_output_names_the_liar_and_calls_the_gain_a_lower_bound(capsys):
     assert "lower bounds" in last
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_compare_finds_the_gain_in_a_users_own_mechanism():
     arguments = {"utilities": {"ann": 10.0, "ben": 4.0}, "lockstep": True, "library": "pandas"}
     table = vicinal.compare([("ann", "ben")], [FirstPrice], gain=True, **arguments)
@@ -73,7 +72,7 @@ def test_compare_finds_the_gain_in_a_users_own_mechanism():
     assert "gain" not in vicinal.compare([("ann", "ben")], [FirstPrice], **arguments)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_measures_the_gain_also_of_runs_that_it_has_stored(tmp_path, capsys):
     graph, problem = [("ann", "ben")], {"mechanism": FirstPrice, "private": {"ann": 10.0, "ben": 4.0}}
     options = {"grid": {"environment.values.ben": [4.0, 7.0]}, "lockstep": True, "out": tmp_path / "sweep"}
@@ -107,7 +106,7 @@ def test_a_household_spends_no_run_on_its_fixed_load():
     assert (found.pays, found.skipped, list(found.input)) == (True, 0, ["1.quadratic"])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_types_that_only_the_mechanism_lists_are_tried():
     (found,) = search_false_inputs(load_scenario("fair-unequal-3"), ["a01"])
     assert found.runs == 2  # its true type is 5, and it may also claim 2 or 8
@@ -154,7 +153,6 @@ def test_mistakes_exit_with_2(arguments, message, capsys):
     assert message in capsys.readouterr().err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_strategy_finds_the_small_lie_between_its_default_sizes(market, tmp_path, capsys):
     arguments = ["--agent", "cem", "--strategy", "scale", "--set", "record.plot=false", "--json"]
     assert main(["deviate", market, *arguments, "--out", str(tmp_path / "out")]) == 0

@@ -8,7 +8,6 @@ import random
 from dataclasses import replace
 
 import numpy as np
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,7 +22,6 @@ def batch(first, count, last=False, **other):
     )
 
 
-@pytest.mark.extended("tries many random examples")
 @given(
     sizes=st.lists(st.integers(1, 4), min_size=1, max_size=8),
     seed=st.integers(0, 2**32),

@@ -40,7 +40,7 @@ def test_newest_report_of_every_incarnation_is_summed():
     assert lives.total("nobody heard of")["sent"] == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_killed_agents_receive_every_message_once_across_incarnations(tmp_path):
     crashes = ['{kind="crash", at=0.5, agents=["a01", "a04"]}', '{kind="crash", at=2.5, agents=["a04"]}']
     kills = f"faults.event=[{', '.join(crashes)}]"

@@ -118,7 +118,6 @@ def test_a_wrong_batch_is_refused_by_kind(wrong: bytes, kind: str):
     assert caught.value.kind == kind
 
 
-@pytest.mark.extended("tries many random examples")
 @given(st.binary(max_size=300), st.integers(0, 200))
 def test_garbage_raises_nothing_but_malformed(garbage: bytes, cut: int):
     for wrong in (garbage, payload()[:cut], payload()[:cut] + garbage):

@@ -47,7 +47,7 @@ def play(directory: Path, every: int, seed: int = 0, faults: Any = None, **how: 
     return int(epoch)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("every", [1, 7])
 @pytest.mark.parametrize("seed", range(4))
 def test_record_is_complete_through_crashes_and_broker_kills(tmp_path: Path, seed, every):
@@ -58,7 +58,7 @@ def test_record_is_complete_through_crashes_and_broker_kills(tmp_path: Path, see
     assert rows(tmp_path / "storm", 0) == rows(tmp_path / "calm", 0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(3))
 def test_record_of_the_last_epoch_is_complete_where_memory_was_lost(tmp_path: Path, seed):
     storm = {"between": [0.0, 3.0], "amnesia": 3, "crash": 3, "lasts": [0.05, 1.0]}
@@ -68,7 +68,6 @@ def test_record_of_the_last_epoch_is_complete_where_memory_was_lost(tmp_path: Pa
     assert rows(tmp_path / "storm", epoch) == rows(tmp_path / "calm", 0)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_without_stores_a_crash_loses_state_and_the_last_epoch_is_complete(tmp_path: Path):
     crash = {"kind": "crash", "at": 1.5, "agents": ["a2"], "down": 0.5}
     play(tmp_path / "calm", 1)

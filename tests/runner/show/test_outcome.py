@@ -27,7 +27,6 @@ def export(capsys, *arguments):
     return list(csv.DictReader(io.StringIO(capsys.readouterr().out)))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_goods_and_nodes_keep_their_names(run, tmp_path, capsys):
     nodes = ["=1+1", "Köln", (0, 1)]
     utilities = {node: {"theta": -0.5, "sigma": 4.0 + k} for k, node in enumerate(nodes)}

@@ -85,7 +85,7 @@ def test_single_round_bug_fails_when_every_round_has_losses(driver, first, every
     assert simulate_case(case, make_agent=AgentDriver).violations == []
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("driver", "first", "said"),
     [
@@ -122,7 +122,7 @@ def stop_with_small_diameter(diameter, resume=None):
     return counters(1, resume)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("counters", "said"), [(hasty, "early stop"), (stop_with_small_diameter, "Misaligned")]
 )

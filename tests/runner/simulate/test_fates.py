@@ -144,7 +144,7 @@ def test_a_partition_of_a_minute_heals_and_the_run_ends_within_ten_seconds():
     assert 60.3 < world.network.now < 70.3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("durable", [True, False])
 def test_a_scenario_with_faults_has_the_answer_of_one_without(durable):
     storm = "{between=[0, 2], crash=3, amnesia=1, pause=1, cut=1, partition=1, broker_kill=1, lasts=[0.1, 1]}"

@@ -31,14 +31,14 @@ from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import StateLossEvent
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_sample_of_seeds_passes():
     verdicts = [simulate_case(case) for case in islice(cases_of(range(1000, 1060), 31), 16)]
     assert len(verdicts) == 16
     assert [format_failed_seed(verdict) for verdict in verdicts if verdict.violations] == []
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_sample_of_seeds_passes_with_leaving_dying_and_late_agents():
     small = list(islice(membership_cases(range(1000, 1120), 10), 12))
     assert len(small) == 12
@@ -69,7 +69,7 @@ def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeyp
     assert max(case.faults.loss for case in cases) == 0.3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_same_seed_has_the_same_trace_and_another_one_has_another():
     traces = [run_seed(seed).trace for seed in (22, 22, 23)]
     assert traces[0] == traces[1] != traces[2]
@@ -111,14 +111,12 @@ def test_failing_seed_prints_the_sampled_case_and_how_to_replay_it():
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_command_prints_one_object_with_json(capsys):
     assert entry_point.main(["simulate", "--seeds", "20-21", "--json"]) == 0
     said = json.loads(capsys.readouterr().out)
     assert (said["seeds"], said["failed"]) == (2, [])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_command_simulates_a_scenario_with_its_own_faults(capsys):
     arguments = ["simulate", "feeder-8", "--seeds", "5-6", "--trace", "--set", "stopping.tolerance=0.1"]
     faults = ["--set", "faults.loss=0.1", "--set", "faults.until=2"]
@@ -129,14 +127,13 @@ def test_the_command_simulates_a_scenario_with_its_own_faults(capsys):
     assert "events" not in said
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_scenario_that_removes_agents_is_compared_with_the_remaining_ones():
     verdict = run_seed(0, [load_scenario("leaving-er-12")])
     assert verdict.violations == []
     assert verdict.faults == {"crash": 1, "leave": 1, "join": 1}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_scenario_that_drops_silent_agents_is_simulated_that_way():
     going_on = ["recovery.on_down='continue'", "recovery.grace=2.0", "topology.agents=6"]
     assert run_seed(1, [load_scenario("ring-12", going_on)]).violations == []
@@ -165,7 +162,7 @@ def test_seeds_are_a_range_with_both_ends():
     assert list(parse_seed_range("7")) == [7]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_memory_lost_after_somebody_has_left_is_survived():
     played = build_instance("er-31", "private-goods", 5)
     lost = StateLossEvent(kind="amnesia", at=0.02, agents=(sorted(played.parts)[0],), down=1.0)
@@ -182,7 +179,6 @@ def test_sigterm_ends_the_command_and_fails_no_seed(monkeypatch, capsys):
     assert capsys.readouterr() == ("", "vicinal: ended by SIGTERM\n")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_scheduled_kind_that_never_strikes_keeps_its_key(capsys):
     late_crash = 'faults.event=[{kind="crash", at=1000, agents=["a01"], down=1}]'
     assert entry_point.main(["simulate", "star-9", "--seeds", "0", "--set", late_crash, "--json"]) == 0

@@ -41,7 +41,6 @@ def test_frame_holds_the_last_value_and_of_residuals_the_largest() -> None:
     assert np.isnan(frames.values["allocation"][:, 1]).all()
 
 
-@pytest.mark.extended("tries many random examples")
 @settings(max_examples=40, deadline=None)
 @given(
     st.lists(st.integers(1, 400), min_size=1, max_size=12),
@@ -106,7 +105,6 @@ def test_unknown_agent_is_ignored() -> None:
     assert frames.used == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_memory_does_not_grow_with_rounds_or_agents() -> None:
     assert FrameBuffer(AGENTS).capacity == MAX_FRAMES
     many = FrameBuffer([f"a{k}" for k in range(5000)])

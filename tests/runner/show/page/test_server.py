@@ -57,7 +57,6 @@ async def ask(port: int, path: str, host: str | None = None, *headers: str) -> t
     return int(head.split()[1]), head.decode().lower(), body
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_only_the_page_and_its_assets_are_served(recorded: Path) -> None:
     async with serving(recorded) as (follower, port):
         status, head, body = await ask(port, "/")
@@ -98,7 +97,6 @@ async def test_frames_arrive_as_they_are(recorded: Path) -> None:
         assert head["round"] == frames.latest.max()
 
 
-@pytest.mark.further_cases(core=["127.0.0.1-200", "evil.example:80:127.0.0.1-421"])
 @pytest.mark.parametrize(
     ("host", "status"),
     [

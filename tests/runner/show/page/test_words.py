@@ -56,7 +56,7 @@ def test_goods_have_the_number_of_the_record_or_the_name_of_the_scenario() -> No
     assert list(value_range_lines([chances], named)) == ["chances: 0.25 (park), 0.75 (alternative 1)"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_network_is_shown_with_its_links_their_loads_and_where_flows_go(tmp_path: Path) -> None:
     result = run("network-abilene-18", lockstep=True, plot=False, out=tmp_path / "run")
     follower = opened(tmp_path / "run")
@@ -92,7 +92,7 @@ def test_node_names_are_derived_from_link_names() -> None:
     assert [link_endpoints(name) for name in ("transformer", "a--b--c", "--b")] == [None] * 3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_welfare_leads_the_summary_of_fair_sharing_and_is_in_the_list_of_runs(tmp_path: Path) -> None:
     run("fair-grid-100", lockstep=True, plot=False, out=tmp_path / "run")
     assert "69.5 % of the optimum" in opened(tmp_path / "run").status_to_json()["verdict"]["summary"][0]
