@@ -23,7 +23,7 @@ def list_module_digests(
     ``protocol`` is the agents' entry point, which a test may name without a scenario.
     """
     entry_points = [protocol] if script is None else [protocol, *script.modules]
-    modules = {}
+    modules: dict[str, tuple[str, str]] = {}
     for bundle in (collect_user_files(entry_points, loaded.path.parent), loaded._bundle):
         digests = {bundle.paths[name]: digest for name, digest in bundle.digests.items()}
         modules |= {

@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import pyarrow.parquet as pq
 import pytest
 
+import vicinal
 from vicinal._cli.entry_point import main
 
 SCENARIO = ["star-9", "--lockstep", "--quiet", "--set", "record.plot=false", "--out", "out"]
@@ -57,6 +58,19 @@ def test_a_sweep_on_a_full_disk_ends_with_one_line_and_resumes(writer, monkeypat
     (line,) = capsys.readouterr().err.splitlines()
     assert "out: cannot be written (No space left on device)" in line
     assert main(SWEEP) == 0
+
+
+def test_a_run_that_loses_its_temporary_record_is_an_error_that_can_be_retried(monkeypatch):
+    replace = os.replace
+
+    def replace_unless_record(source, target):
+        return (fail_with(errno.ENOSPC) if "telemetry" in str(target) else replace)(source, target)
+
+    options = {"lockstep": True, "curves": True, "again": True, "library": "pyarrow"}
+    with monkeypatch.context() as full_disk:
+        full_disk.setattr(os, "replace", replace_unless_record)
+        assert "record could not be written" in vicinal.sweep("star-9", **options)["error"][0].as_py()
+    assert vicinal.sweep("star-9", **options)["kept"].to_pylist() == [True]
 
 
 def test_a_run_that_cannot_store_its_result_prints_it_and_exits_with_2(monkeypatch, capsys):
