@@ -33,21 +33,24 @@ class LongEstimate:
     Attributes:
         name: ``ESTIMATE`` or ``INITIAL_ESTIMATE``.
         vector: its entries, which nobody changes.
-        size_limit: the bytes that a message of the run may have.
+        size_limit: the bytes that a message of the run may have, or None if there is no expected answer.
     """
 
     name: str
     vector: NDArray[Any]
-    size_limit: int
+    size_limit: int | None
 
     @classmethod
-    def copy_of(cls, array: NDArray[Any], size_limit: int) -> LongEstimate:
+    def copy_of(cls, array: NDArray[Any], size_limit: int | None) -> LongEstimate:
         """Return the estimate with the current entries of an array of numbers."""
         vector = array.flatten() if _arrays.has_portable_type(array) else array.astype(float).ravel()
         return cls(ESTIMATE, vector, size_limit)
 
     def fits_beside(self, names: tuple[str, ...], notices: dict[str, None]) -> bool:
         """Return whether one message can hold it and these measurements. If not, add a notice."""
+        if self.size_limit is None:
+            notices[f"record[{ESTIMATE!r}] was left out, because it is long; {HOW_TO_RECORD}"] = None
+            return False
         size = _HEADER_BYTES + self.vector.nbytes + sum(len(x.encode()) + _MEASUREMENT_BYTES for x in names)
         if size <= self.size_limit:
             return True

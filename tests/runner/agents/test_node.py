@@ -168,7 +168,7 @@ def test_the_store_returns_copies_and_frees_deleted_space():
         ),
         (lambda node: node.record(role="1.5"), "TypeError", "role is '1.5'; expected a number"),
         (lambda node: node.record(x=math.nan), "ValueError", "x is nan"),
-        (lambda node: node.record(größe=1), "ValueError", "the name 'größe'; expected a letter"),
+        (lambda node: node.record(**{"": 1}), "ValueError", "the name ''; expected 1 to 64 printable"),
         (lambda node: node.record(**{f"x{k}": k for k in range(8193)}), "ValueError", "x8192 exceeds"),
         (lambda node: setattr(node, "store", {}), "AttributeError", "would not survive a crash"),
         (lambda node: node.send(["b"], 1), "ValueError", "cannot send to ['b']"),

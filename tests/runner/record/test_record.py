@@ -99,7 +99,7 @@ def test_the_last_batch_may_be_empty():
         (payload(incarnation="0"), "header"),
         (payload(last=1), "header"),
         (payload(columns=("a", "a")), "header"),
-        (payload(columns=("a", 'drop "table"')), "header"),
+        (payload(columns=("a", "two\nlines")), "header"),
         pytest.param(payload(columns=tuple(f"c{i}" for i in range(8193))), "header", id="too-wide"),
         (payload(rounds=(0.5, 1)), "header"),
         (payload(rounds=(-1, 1)), "header"),
