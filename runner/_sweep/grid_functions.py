@@ -9,7 +9,7 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface import plugins
-from vicinal.interface._importable import find_import_root, name_object
+from vicinal.interface._importable import assign_import_path, find_import_root
 from vicinal.node._async.agent_function import function_name
 from vicinal.topologies._user_code.user_objects import is_local_function
 
@@ -39,7 +39,7 @@ class NamedGrid:
         if is_local_function(function):
             self.script_code.append(function)
             plugins.load_mechanism.cache_clear()  # a notebook may have redefined a class
-        path = name_object(function, _label_partial(function) if key == "mechanism.function" else None)
+        path = assign_import_path(function, _label_partial(function) if key == "mechanism.function" else None)
         if (folder := find_import_root(path)) is not None:
             self.code_folders.append(folder)
         return path
