@@ -49,3 +49,9 @@ def results_are_arrays(snapshot):
 def fill(config):
     yield Say(None)
     return np.full(config.private, config.rules["value"])
+
+
+def record_private(config):
+    for factor in (1, 2):
+        yield Say(None, record={"estimate": factor * config.private})
+    return config.private

@@ -132,6 +132,14 @@ def test_one_file_can_hold_the_inputs_of_all_agents_but_one_array_cannot(tmp_pat
         run("arrays:echo", private=np.eye(2))
 
 
+@pytest.mark.parametrize("shape", [(), (2, 3)])
+def test_a_tensor_becomes_an_array(shape):
+    array = np.ones(shape, np.float32)
+    members = {"__dlpack__": None, "shape": shape, "ndim": len(shape), "detach": lambda self: array}
+    result = run("arrays:echo", private={"a": type("Tensor", (), members)(), "b": 0})
+    np.testing.assert_array_equal(result.values["a"]["private"], array, strict=True)
+
+
 def test_a_returned_array_must_be_finite():
     with pytest.raises(RunFailed, match=r"return value of echo.*NaN or infinity"):
         run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
@@ -162,3 +170,12 @@ def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, mo
 def test_without_the_key_a_process_can_return_a_large_model():
     problem = {"private": {"a": 900_000, "b": 1}, "rules": {"value": 1 / 3}}
     assert run("arrays:fill", keep_arrays=None, lockstep=False, **problem).values["a"] == [1 / 3] * 900_000
+
+
+@pytest.mark.processes
+@pytest.mark.extended("a large instance")
+def test_an_estimate_above_the_default_size_of_a_packet_reaches_the_recorder():
+    ones = np.ones(1_100_000)
+    options = {"expected": ones, "lockstep": False, "overrides": {"mechanism.max_message_mib": 9}}
+    result = run("arrays:record_private", private={"a": ones, "b": ones}, **options)
+    assert result.to_frame("pyarrow", of="record")["value"].to_pylist() == [1.0, 1.0]
