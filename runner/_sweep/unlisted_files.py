@@ -21,13 +21,14 @@ if TYPE_CHECKING:
 
 _MAX_HASHED_BYTES = 64 * 2**20  # as for ``include``; larger files are compared by size and time
 _QUOTED_FILE_NAME = re.compile(r'"([^"]{1,250}\.[A-Za-z]\w{0,9})"')
+_LISTING_CALL = re.compile(rb"\b([ir]?glob|iterdir|listdir|scandir|walk)\(")
 _SECTIONS_FOR_USER_CODE = {"environment", "mechanism", "utilities", "learning"}
 
 
 def fingerprint_unlisted_files(variants: Sequence[LoadedScenario], inputs: InputSnapshot) -> dict[str, str]:
     """Return, by name, a text that changes with each file which is mentioned but is not among ``inputs``."""
     known = {*inputs.contents, *inputs.data_digests, *inputs.watched_digests}
-    mentioned = {path for loaded in variants for path in _list_mentioned_paths(loaded)}
+    mentioned = {path for loaded in variants for path in list_mentioned_paths(loaded)}
     return {
         name_in_folder(path, variants[0].path.parent): _fingerprint(path)
         for path in sorted(mentioned - known)
@@ -35,7 +36,13 @@ def fingerprint_unlisted_files(variants: Sequence[LoadedScenario], inputs: Input
     }
 
 
-def _list_mentioned_paths(loaded: LoadedScenario) -> Iterator[Path]:
+def may_list_folders(loaded: LoadedScenario) -> bool:
+    """Return whether the user's modules have a call that would find a new file without knowing its name."""
+    files = loaded._bundle.contents
+    return any(_LISTING_CALL.search(code) for name, code in files.items() if name.endswith(".py"))
+
+
+def list_mentioned_paths(loaded: LoadedScenario) -> Iterator[Path]:
     """Yield the paths that occur in the user's code, or in the settings that it receives."""
     if not loaded.own_modules:
         return

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from vicinal.interface import plugins
 from vicinal.interface._importable import RELOADED_MARKER
 from vicinal.node.protocol.imports import import_object
+from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
 if TYPE_CHECKING:
@@ -63,10 +64,11 @@ def import_or_reload(name: str, folder: Path) -> UserCodeBundle:
         or any(_stamps.get((name, p), _file_stamp(p)) != _file_stamp(p) for p in bundle.mentioned.values())
     )
     try:
-        if edited:
-            _imported.pop(name, None)
-            _reload(name, loaded)
-        import_object(name)
+        with suspend_snapshot():
+            if edited:
+                _imported.pop(name, None)
+                _reload(name, loaded)
+            import_object(name)
     finally:
         # Remember the files even if the import failed, because some of the modules may have been loaded.
         record_file_state(name, bundle)

@@ -53,6 +53,59 @@ def test_saving_the_same_content_or_a_swap_file_does_not_stop_a_sweep():
         assert len(sweep()) == 6
 
 
+def test_an_open_editor_and_the_sweeps_own_files_may_be_in_an_included_folder(caplog):
+    Path("extras/.0.txt.swp").touch()
+    with after_rows(1, lambda: append("extras/.0.txt.swp", "typed")):
+        assert len(sweep(out="extras/out")) == 6
+    assert "appeared" not in caplog.text
+
+
+def test_code_that_lists_no_folder_may_start_a_log_in_an_included_one(caplog):
+    module = Path("edited_mean.py")
+    listing = 'gain += len(list(HERE.glob("extras/*.txt"))) / 100'
+    logging = 'with open("extras/log", "a") as log: log.write("x")'
+    module.write_text(module.read_text().replace(listing, logging))
+    assert [row["error"] for row in sweep()] == [None] * 6
+    assert "log appeared in an included folder" in caplog.text
+
+
+def test_data_that_are_saved_in_another_form_resume(caplog):
+    before = sweep(seeds=1, out="out")
+    append("first.csv", "\n")
+    assert sweep(seeds=1, out="out") == sweep(seeds=1, out="out") == before
+    assert Path("out/cells.jsonl").read_text().count("\n") == 2
+    assert caplog.text.count("first.csv changed, but not in what vicinal reads") == 1
+
+
+def test_any_edit_counts_in_a_graph_file_that_the_code_names_too():
+    append("edited_mean.py", 'WEIGHTS = "first.csv"')
+    sweep(seeds=1, out="out")
+    append("first.csv", "\n")
+    with pytest.raises(UserError, match=r"differs in its data \(first.csv\)"):
+        sweep(seeds=1, out="out")
+
+
+LOAD_OWN_SCENARIOS = """
+def load_own_scenarios(inputs):
+    from vicinal.topologies import load_scenario
+
+    for seed in (1, 2):
+        Path("own.toml").write_text(f"seed = {seed}")
+        overrides = {"topology.file": "first.csv", "environment.capacities": [1.0]}
+        assert load_scenario("own.toml", overrides).spec.seed == seed
+    return 0
+
+
+load_own_scenarios({})
+"""
+
+
+def test_an_import_and_an_expected_answer_may_write_and_load_their_own_scenarios():
+    append("edited_mean.py", LOAD_OWN_SCENARIOS)
+    rows = sweep(seeds=1, overrides={"mechanism.expected": "edited_mean:load_own_scenarios"})
+    assert [row["error"] for row in rows] == [None, None]
+
+
 def test_each_version_of_the_data_resumes_in_its_own_default_folder():
     for version in (0, 1, 0, 1):
         write("second.csv", version)
