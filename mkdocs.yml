@@ -248,6 +248,7 @@ nav:
           - project/benchmarks.md
           - Speed of runs: project/benchmarks-speed.md
           - Size and memory: project/benchmarks-size.md
+          - Data of real size: project/benchmarks-real-data.md
           - Markets and decisions: project/benchmarks-markets.md
           - Speed of async agents: project/benchmarks-async-agents.md
           - Finding bugs: project/benchmarks-finding-bugs.md
