@@ -23,6 +23,7 @@ TEXTS = {
     "CHANGELOG.md": "project/changelog.md",
     "benchmarks/README.md": "project/benchmarks.md",
     "benchmarks/speed.md": "project/benchmarks-speed.md",
+    "benchmarks/real-data.md": "project/benchmarks-real-data.md",
     "benchmarks/size.md": "project/benchmarks-size.md",
     "benchmarks/markets.md": "project/benchmarks-markets.md",
     "benchmarks/async-agents.md": "project/benchmarks-async-agents.md",

@@ -16,7 +16,14 @@ SOURCE = ("broker", "mechanisms", "node", "runner", "topologies", "vicinal")
 # This page names what earlier versions had.
 HISTORY = "upgrading.md"
 # Names of other software, and names that vicinal composes.
-UNDEFINED = {"allocation_target", "max_keepalive", "vicinal.costs_format", "vicinal.thinned_from"}
+UNDEFINED = {
+    "allocation_target",
+    "inference_mode",
+    "max_keepalive",
+    "torch.no_grad",
+    "vicinal.costs_format",
+    "vicinal.thinned_from",
+}
 
 
 @cache
