@@ -4,6 +4,8 @@ import gc
 import json
 import pickle
 import shutil
+import subprocess
+import sys
 import tempfile
 
 import numpy as np
@@ -179,3 +181,22 @@ def test_an_estimate_above_the_default_size_of_a_packet_reaches_the_recorder():
     options = {"expected": ones, "lockstep": False, "overrides": {"mechanism.max_message_mib": 9}}
     result = run("arrays:record_private", private={"a": ones, "b": ones}, **options)
     assert result.to_frame("pyarrow", of="record")["value"].to_pylist() == [1.0, 1.0]
+
+
+FORKING_PROGRAM = """
+import multiprocessing, numpy as np
+from vicinal.node._arrays.array_file import ArrayFile
+kept = [ArrayFile.on_disk(np.ones(5000))]
+fork = multiprocessing.get_context("fork")
+child = fork.Process(target=lambda: kept.append(ArrayFile.on_disk(np.ones(6000))))
+child.start()
+child.join()
+assert (child.exitcode, kept[0].read().sum()) == (0, 5000)
+"""
+
+
+@pytest.mark.processes
+def test_a_process_and_its_forked_child_each_remove_their_own_temporary_files(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    subprocess.run([sys.executable, "-c", FORKING_PROGRAM], check=True)
+    assert not list(tmp_path.glob("*.npy"))
