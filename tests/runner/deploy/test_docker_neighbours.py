@@ -106,3 +106,16 @@ def test_of_two_scripts_that_start_together_one_refuses(tmp_path, name):
     with ThreadPoolExecutor() as pool:
         plays = list(pool.map(lambda folder: play(folder, COMPOSE_PROJECT_NAME=name), folders))
     assert sorted(done.returncode for done in plays) == [0, 2], [done.stderr for done in plays]
+
+
+def test_containers_without_the_label_of_version_0_6_are_replaced(tmp_path, name):
+    generate(tmp_path)
+    path = tmp_path / "compose.yaml"
+    current = path.read_text()
+    assert "vicinal.run:" in current
+    path.write_text(current.replace("vicinal.run:", "other:"))
+    docker("compose", "--project-directory", tmp_path, "--project-name", name, "create")
+    path.write_text(current)
+    done = play(tmp_path, COMPOSE_PROJECT_NAME=name)
+    assert done.returncode == 0, done.stderr
+    assert list_resources(name) == ("", "")
