@@ -120,6 +120,10 @@ class TcpState:
             return self.broken
         return segment.number < self._expected or segment.number in self._early
 
+    def is_early(self, segment: Segment) -> bool:
+        """Return whether an earlier segment is still missing."""
+        return segment.number > self._expected
+
     def receive(self, segment: Segment, *, listening: bool) -> None:
         """Apply a segment once all earlier ones have arrived. ``listening`` concerns this end's port."""
         if segment.number == _OUT_OF_TURN:

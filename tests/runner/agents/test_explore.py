@@ -140,6 +140,16 @@ def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, ca
     assert "not checked: no condition was given" in caplog.text
 
 
+def test_shrinking_names_the_failed_check_and_counts_its_attempts(monkeypatch, capsys):
+    def both_are_up(net):
+        return net.now < 0.1 or len(net.states) == 2
+
+    monkeypatch.setattr(progress_counter, "LINE_EVERY", 0)
+    with pytest.raises(Failure):
+        explore(PAIR, metronome, steps=3000, duration=1, always=[both_are_up])
+    assert "(both_are_up), attempt 2," in " ".join(capsys.readouterr().err.split())
+
+
 @pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_messages_that_multiply_do_not_stall_the_search(caplog):

@@ -91,6 +91,16 @@ def test_clocks_and_random_numbers_follow_the_node():
         assert not {*different["numbers"]} & {*first["client"]["numbers"]}
 
 
+@pytest.mark.skipif(not hasattr(os, "getrandom"), reason="only Linux has os.getrandom")
+def test_getrandom_follows_the_seed():
+    async def agent(node):
+        return (os.getrandom(4) + os.getrandom(4, flags=os.GRND_NONBLOCK)).hex()
+
+    first, again, other = (run(agent, seed=seed).results for seed in (0, 0, 1))
+    assert first == again
+    assert len({*first.values(), *other.values()}) == 4
+
+
 def list_functions():
     functions = [time.time, time.monotonic, random.random, random.Random.seed, os.urandom, random._urandom]
     return [*functions, udp_library.monotonic]

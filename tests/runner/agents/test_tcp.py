@@ -158,6 +158,26 @@ def test_the_diagram_has_no_acknowledgements_or_retransmissions():
     ]
 
 
+@pytest.mark.parametrize(("events", "is_seen"), [([], True), ([partition(0.9, 0.2)], False)])
+def test_the_diagram_says_if_a_close_waits_for_a_lost_write(events, is_seen):
+    async def greet(reader, writer):
+        await asyncio.sleep(1)
+        writer.write(b"hello")
+        await reader.read()
+
+    async def client(node):
+        async with connection() as (reader, _):
+            await reader.read()
+            return True
+
+    with simulate(client, greet, [*events, crash(1.15)]) as sim:
+        sim.advance(10)
+        arrows = [line for line in sim.diagram().splitlines() if "server->>client" in line]
+        remark = "" if is_seen else " (waits for an earlier segment)"
+        assert arrows[-1].endswith(f"close connection 1{remark}")
+        assert sim.run().results.get("client", False) == is_seen
+
+
 def test_a_write_can_be_held_by_its_kind():
     sim = simulate(ask, echo, datagram_kind=lambda data: data.decode().strip())
     held = sim.hold("server", match="hello")
