@@ -1,12 +1,17 @@
 """Test that every consensus algorithm has the properties that it declares, and is refused without them."""
 
+import inspect
 import itertools
+import pkgutil
+from importlib import import_module
 
 import numpy as np
 import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
+from vicinal.node.consensus import _gossip
+from vicinal.node.consensus._gossip.mixers import Mixer
 from vicinal.node.consensus._primitives.catalogue import ASYNCHRONOUS_ALGORITHMS, GOSSIP_AVERAGES, PRIMITIVES
 from vicinal.runner._check.run_checks import verify_run_directory
 from vicinal.topologies import ScenarioError
@@ -99,3 +104,23 @@ def test_no_average_is_another_one_under_a_new_name():
 def test_the_manual_lists_every_primitive():
     page = (DOCS / "mechanisms/consensus.md").read_text("utf-8")
     assert [name for name in PRIMITIVES if f"`{name}`" not in page] == []
+
+
+def test_every_mixer_belongs_to_a_declared_average():
+    written = set()
+    for module in pkgutil.iter_modules(_gossip.__path__, f"{_gossip.__name__}."):
+        classes = inspect.getmembers(import_module(module.name), inspect.isclass)
+        written |= {each for _, each in classes if issubclass(each, Mixer) and not inspect.isabstract(each)}
+    declared = {mixer for each in GOSSIP_AVERAGES.values() for mixer in (each.mixer, each.asynchronous_mixer)}
+    assert written == declared - {None}, "declare it in node/consensus/_primitives/catalogue.py"
+
+
+@pytest.mark.parametrize("name", GOSSIP_AVERAGES)
+def test_the_manual_gives_the_declared_options_of_an_average(name):
+    page = (DOCS / "reference/mechanism-limits.md").read_text("utf-8")
+    table = page.partition("### Options of the averages")[2].partition("###")[0]
+    rows = [line for line in table.splitlines() if line.startswith(f"| `{name}`")]
+    assert rows, "add a row to docs/reference/mechanism-limits.md"
+    documented = [cell.strip() != "no" for cell in rows[0].split("|")[2:-1]]
+    columns = ("weights", "directed", "varying", "asynchronous", "accelerated")
+    assert documented == [name in FEATURES[feature][1] for feature in columns]

@@ -4,6 +4,7 @@ The cases come from ``EVENTS``, so a new kind fails here until all of them handl
 """
 
 import asyncio
+import inspect
 import os
 import random
 from contextlib import AsyncExitStack
@@ -18,7 +19,8 @@ from vicinal.agents import Simulation, launch
 from vicinal.broker import topics
 from vicinal.broker._faults.packets import ClientIdentity
 from vicinal.runner._launch.fault_injector import FaultInjector
-from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies import ScenarioError, faults, load_scenario
+from vicinal.topologies._sections.fault_effects import FaultEvent
 from vicinal.topologies.faults import ALL_EVENTS, EVENTS
 
 TARGETS = ("agents", "links", "groups")
@@ -126,3 +128,9 @@ def test_only_an_event_silences_a_real_process(kind):
 def test_the_manual_lists_every_kind():
     page = (DOCS / "reference/faults.md").read_text("utf-8")
     assert [kind for kind in ALL_EVENTS if f"`{kind}`" not in page] == []
+
+
+def test_a_scenario_can_name_every_class_of_event():
+    classes = inspect.getmembers(faults, inspect.isclass)
+    written = {each for _, each in classes if issubclass(each, FaultEvent) and not inspect.isabstract(each)}
+    assert written == set(ALL_EVENTS.values()), "add it to AnyEvent"
