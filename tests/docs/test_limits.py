@@ -14,10 +14,6 @@ from tests.docs.blocks import DOCS, ROOT
 sys.path.insert(0, str(DOCS / "generate"))
 import size_limits
 
-# A table row: | what is limited | value | [`NAME`](../../path.py) |
-ROW = re.compile(r"^\| .+ \| ([^|]+) \| \[`([\w.]+)`\]\(\.\./\.\./(\S+)\) \|$", re.MULTILINE)
-ROWS = ROW.findall((DOCS / "reference/limits.md").read_text("utf-8"))
-UNITS = {"KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
 # These constants need no entry in docs/generate/size_limits.txt. They bound a data format or an internal
 # search, and do not restrict the user's input.
 NOT_LIMITS = {
@@ -35,11 +31,6 @@ NOT_LIMITS = {
 LIMIT = re.compile(r"MOST|MAX|LIMIT|LARGEST|LONGEST|DEEPEST")
 
 
-def parse(text):
-    number, _, unit = text.replace(",", "").partition(" ")
-    return float(number) * UNITS.get(unit, 1)
-
-
 def find_limits(tree):
     """Yield the module's constants that occur in the condition of an ``if`` that raises."""
     assigned = (node.targets[0] for node in tree.body if isinstance(node, ast.Assign))
@@ -48,11 +39,6 @@ def find_limits(tree):
         if isinstance(node, ast.If) and any(isinstance(line, ast.Raise) for line in node.body):
             names = {name.id for name in ast.walk(node.test) if isinstance(name, ast.Name)}
             yield from filter(LIMIT.search, names & defined)
-
-
-@pytest.mark.parametrize(("text", "name", "path"), ROWS)
-def test_a_documented_limit_equals_its_constant(text, name, path):
-    assert parse(text) == size_limits.read_constant(path, name)
 
 
 def test_the_generated_page_shows_the_values():
