@@ -24,7 +24,14 @@ class WithoutTakes(Say):
         del self.takes  # as if the constructor had set the older fields itself
 
 
-SUBCLASSES = {subclass.__name__: subclass for subclass in (OwnConstructor, OwnField, WithoutTakes)}
+class Forwarding(Say):
+    def __getattr__(self, name):
+        return getattr(self.body, name)
+
+
+SUBCLASSES = {
+    subclass.__name__: subclass for subclass in (OwnConstructor, OwnField, WithoutTakes, Forwarding)
+}
 
 
 def exchange(config):

@@ -146,3 +146,8 @@ def test_a_seed_makes_the_same_run_in_virtual_time_whatever_its_id(tmp_path):
     assert first.run != again.run
     for fact in ("messages", "published", "retransmissions", "dropped", "seconds", "allocation"):
         assert repr(getattr(first, fact)) == repr(getattr(again, fact)), fact
+
+
+def test_a_program_can_move_the_switch_to_lockstep(monkeypatch):
+    monkeypatch.setattr("vicinal.runner.api.LOCKSTEP_FROM", 9)
+    assert _uses_lockstep(load_scenario("star-9"), Options(virtual=True))
