@@ -29,11 +29,11 @@ PEERS = Path(__file__).parent / "peers"
 REQUIREMENTS = PEERS / "libraries.txt"
 # Parts of each known bug's description.
 KNOWN_BUGS = {
-    "kademlia": ("ValueError: max()", "network.py"),
-    "raftos": ("KeyError: 'request_id'", "state.py"),
-    "swim": (" sees {",),
-    "aiocoap": None,
-    "aiohttp": None,
+    "kademlia": [("ValueError: max()", "network.py")],
+    "raftos": [("KeyError: 'request_id'", "state.py")],
+    "swim": [(" sees {",), ("AssertionError", "members.py, line 360")],
+    "aiocoap": [],
+    "aiohttp": [],
 }
 MAX_COST_RATIO = 1.2
 CONNECTIONS = 2000
@@ -54,7 +54,7 @@ def search(case, request):
     began = time.process_time()
     options = {**case.OPTIONS, **request, "sometimes": getattr(case, "SOMETIMES", ())}
     try:
-        tried = explore(case.GRAPH, case.agent, hold=True, progress=False, **options)
+        tried = explore(case.GRAPH, case.agent, hold=True, **options)
     except Failure as failure:
         outcome = {name: getattr(failure, name) for name in ("reason", "seed", "faults", "digest")}
     else:
@@ -111,13 +111,12 @@ def try_library(folder, library, seed, steps):
     heading = f"{library}, seed {seed}, {outcome['seconds']:.1f} CPU s"
     if "tried" in outcome:
         print(f"{heading}: {outcome['tried']}", flush=True)
-        return KNOWN_BUGS[library] is None
+        return not KNOWN_BUGS[library]
     again = call_worker(folder, "replay", library, {"seed": outcome["seed"], "faults": outcome["faults"]})
     is_replayed = again["digest"] == outcome["digest"]
     print(f"{heading}: {outcome['reason']}")
     print(f"  shrunk to {describe_faults(outcome['faults'])}; replayed: {is_replayed}", flush=True)
-    known_bug = KNOWN_BUGS[library]
-    return is_replayed and known_bug is not None and all(text in outcome["reason"] for text in known_bug)
+    return is_replayed and any(all(text in outcome["reason"] for text in bug) for bug in KNOWN_BUGS[library])
 
 
 def compare_memory(folder):
