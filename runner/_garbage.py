@@ -30,3 +30,16 @@ def collect_garbage_rarely() -> Iterator[None]:
     finally:
         with _lock:
             gc.set_threshold(*_saved.pop())
+
+
+@contextmanager
+def collect_garbage_as_usual() -> Iterator[None]:
+    """Suspend ``collect_garbage_rarely``, for code in which a few reference cycles may hold large arrays."""
+    with _lock:
+        _saved.append(gc.get_threshold())
+        gc.set_threshold(*_saved[0])
+    try:
+        yield
+    finally:
+        with _lock:
+            gc.set_threshold(*_saved.pop())

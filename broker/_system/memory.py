@@ -1,4 +1,4 @@
-"""Find out how much more memory this process and its children may use."""
+"""Find out how much more memory this process and its children may use, and release unused memory."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import gc
 import math
 import os
 import re
+import sys
 from pathlib import Path
 from typing import NamedTuple
 
@@ -72,6 +73,15 @@ def release_frames(error: BaseException | None) -> None:
     for cause in _list_causes(error):
         cause.__traceback__ = None
     gc.collect()
+
+
+def release_freed_memory() -> None:
+    """Return freed memory to the system. glibc otherwise keeps it for the thread that allocated it."""
+    if sys.platform == "linux":
+        import ctypes
+
+        if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):  # musl has none
+            trim(ctypes.c_size_t(0))
 
 
 def _list_causes(error: BaseException | None) -> list[BaseException]:

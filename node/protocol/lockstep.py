@@ -82,7 +82,9 @@ def run(
     return run_block(step_protocols_in_turn(protocols, hears, validate=True, wire=wire), pass_on)
 
 
-def run_block(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:
+def run_block(
+    block: Block, observe: Callable[[int, BlockMessages], None], *, _collect_garbage: bool = False
+) -> LockstepResult:
     """Run ``block``, a generator that steps all agents of the network together, until it returns their
     results.
 
@@ -91,10 +93,12 @@ def run_block(block: Block, observe: Callable[[int, BlockMessages], None]) -> Lo
     Args:
         block: a block that has not been started.
         observe: called with each round number (from 0) and the messages of that round.
+        _collect_garbage: whether to leave the garbage collector on.
     Raises: as ``run``.
     """
     collecting = gc.isenabled()
-    gc.disable()  # a run creates millions of short-lived objects and almost no reference cycles
+    if not _collect_garbage:
+        gc.disable()  # a run creates millions of short-lived objects and almost no reference cycles
     rounds = 0
     checked_kinds: set[str] = set()
     try:

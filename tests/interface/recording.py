@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import weakref
 
 import numpy as np
 
@@ -78,3 +79,27 @@ def yield_without_gradients(config):
         modes.append(torch.is_grad_enabled())
     yield Say(None)
     return [*modes, torch.is_grad_enabled()]
+
+
+def train_with_dropout(config):
+    import torch
+
+    losses = []
+    for k in range(3):
+        with torch.random.fork_rng():
+            torch.manual_seed(config.private + k)
+            loss = torch.nn.functional.dropout(torch.arange(50.0, requires_grad=True)).sum()
+        losses.append(loss.item())
+        yield Say(None, record={"loss": loss})
+    return losses
+
+
+def count_uncollected_arrays(config):
+    """Leave an array in a reference cycle in each of 200 rounds, as a solver's objects may."""
+    references = []
+    for _ in range(200):
+        cycle = [np.zeros(1)]
+        cycle += [[cycle] for _ in range(100)]
+        references.append(weakref.ref(cycle[0]))
+        yield Say(None)
+    return sum(reference() is not None for reference in references)

@@ -25,3 +25,9 @@ def test_each_agent_and_the_caller_keep_their_gradient_mode(tmp_path, mode, call
         result = run(tmp_path, recording.yield_without_gradients, **{mode: True})
         assert torch.is_grad_enabled() == callers_mode
     assert result.values == {"a": [True, False, True], "b": [True, False, True]}
+
+
+def test_dropout_with_a_forked_generator_and_a_recorded_loss_gives_no_notice_or_warning(tmp_path):
+    result = run(tmp_path, recording.train_with_dropout, private={"a": 0, "b": 1}, lockstep=True)
+    assert result.notices == []
+    assert result.values["a"][1:] == result.values["b"][:-1]

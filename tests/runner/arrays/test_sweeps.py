@@ -2,6 +2,7 @@
 
 import json
 
+import networkx as nx
 import numpy as np
 import pytest
 
@@ -11,6 +12,7 @@ from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem, writ
 from tests.runner.dask.conftest import cluster, url  # noqa: F401
 from vicinal._cli.entry_point import main
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
+from vicinal.runner._record.parquet import read_record
 from vicinal.runner.errors import UserError
 from vicinal.topologies._files import array_files
 
@@ -94,3 +96,37 @@ def test_a_dask_worker_gets_each_array_of_a_sweep_once(url, uploads):  # noqa: F
     problem = pair_problem()
     assert sweep(PAIR, seeds=6, workers=url, **problem) == [mean_of(problem)] * 6
     assert len(uploads) == len(set(uploads)) == 9
+
+
+def test_a_graph_object_in_a_grid_is_refused_with_advice_that_works():
+    problem = pair_problem(3)
+    with pytest.raises(UserError, match=r"topology: a sweep cannot store .*write_graphml"):
+        sweep(PAIR, {"topology": [nx.Graph(PAIR)]}, **problem)
+    nx.write_graphml(nx.Graph(PAIR), "pair.graphml")
+    assert sweep(PAIR, {"topology": [{"file": "pair.graphml"}]}, **problem) == [mean_of(problem)]
+
+
+@pytest.mark.processes
+@pytest.mark.broker
+@pytest.mark.extended("starts a process on each of three Dask workers")
+def test_a_long_estimate_on_dask_has_its_error_in_every_round(url, tmp_path):  # noqa: F811
+    rows = np.random.default_rng(0).random((3, 200_000))
+    for name, row in zip("abcm", [*rows, rows.mean(axis=0)], strict=True):
+        np.save(f"{name}.npy", row)
+    (tmp_path / "path.toml").write_text("""
+topology.edges = [["a", "b"], ["b", "c"]]
+environment.values = { a.array_file = "a.npy", b.array_file = "b.npy", c.array_file = "c.npy" }
+record.plot = false
+
+[mechanism]
+name = "protocol"
+function = "vicinal.averages:metropolis"
+rules.rounds = 36
+expected.array_file = "m.npy"
+keep_arrays = true
+max_message_mib = 2
+""")
+    assert main(["run", "path.toml", "--workers", url, "--out", "run"]) == 0
+    weights = np.array([[2, 1, 0], [1, 1, 1], [0, 1, 2]]) / 3
+    errors = [abs((np.linalg.matrix_power(weights, k) - 1 / 3) @ rows).max(axis=1) for k in range(1, 36)]
+    np.testing.assert_allclose(read_record("run").value, np.ravel(errors), atol=1e-14)
