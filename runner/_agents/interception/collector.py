@@ -22,9 +22,8 @@ _CALLBACKS_PER_COLLECTION = 50_000
 _BYTES_PER_CALLBACK = 1024  # writing this much counts as one callback
 
 _lock = threading.Lock()
-_saved: list[
-    bool
-] = []  # an entry for each run that has turned Python's collector off; the first is the caller's
+# An entry for each run that has turned Python's collector off. The first holds the caller's setting.
+_saved: list[bool] = []
 
 
 class SeededCollector:
@@ -61,6 +60,11 @@ class SeededCollector:
             self._is_in_charge = True
             gc.disable()
         if self._has_frozen:
+            gc.unfreeze()
+
+    def abandon(self) -> None:
+        """Let Python collect all objects again, because the user has dropped the run without closing it."""
+        if self._has_frozen and not self._world.closed:
             gc.unfreeze()
 
     def count_callbacks(self, count: int) -> None:
