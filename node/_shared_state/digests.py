@@ -116,6 +116,10 @@ def _list_items(part: Any) -> Iterable[object] | None:
         return array.shape, array.dtype.str, sample.tobytes() if is_plain else sample.tolist()
     if str(kind.__module__).startswith("networkx.classes.") and hasattr(part, "_adj"):
         return part.graph, part._node, part._adj
+    if str(kind.__module__).startswith("scipy.sparse.") and hasattr(part, "tocsr") and part.ndim == 2:
+        matrix = part.tocsr(copy=True)
+        matrix.sum_duplicates()  # methods such as `max` do this in place
+        return matrix.shape, matrix.indptr, matrix.indices, matrix.data
     return None
 
 

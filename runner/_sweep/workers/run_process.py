@@ -30,11 +30,10 @@ def serve_requests(connection: Connection, folder: Path) -> None:
         while True:
             request = connection.recv()
             try:
-                differences = code.prepare_worker()
+                with code.prepare_run() as differences:
+                    connection.send(request.run(folder) | differences)
             except UserError as error:
                 connection.send(str(error))
-            else:
-                connection.send(request.run(folder) | differences)
 
 
 def _exit_with_worker(pipe: int, folder: Path) -> None:

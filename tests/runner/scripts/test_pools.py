@@ -4,9 +4,11 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from scipy import sparse
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
+from vicinal.node._shared_state.digests import digest_value
 
 PAIR = [("a", "b")]
 PROBLEM = {"private": {"a": 0.0, "b": 8.0}, "lockstep": True, "library": "pyarrow"}
@@ -55,6 +57,53 @@ def test_a_sweep_labels_partials_by_their_arguments(script, jobs):
     assert table["mean"].to_pylist() == [2.0, 4.0, 4.0]
     assert table["kept"].to_pylist() == [False, True, True]
     assert Path("starts").read_text() == "once"
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_each_run_of_a_sweep_starts_from_the_scripts_values(script, jobs):
+    main = script("""
+        log = [0]
+        class Counter:
+            calls = 0
+            def count(self, config):
+                log.append(0)
+                self.total += 10
+                Counter.calls += 100
+                Counter.added = getattr(Counter, "added", 0) + 1000
+                yield Say(0)
+                return len(log) + self.total + Counter.calls + Counter.added
+        counter = Counter()
+        counter.total = 20
+    """)
+    table = vicinal.sweep(PAIR, protocol=main.counter.count, seeds=3, jobs=jobs, **PROBLEM)
+    assert table["mean"].to_pylist() == [2243] * 3
+    # The originals are unchanged, and the class works on them again.
+    assert vicinal.run(PAIR, protocol=main.counter.count, lockstep=True, plot=False).mean == 2243
+    assert main.log == [0, 0, 0]
+
+
+def test_a_sweep_with_one_job_runs_code_that_cannot_be_copied(script, caplog):
+    main = script(MIX + "import threading")
+    protocol = partial(main.mix, weights=main.threading.Lock())
+    assert vicinal.sweep(PAIR, protocol=protocol, **PROBLEM)["mean"].to_pylist() == [4.0]
+    assert "earlier runs have left, because the argument weights of mix cannot be copied" in caplog.text
+
+
+def test_a_sparse_matrix_differs_after_a_change_but_not_after_reading():
+    matrix = sparse.csr_array(([1.0, 2.0], [1, 0], [0, 2, 2]), shape=(2, 2))
+    digest = partial(digest_value, matrix, lambda cls: False)
+    imported = digest()
+    matrix.max()
+    assert digest() == imported
+    matrix[0, 0] = 3.0
+    assert digest() != imported
+
+
+def test_a_misspelt_name_of_the_script_is_explained(script):
+    script(MIX)
+    with pytest.raises(vicinal.UserError, match=r"mixx.*Check the spelling"):
+        vicinal.run(PAIR, protocol="__main__:mixx", lockstep=True)
 
 
 def test_a_sweep_of_a_scripts_code_never_resumes(script):
