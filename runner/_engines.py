@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from pathlib import Path
 
-    from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.node.protocol import AgentConfig, Protocol, Say
     from vicinal.runner._record.parquet import Record
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies.faults import AnyEvent
@@ -28,17 +28,21 @@ class RunObservers:
     Attributes:
         record_in: the folder for the record, and for the events of async agents.
         may_thin: whether lockstep may omit the rounds that ``record.thin`` drops.
+        inspects_messages: whether lockstep counts a user's messages, and compares them with a network's.
         watch: called with (agent, progress).
         warn: called with each notice.
         on_fault: called with each fault that strikes a protocol.
+        on_round: called with the messages of each round in lockstep.
         on_record: called with the record if lockstep still has it in memory at the end.
     """
 
     record_in: Path | None = None
     may_thin: bool = False
+    inspects_messages: bool = True
     watch: Callable[[str, dict[str, Any]], None] | None = None
     warn: Callable[[str], None] = lambda text: None
     on_fault: Callable[[AnyEvent], None] = lambda event: None
+    on_round: Callable[[Mapping[str, Say]], None] = lambda says: None
     on_record: Callable[[Record], None] = lambda record: None
 
 
@@ -71,6 +75,8 @@ def run_in_this_process(
             thin=observers.may_thin and loaded._thins_record,
             thin_above=loaded._thin_above,
             warn=observers.warn,
+            on_round=observers.on_round,
+            inspects_messages=observers.inspects_messages,
             _merged=observers.on_record,
         )
     elif loaded._has_async_agents:
