@@ -5,8 +5,9 @@ from functools import cache
 import numpy as np
 import pytest
 
-from tests.runner.judge.altered_runs import build_split_scenario, play
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play
 from tests.runner.judge.oracles.comparing import (
+    AGENTS,
     EVERYBODY,
     assert_check_numbers,
     assert_numbers,
@@ -93,3 +94,22 @@ def test_the_gain_of_a_household_that_reported_the_wrong_type():
     result = play_sharing("peak-price").with_fields(["a3"], kind=1).judge()
     best_share = 2 * (6.0 - 4 * COST * TYPES[0].sum() / (1 + 16 * COST))
     assert_check_numbers(result, {"best-deviation": 1.0 / value(best_share).max()})
+
+
+@pytest.mark.parametrize(("low", "high", "capacity"), [(0.75, 1.0, 1.0), (0.5, 2.0, 0.4)])
+def test_the_largest_truthful_eps(low, high, capacity):
+    # The shares equalise theta (1 - 2 eps theta x). At the limit, both types get x = capacity / 4.
+    scenario = build_scenario("fair")
+    scenario["environment"] = {
+        "kind": "types",
+        "valuation": "linear",
+        "capacity": capacity,
+        "types": [low, high],
+        "values": by_agent([low, high, low, low], AGENTS),
+    }
+    assert_numbers(play(scenario).judge(), eps_max=4 / (2 * capacity * (low + high)))
+
+
+@pytest.mark.parametrize("mechanism", ["fair-bayesian", "clarke", "peak-price"])
+def test_other_mechanisms_have_no_largest_eps(mechanism):
+    assert play_sharing(mechanism).judge().eps_max is None

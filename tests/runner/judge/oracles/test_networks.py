@@ -4,7 +4,7 @@ from functools import cache
 
 import numpy as np
 import pytest
-from scipy.optimize import brentq
+from scipy.optimize import brentq, minimize_scalar
 
 from tests.runner.judge.altered_runs import build_split_scenario, play
 from tests.runner.judge.oracles.comparing import (
@@ -39,8 +39,9 @@ def list_loads(mechanism, x):
 
 
 @cache
-def play_and_solve(mechanism):
+def play_and_solve(mechanism, **settings):
     scenario = build_split_scenario(mechanism)
+    scenario["mechanism"] |= settings
     environment = scenario["environment"]
     for link, capacity in zip(LINKS, CAPACITIES.tolist(), strict=True):
         environment["links"][link]["capacity"] = capacity
@@ -101,6 +102,63 @@ def test_one_agent_that_overpays_or_misquotes_fails_the_incentives(agent):
     ((link, (demand, price, factor)),) = run.reports[agent]["result"]["quotes"].items()
     result = run.with_fields([agent], quotes={link: (demand, price + 0.5, factor)}).judge()
     assert run.judge().regret < 1e-9 < 1e-3 < result.regret
+
+
+LARGE_ETA = 3.0  # the optimum is no equilibrium, so some agents are tempted
+
+
+def measure_unicast_gains(agent, demands, prices, amount):
+    """Return an agent's regret under weak balance, and the part that incomplete convergence explains.
+
+    Each row of ``prices`` holds the quotes on one link.
+    """
+    own = ROUTES[:, agent] > 0
+    component = np.arange(4) // 2 == agent // 4
+    means = ((prices.sum(axis=1) - prices[:, agent]) / (ROUTES.sum(axis=1) - 1))[own]
+
+    def surplus(x):
+        return WEIGHTS[agent] * np.log1p(x) - means.sum() * x
+
+    def payoff(demand, errors=None):
+        loads = ROUTES @ np.where(np.arange(8) == agent, demand, demands)
+        factor = (CAPACITIES / loads)[component].min()
+        rebates = LARGE_ETA * means * (CAPACITIES - factor * loads)[own]
+        if errors is None:
+            errors = np.maximum(-rebates / 2, -means)  # the best prices that are not negative
+        return surplus(factor * demand) - (errors * (errors + rebates)).sum()
+
+    current = payoff(demands[agent], prices[own, agent] - means)
+    # The payoff has a kink at the agent's own demand. It may rise for ever, so the search has a limit.
+    sides = [(-20.0, np.log(demands[agent])), (np.log(demands[agent]), np.log(1e4 * CAPACITIES[own].min()))]
+    best = max(
+        -minimize_scalar(lambda y: -payoff(np.exp(y)), bounds=side, options={"xatol": 1e-9}).fun
+        for side in sides
+    )
+    from_amount = surplus(WEIGHTS[agent] / means.sum() - 1) - surplus(amount)
+    from_prices = payoff(demands[agent]) - current
+    return best - current, from_amount + (np.sqrt(from_prices) + np.sqrt(0.9 * from_amount)) ** 2 / 0.1
+
+
+@each_seed
+def test_temptation_and_loss_discount_incomplete_convergence(seed):
+    run, _ = play_and_solve("unicast", balance="weak", eta=LARGE_ETA)
+    run = run.scatter(seed, "allocation", "tax", by=0.1).add(EVERYBODY[seed], "tax", 10.0)
+    x, tax, demands = (run.read(field, EVERYBODY) for field in ("allocation", "tax", "demand"))
+    prices = ROUTES * np.random.default_rng(seed).uniform(0.95, 1.05, ROUTES.shape)
+    for k, agent in enumerate(EVERYBODY):
+        quotes = {}
+        for link, (demand, price, factor) in run.reports[agent]["result"]["quotes"].items():
+            prices[LINKS.index(link), k] *= price
+            quotes[link] = (demand, prices[LINKS.index(link), k], factor)
+        run = run.with_fields([agent], quotes=quotes)
+    regrets, explained = np.transpose([measure_unicast_gains(k, demands, prices, x[k]) for k in range(8)])
+    stakes = np.maximum(value(x), abs(tax))
+    assert_numbers(
+        run.judge(),
+        regret=regrets.max(),
+        temptation=((regrets - explained) / stakes).max(),
+        loss=((tax - value(x) - explained) / stakes).max(),
+    )
 
 
 @cache
