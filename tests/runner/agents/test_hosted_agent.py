@@ -17,6 +17,7 @@ from vicinal.node._process.async_agents.clock import RunClock
 from vicinal.node._process.async_agents.hosted_agent import HostedAsyncAgent
 from vicinal.node._process.ticker import tick_agents_forever
 from vicinal.node.protocol.errors import AgentError
+from vicinal.runner._record.batch import decode_batch
 from vicinal.runner.testing import parts_of
 
 pytestmark = pytest.mark.asyncio
@@ -167,3 +168,22 @@ async def test_a_misbehaving_agent_is_named_with_its_line(monkeypatch, how, text
         raise process.errors[0]
     assert process.sent == ["hello"]
     assert process.agent.telemetry["a"].latest == {"before": 1.0}
+
+
+async def record_twice(node):
+    node.record(loss=2)
+    await asyncio.sleep(0)
+    node.record(loss=1)
+    assert not node.rules["fails"]
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_the_last_measurements_are_recorded_although_their_tick_has_a_sample(monkeypatch, fails):
+    monkeypatch.setattr(HostedAsyncAgent, "round", 7)
+    process = Process(record_twice, {"fails": fails}, began=time.time())
+    process.agent.tick(time.monotonic())  # starts the agent
+    process.agent.tick(time.monotonic())  # takes sample 7
+    await process.run()
+    payloads = process.agent.telemetry["a"].take_due_payloads(0.0)
+    last = decode_batch(payloads[-1], "a")
+    assert (last.rounds[-1], last.values[-1, 0]) == (8, 1)
