@@ -48,5 +48,6 @@ def find_recorded_name(metric: str, recorded: Sequence[str]) -> str:
         )
     raise UserError(
         f"metric {name}: the curves show the error, not metrics, unless your function records a number of "
-        "that name; a sweep keeps those with --curves, or curves=True in Python, from version 0.7 on"
+        "that name; a sweep keeps those with --curves, or curves=True in Python. If version 0.6 stored "
+        "the sweep, repeat it in a new directory"
     )

@@ -200,3 +200,19 @@ def test_a_process_and_its_forked_child_each_remove_their_own_temporary_files(tm
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     subprocess.run([sys.executable, "-c", FORKING_PROGRAM], check=True)
     assert not list(tmp_path.glob("*.npy"))
+
+
+@pytest.mark.parametrize(
+    "spoil", [lambda data: data * 2, lambda data: data.replace(b"\n", b"\r\n")], ids=["appended", "line ends"]
+)
+def test_a_file_that_is_longer_than_its_array_is_refused(spoil, tmp_path):
+    path = write_scenario(tmp_path, pair_problem(4))
+    file = tmp_path / "offset.npy"
+    file.write_bytes(spoil(file.read_bytes()))
+    with pytest.raises(ScenarioError, match=r"offset\.npy.*damaged, or holds several arrays"):
+        load_scenario(path)
+
+
+def test_a_configuration_without_the_key_has_no_field_for_it():
+    config = next(iter(load_scenario("consensus-ratio-er-31").parts("run").values()))
+    assert [key for key in config.as_dict() if key.startswith("_")] == []
