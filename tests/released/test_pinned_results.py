@@ -145,6 +145,7 @@ def test_a_game_keeps_its_equilibria(game):
     "mode", ["lockstep", "virtual", pytest.param("processes", marks=pytest.mark.processes)]
 )
 @pytest.mark.parametrize("setting", PINNED["array sweeps"])
+@pytest.mark.further_cases(extended=["exact-processes"])
 def test_a_run_with_arrays_keeps_its_lists_and_its_hash(setting, mode):
     assert compute_array_run(setting, mode) == PINNED["array runs"][f"{setting} {mode}"]
 
@@ -155,5 +156,6 @@ def test_a_sweep_with_arrays_keeps_its_folder_and_its_rows(setting):
 
 
 @pytest.mark.parametrize("interception", PINNED["interceptions"])
+@pytest.mark.further_cases(core=["once"])
 def test_intercepted_agents_keep_their_digests(interception):
     assert compute_interception(interception) == PINNED["interceptions"][interception]

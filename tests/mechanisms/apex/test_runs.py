@@ -115,6 +115,7 @@ def test_the_others_go_on_without_somebody_who_leaves(tmp_path):
     assert all(len(row) == 5 for row in result.allocation.values())
 
 
+@pytest.mark.extended("plays thousands of rounds; the core has an oracle for delta")
 def test_recorded_figures_are_checked_and_replotted(tmp_path, monkeypatch):
     from vicinal.mechanisms.apex._experiments.reproduction import reproduction
 

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from vicinal._cli import entry_point
 from vicinal.mechanisms.dynamic._experiments.reproduction import solved_games
 
 
+@pytest.mark.extended("solves the games of a whole chapter, which takes four seconds")
 def test_published_numbers_are_compared_with_ours(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(solved_games, "STARTING_PRIORS", (0.5, 0.9))
     out = tmp_path / "out"

@@ -60,3 +60,9 @@ def test_refused_scenario_passes_nothing():
 def test_unknown_mechanism_or_shape_is_named(arguments):
     with pytest.raises(ValueError, match="'vcg'; expected one of"):
         round_number_case(*arguments)
+
+
+@pytest.mark.parametrize("mechanism", ["maxmin", "trading-post", "unicast", "clarke"])
+@pytest.mark.parametrize("shape", ["random", "zeros"])
+def test_a_run_reaches_the_known_answer(mechanism, shape):
+    check_case(replace(round_number_case(mechanism, shape), units=())).raise_if_broken()

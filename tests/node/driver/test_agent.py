@@ -478,3 +478,24 @@ def test_messages_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
         word = codec.encode(codec.Prefix(voice, "a", 0), 0, 0, "mix", np.zeros(2))
         switchboard.deliver(topics.to("test", "a", "b"), word)
         assert wire.agent.rejected["foreign-run"] == dropped
+
+
+def test_the_first_round_is_timed_when_it_completes():
+    wire = Wire()
+    wire.start()
+    for round_ in range(2):
+        wire.now += 0.25
+        wire.message("a", round_)
+        wire.message("c", round_)
+    assert wire.agent.first_round_at == 0.25
+
+
+def test_an_agent_publishes_its_status_when_it_leaves():
+    wire = Wire(make=lambda part: mix(part, rounds=1))
+    wire.start()
+    wire.message("a", 0)
+    wire.message("c", 0)
+    wire.out.clear()
+    wire.hello_from("a", "c", state="done", words=1)
+    assert wire.agent.state is GONE
+    assert [topic for topic, _, retain in wire.out if retain] == [topics.status("test", "b")]

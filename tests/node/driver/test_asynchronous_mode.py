@@ -387,3 +387,18 @@ def test_store_of_another_format_is_ignored():
     store.append([b"nothing of ours"])
     wire = Wire(store=store)
     assert wire.agent.amnesic
+
+
+def test_a_restart_resumes_from_the_latest_snapshot():
+    resumed = []
+
+    def protocol(part, resume):
+        resumed.append(resume and resume[0])
+        return listen(part, resume)
+
+    store = MemoryStore()
+    wire = Wire(make=protocol, store=store, snapshot_every=3)
+    wire.start()
+    wire.tick(10)
+    wire.start_again(store=store, snapshot_every=3)
+    assert resumed == [None, 9]

@@ -187,3 +187,11 @@ async def test_the_last_measurements_are_recorded_although_their_tick_has_a_samp
     payloads = process.agent.telemetry["a"].take_due_payloads(0.0)
     last = decode_batch(payloads[-1], "a")
     assert (last.rounds[-1], last.values[-1, 0]) == (8, 1)
+
+
+async def test_the_earliest_start_counts_also_after_a_restart(tmp_path):
+    start = {"began_file": str(tmp_path / "began")}
+    clock = RunClock(start, "launch")
+    for began in (200.0, 100.0, 300.0):
+        clock.begin_at(began)
+    assert clock.began == RunClock(start, "launch").began == 100.0

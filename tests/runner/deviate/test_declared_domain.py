@@ -1,7 +1,7 @@
 """Test the search of the values that an input's type declares, and what it says about the rest."""
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Literal
 
 import pytest
@@ -14,8 +14,10 @@ from tests.runner.deviate import declared
 from vicinal._cli.deviate_search import format_findings
 from vicinal.mechanisms import DirectMechanism
 from vicinal.mechanisms.testing import check_scenario
+from vicinal.runner import _limits
 from vicinal.runner._deviate.declared_domain import DeclaredDomain
 from vicinal.runner._deviate.input_schema import InputSchema
+from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 ROUTES = ["up", "down"]
@@ -281,3 +283,18 @@ def test_the_items_of_a_ranking_are_not_repeated_in_every_combination():
     domain = describe(list[Literal["w", "x", "y", "z"]], [list("wxyz")])
     candidates = {"".join(one) for one in domain.list_declared_entries(list("wxyz"))}
     assert len(candidates) == 24 + 4 * 3 + 4  # the orders, one item replaced, and one item left out
+
+
+@pytest.mark.parametrize(("input_type", "is_ranking"), [(list[int], True), (tuple[int, int, int], False)])
+def test_the_fields_of_a_record_are_no_ranking(input_type, is_ranking):
+    domain = describe(input_type, [[1, 0, 2], [2, 1, 0]])
+    assert len(domain.list_amounts([1, 0, 2])) == (0 if is_ranking else 3)
+
+
+def test_the_search_refuses_a_loaded_scenario_that_exceeds_the_memory(monkeypatch):
+    loaded = load(declared.Braess, ROUTES)
+    estimate = _limits.estimate_run_memory
+    monkeypatch.setenv("VICINAL_MEMORY", "100G")
+    monkeypatch.setattr(_limits, "estimate_run_memory", lambda *args: replace(estimate(*args), least=1 << 40))
+    with pytest.raises(UserError, match="of memory"):
+        vicinal.search_false_inputs(loaded, ["a"])

@@ -10,6 +10,9 @@ from tests.runner.deviate import textbook, unguarded
 from vicinal._cli.entry_point import main
 from vicinal.interface._input_changes import scale_whole_number_lists
 from vicinal.node.consensus.flooding import set_flooding
+from vicinal.runner._deviate.climb import Climb
+from vicinal.runner._deviate.input_trials import InputTrials
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 PAIR = [("a", "b")]
 
@@ -63,6 +66,12 @@ def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist(ca
 def test_only_the_named_agents_lie():
     (found,) = find(games.Kelly, [9.0, 1.0], agents=["a"])
     assert found.reports == pytest.approx({"a": 2, "b": 1}, rel=0.01)
+
+
+def test_a_play_lists_the_gain_of_each_iteration():
+    (play,) = find(games.Kelly, [9.0, 1.0], agents=["a"]).plays
+    # A bid of b pays 9 b / (b + 1) - b, which is -0.9 for the truth and 4 at best.
+    assert sum(play.gains) == pytest.approx(4.9, abs=1e-3)
 
 
 @pytest.mark.extended("takes over a quarter of a second")
@@ -163,3 +172,11 @@ def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys, caplo
 def test_mistakes_exit_with_2(arguments, message, capsys):
     assert main(["deviate", *arguments.split()]) == 2
     assert message in capsys.readouterr().err
+
+
+def test_scaling_a_list_finds_the_lowest_bids_that_still_win():
+    private = {"a": [1, 1], "b": [8, 8]}
+    trials = InputTrials(scenario_from_arguments(PAIR, mechanism=textbook.PayAsBidInCents, private=private))
+    climb = Climb(trials, "b", trials.run_honestly())
+    list(climb.scale_lists())
+    assert climb.gain == 2 * (8 - 2)

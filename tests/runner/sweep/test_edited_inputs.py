@@ -20,7 +20,11 @@ def append(name, text):
     Path(name).write_text(Path(name).read_text() + text)
 
 
-@pytest.mark.further_cases(core=["0"])
+def test_rows_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
+    check_edits([("values.csv", 1, 1), ("edited_helper.py", 1, 1), ("second.csv", 1, 0), ("gain.txt", 1, 0)])
+
+
+@pytest.mark.extended("over 40 sweeps; the core edits four of the files")
 @pytest.mark.parametrize("seed", range(3))
 def test_rows_equal_those_of_a_fresh_sweep_after_any_edit(seed):
     check_edits(draw_edits(seed))
@@ -230,3 +234,12 @@ def test_a_sweep_stops_at_an_edited_module_that_copied_code_imports(monkeypatch)
     problem = copy_calling("average", monkeypatch)
     with after_rows(1, lambda: write("edited_helper.py", 1)), pytest.raises(UserError, match="edited_helper"):
         vicinal.sweep([(0, 1)], **problem, seeds=2, lockstep=True, jobs=2)
+
+
+def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
+    append("edited_mean.py", 'WEIGHTS = "first.csv"')
+    sweep(seeds=1, out="out")
+    append("first.csv", "\n")
+    append("second.csv", "\n")
+    with pytest.raises(UserError, match="differs in its data"):
+        sweep(seeds=1, out="out")

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from scipy.optimize import brentq, minimize_scalar
 
-from tests.runner.judge.altered_runs import build_split_scenario, play
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play
 from tests.runner.judge.oracles.comparing import (
     AGENTS,
     EVERYBODY,
@@ -227,3 +227,12 @@ def test_trading_post(seed):
         "free links": 0,
     }
     assert_check_numbers(result, expected)
+
+
+@pytest.mark.parametrize("moves", [1, 3])
+def test_each_further_round_of_the_agents_counts_as_a_round_of_play(moves):
+    short, long = (
+        play(build_scenario("unicast"), {"mechanism.moves": moves, "stopping.tolerance": tolerance}).judge()
+        for tolerance in (1e-2, 1e-5)
+    )
+    assert long.play_rounds - short.play_rounds == long.rounds - short.rounds > 0
