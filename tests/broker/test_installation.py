@@ -44,12 +44,13 @@ def test_no_message_or_page_asks_the_package_index_for_vicinal():
         "broker",
         "node",
         "topologies",
-        "runner",
-        "mechanisms",
+        "vicinal/runner",
+        "vicinal/mechanisms",
         "vicinal/_cli",
         "vicinal/_standing",
         "docs",
     )
+    assert all((ROOT / folder).is_dir() for folder in folders)
     files = [path for folder in folders for kind in ("*.py", "*.md") for path in (ROOT / folder).rglob(kind)]
     from_index = re.compile(rb"pip install\s+'?vicinal(?!\S* @ )")  # "vicinal @ URL" asks no index
     assert [path for path in files if from_index.search(path.read_bytes())] == []

@@ -6,7 +6,7 @@ import pytest
 
 from tests.docs.blocks import DOCS, ROOT
 
-SOURCE = ("broker", "docker", "mechanisms", "node", "runner", "topologies", "vicinal")
+SOURCE = ("broker", "docker", "node", "topologies", "vicinal")
 # The pages and sections that the READMEs since 0.3.0 link to, with a word of each page's title. Add those of
 # a new release, and never remove one.
 RELEASED = {

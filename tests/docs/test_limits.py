@@ -17,16 +17,16 @@ import size_limits
 # These constants need no entry in docs/generate/size_limits.txt. They bound a data format or an internal
 # search, and do not restrict the user's input.
 NOT_LIMITS = {
-    ("mechanisms/apex/_protocol/optimal_assignment.py", "MAX_EXACT_WEIGHT"),
-    ("mechanisms/network/_scenario/rules.py", "MAX_STEP_BY_PRICE_RULE"),
-    ("runner/_deploy/compose/memory_limits.py", "_MIN_LIMIT_MIB"),
-    ("runner/_launch/restart_broker.py", "MAX_STORE_MOVES"),
-    ("runner/_simulate/invariant_checker.py", "MAX_VIOLATIONS"),
+    ("vicinal/mechanisms/apex/_protocol/optimal_assignment.py", "MAX_EXACT_WEIGHT"),
+    ("vicinal/mechanisms/network/_scenario/rules.py", "MAX_STEP_BY_PRICE_RULE"),
+    ("vicinal/runner/_deploy/compose/memory_limits.py", "_MIN_LIMIT_MIB"),
+    ("vicinal/runner/_launch/restart_broker.py", "MAX_STORE_MOVES"),
+    ("vicinal/runner/_simulate/invariant_checker.py", "MAX_VIOLATIONS"),
     ("topologies/_graphs/generators.py", "MAX_EXPECTED_ISOLATED"),
     ("vicinal/_standing/member/inputs.py", "_MAX_UNIX_TIME"),
     ("broker/codec.py", "COUNT_LIMIT"),
-    ("runner/_record/batch.py", "_MAX_ROUND"),
-    ("mechanisms/dynamic/_experiments/reproduction/learning.py", "MAX_REACHABLE_BELIEFS"),
+    ("vicinal/runner/_record/batch.py", "_MAX_ROUND"),
+    ("vicinal/mechanisms/dynamic/_experiments/reproduction/learning.py", "MAX_REACHABLE_BELIEFS"),
 }
 LIMIT = re.compile(r"MOST|MAX|LIMIT|LARGEST|LONGEST|DEEPEST")
 
@@ -56,8 +56,8 @@ def test_every_limit_in_the_code_is_documented():
             "broker",
             "node",
             "topologies",
-            "runner",
-            "mechanisms",
+            "vicinal/runner",
+            "vicinal/mechanisms",
             "vicinal/_cli",
             "vicinal/_standing",
         )
@@ -66,5 +66,7 @@ def test_every_limit_in_the_code_is_documented():
         for name in find_limits(ast.parse(text))
     }
     assert ("broker/codec.py", "SIZE_LIMIT") in found
+    assert ("vicinal/runner/_sweep/grid.py", "MAX_CELLS") in found
+    assert ("vicinal/mechanisms/vcg/_plugin.py", "MAX_VCG_ECONOMIES") in found
     listed = {tuple(line.partition("  ")[0].split(":")) for line in size_limits.LINES}
     assert sorted(found - listed - NOT_LIMITS) == [], "add these to docs/generate/size_limits.txt"

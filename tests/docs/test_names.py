@@ -12,7 +12,7 @@ import pytest
 
 from tests.docs.blocks import DOCS, ROOT, blocks, pages
 
-SOURCE = ("broker", "mechanisms", "node", "runner", "topologies", "vicinal")
+SOURCE = ("broker", "node", "topologies", "vicinal")
 # This page names what earlier versions had.
 HISTORY = "upgrading.md"
 # Names of other software, and names that vicinal composes.

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("broker", "mechanisms", "node", "runner", "topologies", "vicinal")
+PACKAGES = ("broker", "node", "topologies", "vicinal")
 # The heading, and the lines that are indented below it.
 RAISES_SECTION = re.compile(r"^( *)Raises:\n((?:\1 +\S.*\n?)+)", re.MULTILINE)
 CLASS_STATEMENT = re.compile(r"^ *class (\w+)\(", re.MULTILINE)

@@ -123,7 +123,7 @@ def test_asyncio_behaves_as_on_a_real_loop():
 
 def test_only_one_module_uses_private_names_of_asyncio():
     private = re.compile(r"\basyncio(\.\w+)*\._[a-z]|\._log_traceback")
-    files = [path for folder in ("node", "runner") for path in (ROOT / folder).rglob("*.py")]
+    files = [path for folder in ("node", "vicinal/runner") for path in (ROOT / folder).rglob("*.py")]
     assert [path.name for path in files if private.search(path.read_text("utf-8"))] == [
         "asyncio_internals.py"
     ]

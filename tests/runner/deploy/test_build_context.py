@@ -19,7 +19,7 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 ROOT = Path(__file__).parents[3]
-DOCKERFILE = ROOT / "runner/_deploy/compose/image/Dockerfile"
+DOCKERFILE = ROOT / "vicinal/runner/_deploy/compose/image/Dockerfile"
 pack_once = cache(build_context.pack_installed_vicinal)
 
 
@@ -48,8 +48,10 @@ def test_the_context_holds_this_build_and_nothing_of_the_project(generate, tmp_p
     metadata = {name.split("/")[1] for name in names if ".dist-info/" in name}
     assert metadata == {"METADATA", "RECORD", "WHEEL", "entry_points.txt", "licenses"}
     for folder in ("broker", "mechanisms", "node", "runner", "topologies"):
-        sources = (path for path in (ROOT / folder).rglob("*") if path.is_file() and path.suffix != ".pyc")
-        assert {f"vicinal/{path.relative_to(ROOT)}" for path in sources} <= names
+        paths = (ROOT / "vicinal" / folder).rglob("*")
+        sources = [path for path in paths if path.is_file() and path.suffix != ".pyc"]
+        assert sources
+        assert {path.relative_to(ROOT).as_posix() for path in sources} <= names
     assert "node/__init__.py" in names
 
 
