@@ -55,7 +55,7 @@ def check_packages() -> list[Diagnosis]:
         requirements = metadata.requires("vicinal") or []
         vicinal_version = metadata.version("vicinal")
     except metadata.PackageNotFoundError:
-        clone = Path(__file__).resolve().parents[2]
+        clone = Path(__file__).resolve().parents[3]
         return [Diagnosis("vicinal", "broken", "is not installed", install_command("--editable", str(clone)))]
     diagnoses = [Diagnosis("vicinal", "ok", vicinal_version)]
     for requirement in requirements:
