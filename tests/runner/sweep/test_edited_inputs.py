@@ -3,6 +3,7 @@
 import hashlib
 import importlib
 import json
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -71,6 +72,31 @@ def test_code_that_lists_no_folder_may_start_a_log_in_an_included_one(caplog):
     module.write_text(module.read_text().replace(listing, logging))
     assert [row["error"] for row in sweep()] == [None] * 6
     assert "log appeared in an included folder" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("code", "stops"),
+    [
+        ("def walk(config): ...", False),
+        ("lambda token: token.walk(3)", False),
+        ("lambda: os.walk(HERE)", True),
+        ("lambda: HERE.walk()", True),
+        ("from os import path, walk", True),
+    ],
+)
+def test_a_new_file_stops_code_that_walks_a_folder_but_not_a_random_walk(code, stops):
+    module = Path("edited_mean.py")
+    module.write_text(module.read_text().replace('HERE.glob("extras/*.txt")', "") + code)
+    outcome = pytest.raises(UserError, match="log changed") if stops else nullcontext()
+    with after_rows(1, Path("extras/log").touch), outcome:
+        assert len(sweep(seeds=1)) == 2
+
+
+def test_an_edited_hidden_file_in_an_included_folder_gets_a_notice(caplog):
+    Path("extras/.env").touch()
+    with after_rows(1, lambda: append("extras/.env", "GAIN=2")):
+        sweep(seeds=1)
+    assert "extras/.env changed after the sweep" in caplog.text
 
 
 def test_data_that_are_saved_in_another_form_resume(caplog):

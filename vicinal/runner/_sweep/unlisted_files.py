@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 
 _MAX_HASHED_BYTES = 64 * 2**20  # as for ``include``; larger files are compared by size and time
 _QUOTED_FILE_NAME = re.compile(r'"([^"]{1,250}\.[A-Za-z]\w{0,9})"')
-_LISTING_CALL = re.compile(rb"\b([ir]?glob|iterdir|listdir|scandir|walk)\(")
+# Any other `walk` is more likely a random walk on the graph.
+_LISTING_CALL = re.compile(rb"\b([ir]?glob|iterdir|listdir|scandir|os\.walk)\(|\.walk\(\)|os import .*\bwalk")
 _SECTIONS_FOR_USER_CODE = {"environment", "mechanism", "utilities", "learning"}
 
 
@@ -29,6 +30,8 @@ def fingerprint_unlisted_files(variants: Sequence[LoadedScenario], inputs: Input
     """Return, by name, a text that changes with each file which is mentioned but is not among ``inputs``."""
     known = {*inputs.contents, *inputs.data_digests, *inputs.watched_digests}
     mentioned = {path for loaded in variants for path in list_mentioned_paths(loaded)}
+    # The hidden files of an included folder are not among the inputs either.
+    mentioned |= {path.absolute() for loaded in variants for path in loaded._bundle.paths.values()}
     return {
         name_in_folder(path, variants[0].path.parent): _fingerprint(path)
         for path in sorted(mentioned - known)
