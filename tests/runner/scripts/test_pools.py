@@ -106,6 +106,28 @@ def test_a_misspelt_name_of_the_script_is_explained(script):
         vicinal.run(PAIR, protocol="__main__:mixx", lockstep=True)
 
 
+def test_a_sweep_says_that_a_scripts_generator_ignores_the_seeds(script, caplog):
+    main = script("""
+        import random
+        rng = random.Random(0)
+        def draw(config, is_seeded=False):
+            yield Say(0)
+            return (random.Random(config.seed) if is_seeded else rng).random()
+    """)
+    for is_seeded, distinct in [(True, 2), (False, 1)]:
+        table = vicinal.sweep(PAIR, protocol=partial(main.draw, is_seeded=is_seeded), seeds=2, **PROBLEM)
+        assert len(set(table["mean"].to_pylist())) == distinct
+        assert ("the same numbers for every seed" in caplog.text) != is_seeded
+
+
+def test_a_scripts_function_that_is_named_as_text_resumes_with_a_notice(script, user_module, caplog):
+    script(MIX)
+    protocol = user_module(MIX).mix
+    for notices in (0, 1):
+        vicinal.sweep(PAIR, {"mechanism.function": ["__main__:mix"]}, protocol=protocol, **PROBLEM)
+        assert caplog.text.count("edits to the script are not detected") == notices
+
+
 def test_a_sweep_of_a_scripts_code_never_resumes(script):
     main = script(MIX)
     for main.SCALE in (1, 2):
