@@ -16,6 +16,7 @@ import pytest
 from pydantic import BaseModel
 
 from vicinal._cli.entry_point import main
+from vicinal.mechanisms import Environment, Mechanism
 from vicinal.runner._sweep import figure
 from vicinal.topologies import load_scenario
 
@@ -106,19 +107,31 @@ def bind_old_calls(target, parameters):
                     raise TypeError(f"the argument {value} now binds to {name}")
 
 
-@pytest.mark.further_cases(core=[NEWEST.name])
+def complete_hook_parameters(name, parameters, released):
+    """Return the parameters that a released hook needed. If ``lazy_method`` made it, only ``self`` was
+    recorded, although calls needed the parameters that the release's base class declares.
+    """
+    if [parameter for parameter, _, _ in parameters] == ["self"]:
+        owner, _, hook = name.rpartition(".")
+        for base in (Mechanism, Environment):
+            if issubclass(pkgutil.resolve_name(owner), base):
+                return released.get(f"vicinal.mechanisms:{base.__name__}.{hook}", parameters)
+    return parameters
+
+
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("file", sorted(HERE.glob("*/signatures.json")), ids=lambda path: path.parent.name)
 def test_released_calls_still_bind(file):
     broken = {}
-    for name, parameters in json.loads(file.read_text()).items():
+    released = json.loads(file.read_text())
+    for name, parameters in released.items():
         try:
             target = pkgutil.resolve_name(name)
             # Some pydantic models were not fully built when the release's signatures were saved, so their
             # saved signatures are empty. Skip those models.
             unbuilt = not parameters and inspect.isclass(target) and issubclass(target, BaseModel)
             if parameters is not None and not unbuilt:
-                bind_old_calls(target, parameters)
+                bind_old_calls(target, complete_hook_parameters(name, parameters, released))
         except (ImportError, AttributeError, TypeError) as error:
             broken[name] = str(error)
     assert broken == {}

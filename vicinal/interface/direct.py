@@ -6,7 +6,7 @@ import copy
 import math
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, TypeVarTuple, cast
 
 from vicinal.interface._input_changes import collect_numbers
 from vicinal.interface._message_copies import copy_if_mutable, copy_received
@@ -24,7 +24,7 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
+    from collections.abc import Callable, Generator, Mapping, Sequence
 
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Amounts, Game, PrivateInput, Results, Rules
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 T = TypeVar("T")
+_Parameters = TypeVarTuple("_Parameters")
 _ENTRY_POINT = "vicinal.interface.direct:run_agent"
 
 
@@ -64,6 +65,11 @@ class MisreportDeviations(DeviationModel):
         amounts = flatten_numbers(getattr(result, outcome.allocation.name)) or []
         payment = 0.0 if outcome.payment is None else getattr(result, outcome.payment.name)
         return float(mechanism.utility(game.private[agent]["value"], amounts) - payment)
+
+
+def _allow_other_parameter_names(method: Callable[[*_Parameters], T]) -> Callable[[*_Parameters], T]:
+    """Tell type checkers that a method is called by position, so that overrides may rename its parameters."""
+    return method
 
 
 class DirectMechanism(Mechanism, Generic[T]):
@@ -105,7 +111,8 @@ class DirectMechanism(Mechanism, Generic[T]):
     # This is set only on an agent's instance of the mechanism. The runner has a separate instance without it.
     _agent_config: AgentConfig
 
-    def protocol(self, agent: AgentId, private: T, routes: Routes, /) -> Generator[Say, Heard, AgentResult]:
+    @_allow_other_parameter_names
+    def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
         """Run one agent and return its result, usually an ``Allocation``.
 
         All agents must return in the same round.
@@ -118,7 +125,8 @@ class DirectMechanism(Mechanism, Generic[T]):
         """
         raise NotImplementedError(f"{type(self).__name__} must implement protocol()")
 
-    def utility(self, private: T, allocation: Sequence[float], /) -> float:
+    @_allow_other_parameter_names
+    def utility(self, private: T, allocation: Sequence[float]) -> float:
         """Return the value of an allocation, in money, to an agent with this private input."""
         raise NotImplementedError(f"{type(self).__name__} must implement utility()")
 
