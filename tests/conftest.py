@@ -6,6 +6,7 @@ import contextlib
 import gc
 import os
 import signal
+import sys
 from collections import Counter
 
 import pytest
@@ -44,6 +45,18 @@ def outside_the_checkout(tmp_path_factory: pytest.TempPathFactory):
     """Work in an empty folder, so that runs and sweeps without ``out`` leave nothing in the checkout."""
     with contextlib.chdir(tmp_path_factory.mktemp("cwd")):
         yield
+
+
+@pytest.fixture(scope="module", autouse=True)
+def forget_temporary_modules(tmp_path_factory: pytest.TempPathFactory):
+    """Forget what a file's tests imported from temporary folders, so that other files can use these names."""
+    known = set(sys.modules)
+    yield
+    temporary = str(tmp_path_factory.getbasetemp())
+    sys.path[:] = [folder for folder in sys.path if not str(folder).startswith(temporary)]
+    for name in sys.modules.keys() - known:
+        if str(getattr(sys.modules[name], "__dict__", {}).get("__file__")).startswith(temporary):
+            del sys.modules[name]
 
 
 @pytest.hookimpl(optionalhook=True)
