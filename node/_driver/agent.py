@@ -639,7 +639,7 @@ class AgentDriver:
         """
         stored = self.protocol_instance.snapshot(self._snapshot_every)
         if stored is not None:
-            stored.telemetry = self.telemetry.serialise()
+            stored.telemetry = self.telemetry.serialise(stored.round)
             stored.absent = tuple(self.neighbours.absent)
             self.synchroniser.add_state_to_snapshot(stored)
             self.recovery_storage.replace_saved_state(stored)

@@ -1,12 +1,16 @@
 """Test which rounds are recorded if a protocol does not measure in all of them."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 
 from vicinal.node._driver.telemetry import TelemetryBuffer
+from vicinal.node.protocol import Say
 from vicinal.node.protocol._long_estimate import LongEstimate
 from vicinal.runner._record.batch import decode_batch
 from vicinal.runner._record.estimate_targets import EstimateTargets
+from vicinal.runner.testing import Network, parts_of
 
 
 def measure(buffer, rounds):
@@ -26,19 +30,37 @@ def test_the_first_measurement_of_each_period_is_recorded():
     assert recorded_rounds(buffer) == [0, 14, 21, 35, 42, 56]
 
 
-@pytest.mark.parametrize(("crash", "step", "expected"), [(13, 1, [0, 10, 20]), (19, 3, [0, 12, 21])])
-def test_a_buffer_that_is_restored_right_after_a_measurement_goes_on_with_the_same_rounds(
-    crash, step, expected
-):
-    rounds = range(0, 30, step)
-    buffer = TelemetryBuffer("run", "a", 0, every=10)
-    measure(buffer, [k for k in rounds if k < crash])
-    restored = TelemetryBuffer("run", "a", 1, every=10)
-    restored.restore(buffer.serialise(), crash)
-    measure(restored, [k for k in rounds if k >= crash])
-    assert len(restored) == len(expected)
-    assert recorded_rounds(restored) == expected
-    assert len(restored) == 0
+@pytest.mark.parametrize(
+    ("step", "expected"),
+    [(1, [0, 10, 20, 30]), (3, [0, 12, 21, 30]), (7, [0, 14, 21]), (11, [0, 11, 22, 33])],
+)
+def test_two_crashes_in_any_round_change_no_row(step, expected):
+    for first_crash in range(1, 33):
+        buffer = TelemetryBuffer("run", "a", 0, every=10)
+        for round_ in range(35):
+            if round_ in (first_crash, first_crash + 2):
+                state = buffer.serialise(round_)
+                buffer = TelemetryBuffer("run", "a", round_, every=10)
+                buffer.restore(state, round_)
+            if round_ % step == 0:
+                measure(buffer, [round_])
+        assert len(buffer) == len(expected)
+        assert recorded_rounds(buffer) == expected
+        assert len(buffer) == 0
+
+
+def test_an_agent_that_resumes_between_two_measurements_records_the_second():
+    def measure_rarely(part, resume=None):
+        for round_ in range(resume or 0, 30):
+            # A message carries the measurement of the round before.
+            yield Say(0.0, snapshot=round_, record={"x": 1.0} if round_ in (8, 19) else None)
+
+    parts = {i: replace(part, record_every=10) for i, part in parts_of([("a", "b")]).items()}
+    network = Network(parts, measure_rarely, snapshot_every=13)
+    network.run_until(lambda: network.agents["a"].round >= 15)
+    network.kill("a", 0.1)
+    network.run()
+    assert [recorded_rounds(network.agents[i].telemetry) for i in "ab"] == [[7, 18], [7, 18]]
 
 
 def test_the_first_long_estimate_is_recorded_whatever_its_round():
