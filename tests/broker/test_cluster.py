@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 import socket
+import sys
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 
@@ -21,24 +22,30 @@ from vicinal.node._process.connection import ReconnectingConnection
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
 
 
-def free_places(count):
-    held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    places = [("127.0.0.1", sock.getsockname()[1]) for sock in held]
+def reserve_places(stack, count):
+    """Return addresses for servers. On Linux, no other test is given their ports until ``stack`` closes."""
+    held = [stack.enter_context(socket.socket()) for _ in range(count)]
     for sock in held:
-        sock.close()
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind(("127.0.0.1", 0))
+    places = [sock.getsockname() for sock in held]
+    if sys.platform != "linux":  # only there may a server share the port of a socket that does not listen
+        for sock in held:
+            sock.close()
     return places
 
 
 @asynccontextmanager
 async def cluster(grants):
-    password, places = access.new_password(), free_places(3)
-    servers = [
-        EmbeddedBroker(list(grants.values()), member=ClusterServer(k, places, password)) for k in range(3)
-    ]
     async with AsyncExitStack() as stack:
-        for server in servers:
-            stack.push_async_callback(server.stop)
-        await asyncio.gather(*(server.start() for server in servers))
+        password, places = access.new_password(), reserve_places(stack, 3)
+        servers = [
+            EmbeddedBroker(list(grants.values()), member=ClusterServer(k, places, password)) for k in range(3)
+        ]
+        async with asyncio.TaskGroup() as starting:
+            for server in servers:
+                stack.push_async_callback(server.stop)
+                starting.create_task(server.start())
         yield servers
 
 
