@@ -49,7 +49,7 @@ def test_a_template_states_the_problem_of_its_example(name, validator):
     assert mine.resolved() | {"name": "", "title": ""} == example.resolved() | {"name": "", "title": ""}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_a_new_scenario_runs_and_its_run_can_be_shown_checked_and_swept(capsys):
     assert main(["new", "mine"]) == 0
     Draft202012Validator.check_schema(json.loads(Path("vicinal.schema.json").read_text()))
@@ -71,7 +71,7 @@ def test_the_gossip_template_gives_each_agent_a_number(validator):
     assert (result.passed, list(result.expected)) == (True, [20.0])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_async_template_brings_its_agent_and_overwrites_none(validator):
     assert main(["new", "mine.toml", "--mechanism", "async"]) == 0
     validator.validate(tomllib.loads(Path("mine.toml").read_text("utf-8")))
@@ -112,7 +112,7 @@ mechanism.name = "tests.runner.deviate.textbook:FirstPrice"
         assert load_scenario("auction.toml").private == {"Ben_K": {"value": 8.0}, "Zoe": {"value": 10.0}}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_every_command_takes_the_newest_run_of_a_folder(capsys):
     result = vicinal.run("star-9", lockstep=True, plot=False)
     lie = (
@@ -141,7 +141,6 @@ def test_the_tolerance_of_gossip_is_in_the_unit_of_its_values(validator):
     assert 1e-3 < result.error <= 10
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_negative_share_is_a_notice_and_a_floor_prevents_it():
     utilities = {name: {"theta": -0.5, "sigma": x} for name, x in [("ann", 9), ("ben", 7), ("cem", 2)]}
     problem = {"utilities": utilities, "capacities": [5], "lockstep": True, "plot": False}

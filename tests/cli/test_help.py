@@ -14,7 +14,7 @@ from vicinal.topologies import bundled
 COMMANDS = next(a for a in _build_parser()._actions if isinstance(a, argparse._SubParsersAction)).choices
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_program_and_every_command_show_examples(capsys: pytest.CaptureFixture[str]) -> None:
     for arguments in ([], *([name] for name in COMMANDS)):
         with pytest.raises(SystemExit) as end:

@@ -61,7 +61,6 @@ def test_a_link_in_the_readme_of_a_release_leads_to_its_subject(address, subject
     assert subject in read_headings(address.partition("#")[0])[0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_address_in_the_program_and_its_scenarios_exists():
     files = [path for folder in SOURCE for kind in ("*.py", "*.toml") for path in (ROOT / folder).rglob(kind)]
     addresses = {

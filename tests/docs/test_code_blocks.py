@@ -37,7 +37,7 @@ def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
         pytest_passes(reader)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_recipes_work_in_a_notebook(tmp_path, monkeypatch):
     # vicinal looks a protocol up in its module, which for the cells of a notebook is `__main__`.
     notebook = ModuleType("__main__")
@@ -123,7 +123,6 @@ def test_an_excerpt_must_match_its_file(tmp_path, monkeypatch):
             compare(text.replace(removed, ""))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_blocks_that_do_not_work_are_found(tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     page = tmp_path / "page.md"

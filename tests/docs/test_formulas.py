@@ -15,7 +15,7 @@ import formulas
 pytest.importorskip("ziamath", reason="in the extra docs")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_every_documented_formula_renders():
     found = [block for page in pages() for block in blocks(page) if block.language == "math"]
     assert len(found) > 10

@@ -48,7 +48,7 @@ def test_the_generated_page_shows_the_values():
     assert "| 1e+30 |" in page
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_every_limit_in_the_code_is_documented():
     found = {
         (path.relative_to(ROOT).as_posix(), name)

@@ -73,7 +73,6 @@ def test_bundled_mechanism_passes_the_conformance_checks(name, overrides, caplog
     assert ("not checked: " in caplog.text) == (name == "two-sided-network-15")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_mechanism_has_a_bundled_scenario():
     classes = {"vicinal.mechanisms:Budgeting", "vicinal.mechanisms:FairSharing"}
     assert set(smallest()) == set(plugins.mechanism_names()) | classes
@@ -195,7 +194,6 @@ def test_an_entry_point_that_fails_to_load_is_named_when_it_is_asked_for(install
         load_scenario("star-9", ["mechanism={name='lottery'}"])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_run_of_an_uninstalled_mechanism_names_it(tmp_path, capsys):
     run = tmp_path / "run"
     assert main(["run", "star-9", "--lockstep", "--quiet", NO_PLOT, "--out", str(run)]) == 0

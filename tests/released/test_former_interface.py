@@ -214,7 +214,6 @@ def test_a_member_renamed_twice_is_overridden_under_any_name(override):
     assert subclass().first() == subclass().second() == subclass().third() == ["base", "override"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_members_that_the_released_manual_names_keep_their_names():
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment
     from vicinal.runner.commands.deviate.play import ExperimentSetup

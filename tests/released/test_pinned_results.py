@@ -134,7 +134,7 @@ def test_the_search_for_lies_loses_no_gain(game):
         assert found[agent] >= gain - ROUNDING
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize("game", PINNED["equilibria"])
 def test_a_game_keeps_its_equilibria(game):
     pinned = [pytest.approx(reports, rel=ROUNDING) for reports in PINNED["equilibria"][game]]

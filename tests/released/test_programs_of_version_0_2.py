@@ -40,7 +40,6 @@ def check_after(directory, change):
     return next(line for line in verify_run_directory(directory).lines if line.name == "stored-result")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_edited_tax_fails_although_the_mechanism_does_not_list_it(tmp_path):
     arguments = {"mechanism": f"{__name__}:Metered", "private": {"a": 1.0, "b": 2.0}}
     vicinal.run([("a", "b")], **arguments, lockstep=True, plot=False, out=tmp_path / "run")

@@ -169,7 +169,7 @@ def reworded(title, capacity=9.0):
     return "./star-9.toml"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["232908d"])
 def test_a_sweep_plays_only_its_missing_runs_with_its_own_defaults(sweep):
     before = (sweep / "cells.jsonl").read_text()
     for last in (3, 4):  # the second pass reads the sweep.json that the first pass upgraded
@@ -182,7 +182,7 @@ def test_a_sweep_plays_only_its_missing_runs_with_its_own_defaults(sweep):
         assert entry["row"]["hash"] == load_scenario("star-9", overrides, entry["seed"]).hash
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["232908d"])
 def test_a_sweep_is_found_again_after_its_bundled_scenario_is_reworded(sweep):
     plan = json.loads((sweep / "sweep.json").read_text())
     named = {key: plan[key] for key in ("version", "scenario", "modules", "overrides", "mode")}
@@ -205,7 +205,7 @@ def test_a_sweep_accepts_new_comments_and_refuses_new_values(sweep, bundled):
     assert resume(sweep, reworded(title), *options) == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_of_version_0_2_is_found_under_its_default_name(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(figure, "save_sweep_figure", lambda *arguments: None)

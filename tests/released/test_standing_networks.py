@@ -55,7 +55,6 @@ def test_the_page_reads_a_stored_study(stored):
     assert (page["folders"], len(page["decisions"])) == (["anna", "ben", "cafe", "dana"], 25)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.broker
 async def test_members_continue_their_stored_ledgers(make_garage, stored, capsys):
     members = stored / "network/members"

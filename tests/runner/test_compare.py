@@ -24,7 +24,6 @@ def compare(utilities, mechanisms=None, capacity=6, **options):
     )
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_mechanism_has_numbers_or_a_reason(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     rows = compare([{"theta": -0.5, "sigma": sigma} for sigma in (1, 8, 10)])
@@ -65,7 +64,7 @@ def test_a_one_class_mechanism_may_get_other_inputs(caplog):
     assert "FirstPrice has no annotated attribute capacities or capacity" in caplog.text
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_scenario_of_a_one_class_mechanism_has_its_own_row():
     rows = vicinal.compare("fair-unequal-3", lockstep=True).dropna(subset="welfare")
     assert list(rows.mechanism) == ["vicinal.mechanisms:FairSharing"]

@@ -88,7 +88,7 @@ def test_a_full_matrix_is_refused_before_it_is_parsed(monkeypatch):
         graph_tables.read_graph_table(("0.5," * 59 + "2\n") * 60)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_lockstep_is_not_refused_for_messages_that_it_does_not_encode(monkeypatch):
     monkeypatch.setenv("VICINAL_MEMORY", "unlimited")
     loaded = from_python.scenario_from_arguments(wide.build_items(250, 1000)["source"])
@@ -131,7 +131,6 @@ def test_a_subclass_with_another_protocol_does_not_inherit_the_estimate():
     assert _limits.estimate_footprint(loaded.spec, size, Overriding()) == Footprint(agent=9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_check_counts_the_rows_of_the_record_first(monkeypatch, capsys):
     vicinal.run("binary-tree-31", lockstep=True, plot=False, out="run")
     monkeypatch.setenv("VICINAL_MEMORY", "0.2M")

@@ -75,7 +75,7 @@ def compute_shares(source):
     return [x for (x,) in vicinal.run(source / "s.toml", lockstep=True, plot=False).allocation.values()]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["scale.bin-\\x01-\\x02"])
 @pytest.mark.parametrize(("file", "old", "new"), [("tariff.py", "1.0", "2.0"), ("scale.bin", "\x01", "\x02")])
 def test_an_edit_takes_effect(source, file, old, new):
     assert compute_shares(source) == pytest.approx([1, 2, 3], abs=1e-4)
@@ -87,7 +87,6 @@ def test_an_edit_takes_effect(source, file, old, new):
     assert importlib.reload(module).FACTOR == 2
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_check_names_the_files_and_detects_a_change(archived, capsys):
     assert main(["check", "r"]) == 0
     assert "street/tariff.py" in capsys.readouterr().err

@@ -45,7 +45,6 @@ def write(folder, attribute="Thirds"):
     return path, name
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_local_dynamic_is_used_and_stored_with_the_record(tmp_path):
     path, name = write(tmp_path)
     result = run(path, virtual=True, plot=False, out=tmp_path / "run")
@@ -54,7 +53,6 @@ def test_local_dynamic_is_used_and_stored_with_the_record(tmp_path):
     assert (tmp_path / "run" / f"{name}.py").read_text() == CODE
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_custom_dynamic_takes_other_rounds_than_cournot(tmp_path):
     path, _ = write(tmp_path)
     results = [

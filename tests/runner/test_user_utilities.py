@@ -17,7 +17,7 @@ from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_local_utility_class_is_used_and_its_optimum_reached(tmp_path):
     result = run(write(tmp_path), virtual=True, plot=False, out=tmp_path / "run")
     assert result.passed
@@ -25,7 +25,7 @@ def test_local_utility_class_is_used_and_its_optimum_reached(tmp_path):
     assert result.allocation_error <= 1e-6
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_class_is_kept_with_the_record(tmp_path):
     run(write(tmp_path), virtual=True, plot=False, out=tmp_path / "run")
     (module,) = tmp_path.glob("fragile_*.py")
@@ -44,7 +44,7 @@ CASES = {
 }
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=['edge = -1.0, code = "nan"'])
 @pytest.mark.parametrize("agent", CASES)
 def test_utility_that_violates_its_bounds_ends_the_run_and_keeps_the_record(tmp_path, agent):
     out = tmp_path / "run"
@@ -63,7 +63,7 @@ def test_utility_that_violates_its_bounds_ends_the_run_and_keeps_the_record(tmp_
     assert np.isfinite(own).sum() >= 10
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_value_that_only_the_judge_asks_for_ends_the_run_with_a_message_too(tmp_path):
     out = tmp_path / "run"
     text = (
@@ -75,7 +75,6 @@ def test_a_value_that_only_the_judge_asks_for_ends_the_run_with_a_message_too(tm
     assert len(record.read_record(out)) > 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_bound_violation_is_found_in_the_same_round_after_a_crash(tmp_path):
     parts = load_scenario(write(tmp_path, "edge = -1.0, press = 4.0")).parts("test")
     said = []

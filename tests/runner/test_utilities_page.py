@@ -26,7 +26,7 @@ def comfort(tmp_path):
     return tmp_path / f"{tmp_path.name}.toml"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_example_runs_and_reaches_its_optimum(comfort):
     result = run(comfort, virtual=True, plot=False, out=comfort.parent / "run")
     assert result.passed
@@ -34,7 +34,7 @@ def test_the_example_runs_and_reaches_its_optimum(comfort):
     assert result.multiplier[0] > 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_example_keeps_the_bounds_it_declares(comfort):
     for spec in load_scenario(comfort).utilities.values():
         utility = build(spec)

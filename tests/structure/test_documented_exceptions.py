@@ -51,7 +51,6 @@ def find_unknown_exceptions(source, own_classes):
     return [name for name in names if not exception_exists(name, source, own_classes)]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_documented_exception_exists():
     sources = {path: path.read_text("utf-8") for name in PACKAGES for path in (ROOT / name).rglob("*.py")}
     own_classes = {name for source in sources.values() for name in CLASS_STATEMENT.findall(source)}

@@ -90,7 +90,6 @@ def test_all_table_formats_give_the_same_scenario(table):
     assert scenario_from_arguments(RING, utilities=table, capacities=[8.0]).utilities == WANTED
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_polars_frame_gives_the_same_scenario():
     polars = pytest.importorskip("polars")
     assert (

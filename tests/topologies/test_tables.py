@@ -40,7 +40,7 @@ def save(frame, folder, rng):
     return frame, folder / "t.csv", folder / "t.xlsx"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize("seed", range(10))
 def test_order_and_dialect_change_nothing(seed, tmp_path):
     rng = random.Random(seed)
@@ -153,7 +153,6 @@ def test_headers_of_two_rows(head, tmp_path):
     assert preference_files.read_preference_file(tmp_path / "t.csv").table == (("a", (1, 2)), ("b", (3, 4)))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
     pd.DataFrame({"agent": IDS, "x": [1, "=1+1", 3]}).to_excel(tmp_path / "t.xlsx")
     with pytest.raises(ScenarioError, match="formula in C3 has no result"):

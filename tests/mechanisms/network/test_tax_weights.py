@@ -121,7 +121,7 @@ def test_show_says_whether_there_is_an_equilibrium():
     assert "[forecast]  cannot run: mechanism.xi: is 50.0" in format_scenario(bad)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_run_without_an_equilibrium_fails_its_guarantee_and_is_marked(tmp_path, monkeypatch):
     # Disable the pre-run search for profitable deviations.
     monkeypatch.setattr(precheck, "find_precheck_problem", lambda game: None)
@@ -150,7 +150,6 @@ def test_run_without_an_equilibrium_fails_its_guarantee_and_is_marked(tmp_path, 
         assert line.strip().startswith("✗")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 def test_regret_after_an_early_stop_is_explained_by_the_distance(tmp_path, name):
     chosen = ("stopping.tolerance=0.3", "record.every=0")

@@ -12,7 +12,7 @@ from vicinal.topologies import ScenarioError, load_scenario
 GOSSIP = "two-sided-gossip-12"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["tree"])
 @pytest.mark.parametrize("sums", ["gossip", "tree"])
 def test_players_alone_find_the_equilibrium_of_a_convex_program(sums):
     found = play(GOSSIP, [f"mechanism.sums={sums}"], seed=3)
@@ -32,7 +32,6 @@ def test_everybody_holds_the_same_bits_of_the_price(sums):
     assert len({result.total.hex() for result in ended.results.values()}) == 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_best_responses_find_the_equilibrium_without_posted_prices():
     changes = ["mechanism.sums=tree", "mechanism.dynamics=damped", "stopping.tolerance=1e-4"]
     assert play(GOSSIP, changes).passed

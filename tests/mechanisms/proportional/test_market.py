@@ -239,7 +239,6 @@ def test_resolved_scenario_round_trips(tmp_path):
     assert load_scenario(path).hash == loaded.hash
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_market_result_is_unchanged_by_network_faults():
     loaded = load_scenario(LOG, ["faults.loss=0.2", "faults.delay=[0.0, 0.1]"])
     reports, _ = run_virtual(loaded.parts("test"), 0, faults=loaded.spec.faults)

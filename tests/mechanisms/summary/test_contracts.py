@@ -213,7 +213,7 @@ def test_best_response_is_where_the_gradient_vanishes_and_the_hessian_is_negativ
         assert np.linalg.eigvalsh(np.array(hessian) / (4 * step**2)).max() < -1e-4
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["log_coshes-plain"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [quadratics, log_coshes])
 def test_no_deviation_of_six_hundred_pays_at_equilibrium_or_against_any_messages(variant, family):
@@ -382,7 +382,7 @@ def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
             assert got[i, row] == pytest.approx(1 / kappa, rel=1e-12)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["0-weighted"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("seed", range(4))
 def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
@@ -395,7 +395,7 @@ def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
         assert max(row_norms(net, 1.0, at).values()) <= 1 + 1e-6
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [log_coshes, forms])
 def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, family):

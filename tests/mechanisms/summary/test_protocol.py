@@ -154,7 +154,6 @@ def test_goods_of_separable_quadratics_are_exact_after_diameter_plus_one_rounds_
     assert one.play_rounds == one.diameter + 3 + 2 * depth
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_one_utility_that_is_not_separable_makes_all_agents_treat_goods_together():
     graph, contract = GRAPHS["tree"], rules(goods=2)
     mixed = parts(graph, contract, quadratic, 1)
@@ -179,7 +178,6 @@ def test_prices_are_the_optimums_and_taxes_sum_to_zero(variant):
     assert abs(math.fsum(taxes)) <= 1e-8 * math.fsum(map(abs, taxes))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
     contract = rules(parameters="eta", tolerance=1e-3, eta=4.0)
     one, other = (check(GRAPHS["er"], contract, seed=seed).results["n00"] for seed in (1, 2))
@@ -189,7 +187,6 @@ def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
     assert one.parameters["L"] == pytest.approx((4 - 1 / 4) / (4 + 1 / 4))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_contraction_of_the_run_is_at_most_what_is_certified():
     """Test that a run with non-quadratic (log-cosh) utilities converges at least as fast as guaranteed.
 
@@ -211,7 +208,7 @@ def test_contraction_of_the_run_is_at_most_what_is_certified():
     assert all(b <= a * (1 + 1e-9) for a, b in pairwise(residuals) if a > 1e-8)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_all_agents_leave_in_the_same_round_and_order_of_stepping_changes_no_bit():
     graph = GRAPHS["er"]
     all_parts = parts(graph, rules(), log_cosh, 1)
@@ -224,7 +221,7 @@ def test_all_agents_leave_in_the_same_round_and_order_of_stepping_changes_no_bit
         assert {i: repr(r) for i, r in log.results.items()} == {i: repr(r) for i, r in one.results.items()}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_work_and_message_size_per_agent_do_not_grow_with_the_network():
     """An agent with three neighbours sends about equally long messages on trees of 15 and 511 agents."""
     longest = {}
@@ -331,7 +328,7 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
 # Asynchronous mode --------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize(
     ("graph", "variant", "family"),
     [("tree", "anchored", log_cosh), ("er", "public", quadratic), ("random", "weighted", quadratic)],
@@ -359,7 +356,7 @@ def test_asynchronous_allocation_meets_the_tolerance_and_all_stop_together(graph
     assert set(net.rejected) <= {"duplicate", "overtaken"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_resuming_an_asynchronous_run_from_a_snapshot_repeats_its_messages():
     graph = GRAPHS["tree"]
     given, listens = parts(graph, rules(tolerance=1e-3), log_cosh, 1), hears(graph)

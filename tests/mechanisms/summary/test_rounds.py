@@ -107,7 +107,7 @@ def test_quadratics_are_exact_after_diameter_plus_one_rounds_and_not_before(name
             m = net.beta(m)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize("public", [False, True])
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2))])
 def test_utilities_beyond_quadratics_with_a_dominant_agent_take_at_most_110_rounds(seed, public):
@@ -124,7 +124,7 @@ def test_utilities_beyond_quadratics_with_a_dominant_agent_take_at_most_110_roun
     assert rounds_to(net, target) <= 110
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize(
     ("graph", "most"),
     [
@@ -139,7 +139,6 @@ def test_weighted_takes_about_the_diameter_where_no_agent_dominates(graph, most)
     assert rounds_to(net, target, limit=100) <= most
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
     """Test that inexact curvature bounds slow convergence but keep the result accurate. Estimates from 0.7 to
     1.4 times the true value give a contraction bound L <= (1.4 - 0.7) / (1.4 + 0.7).
@@ -158,7 +157,7 @@ def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
     assert net.diameter + 1 < rounds_to(net, net.nash()) <= 130
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("graph", [tree(31), named(nx.path_graph(31)), named(nx.star_graph(30))])
 def test_the_plain_contract_of_the_thesis_diverges_under_best_response(graph):
     """Test that best response diverges with the thesis' price scale delta = 1. The Jacobian's spectral radius

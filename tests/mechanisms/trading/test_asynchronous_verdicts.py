@@ -7,7 +7,7 @@ import pytest
 import vicinal
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_large_error_fails_although_it_has_no_guarantee(tmp_path):
     result = vicinal.run(
         "trading-links-10",

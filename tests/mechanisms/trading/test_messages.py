@@ -72,7 +72,6 @@ def faults(*events):
     return "faults={event=[" + ",".join(events) + "]}"
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_others_share_the_capacity_of_an_agent_that_leaves(tmp_path):
     gone = faults('{kind="leave",at=0.3,agents=["a08"]}')
     result = run("trading-links-10", overrides=[gone], virtual=True, plot=False, out=tmp_path / "run")
@@ -80,7 +79,6 @@ def test_others_share_the_capacity_of_an_agent_that_leaves(tmp_path):
     assert result.passed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_agent_that_needs_a_lost_link_gets_and_uses_nothing(tmp_path):
     gone = faults('{kind="leave",at=0.3,agents=["l06"]}')
     result = run("trading-links-10", overrides=[gone], virtual=True, plot=False, out=tmp_path / "run")
@@ -89,7 +87,7 @@ def test_agent_that_needs_a_lost_link_gets_and_uses_nothing(tmp_path):
     assert result.welfare > 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_crashes_change_no_bit(tmp_path):
     crash = faults('{kind="crash",at=0.3,agents=["a00","l02"],down=0.5}')
     how = [crash, 'recovery={durable="round",restart=true}']
@@ -135,7 +133,7 @@ def test_asynchronous_agent_resumes_from_a_snapshot_unchanged(tmp_path):
     assert assert_goes_on_from_snapshots(lambda: lossy(loaded)[0], again, every=20) > 10
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_asynchronous_mode_meets_its_guarantee_under_random_faults(tmp_path):
     free = [
         "synchrony.mode='free'",

@@ -28,7 +28,7 @@ def solve(out, links, needs, name="trading-post", *, hosted=False, virtual=False
     return run(plain, lockstep=not virtual, virtual=virtual, plot=False, out=out)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["problem5-how5-expected5-0.6666666666666666"])
 @pytest.mark.parametrize(
     ("problem", "how", "expected", "welfare"),
     [
@@ -57,7 +57,7 @@ def test_closed_forms_hold_in_every_unit(tmp_path, problem, how, expected, welfa
     assert result.welfare == pytest.approx(welfare, rel=1e-5)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["4"])
 @pytest.mark.parametrize("seed", range(9))
 def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     rng, rho = np.random.default_rng(seed), (0.0, -2.0, 0.5)[seed % 3]
@@ -82,7 +82,7 @@ def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     assert fair.passed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkeypatch):
     step = PredictedDemandPriceRule.next_price
 
@@ -102,7 +102,6 @@ def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkey
     assert ended.results["a2"].allocation == pytest.approx([9.0], rel=1e-5)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_long_plateau_is_no_stall(tmp_path):
     result = solve(tmp_path / "run", {"l1": 1.0, "l2": 1.00004}, {"a1": ["l1", "l2"], "a2": ["l1", "l2"]})
     assert 512 < result.play_rounds < 1000

@@ -155,7 +155,6 @@ def test_round_counts_match_the_pinned_values(tmp_path, name, rho, how, expected
     assert all(result.satisfied for result in ended.results.values())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("name", "rho", "most_rounds"), [("plaut5x7", 0.5, 50), ("rand10x8", 0.9, 20)])
 def test_momentum_is_fast_where_price_responses_take_hundreds_of_rounds(tmp_path, name, rho, most_rounds):
     loaded = scenario(tmp_path, name, rho, response="momentum", environment={"opening": 7})
@@ -229,7 +228,6 @@ def test_prices_may_span_forty_decades(tmp_path, response):
     assert all(result.satisfied for result in ended.results.values())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_links_held_by_agents_give_the_same_game(tmp_path):
     apart, _ = play(scenario(tmp_path, "rand10x8", 0.0))
     hosted, _ = play(scenario(tmp_path, "rand10x8", 0.0, environment={"hosted": True}))

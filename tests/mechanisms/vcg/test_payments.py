@@ -50,7 +50,7 @@ def test_the_example_of_the_manual(name, rule, taxes):
     assert result.outcome_table.columns == ("allocation", "price", "market_tax", "tax")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["2"])
 @pytest.mark.parametrize("seed", [0, 2, 3, 5, 19])
 def test_random_payoffs_match_cvxpy_in_any_units(seed):
     assert_matches_reference(*problems.sample(seed))
@@ -73,7 +73,6 @@ def test_the_market_keeps_its_rules_and_its_outcome(scenario):
         assert fields == asdict(market[agent])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_false_slope_pays_in_the_market_but_not_with_vcg():
     def payoff(rule, sigma):
         scenario = with_payments(problems.three_agents(), rule)
@@ -103,7 +102,6 @@ def test_nobody_pays_more_than_in_the_market(scenario):
     assert all(result.imbalance < -0.01 for result in results)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_relay_that_inflates_its_sums_keeps_its_own_tax():
     parts = scenario_from_arguments(problems.two_links()).game().parts("run")
 
@@ -147,14 +145,12 @@ def test_a_huge_input_does_not_loosen_the_accuracy_of_its_own_tax():
     assert [tax(9.0), tax(1e9)] == pytest.approx([1.75] * 2, abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_grid_point_next_to_a_bound_hides_no_minimum():
     # The price 3 minus a quarter of the typical price 12 is 0, up to rounding.
     utilities = {"a": (-0.5, 12.0), "b": (-0.5, 3.1 + 0.2), "c": (-0.5, 3.0)}
     assert_matches_reference(problems.goods(utilities, {"capacities": [9.3 - 4e-15], "at_most": True}))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_provider_of_a_public_good_is_not_repaid():
     utilities = {"a": (-0.5, 10.0), "b": (-0.5, 10.0), "provider": (-0.5, -5.0)}
     result = assert_matches_reference(
@@ -166,7 +162,6 @@ def test_a_provider_of_a_public_good_is_not_repaid():
     assert result.payment_summary[0].startswith("a surplus of 37.5")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_unused_endowment_is_paid_for_at_a_price_of_zero():
     utilities = {"a": (-0.5, 5.0), "b": (-0.5, 3.0), "c": (-0.5, 0.0)}
     result = assert_matches_reference(problems.goods(utilities, {"capacities": [9.0], "at_most": True}))
@@ -174,14 +169,14 @@ def test_unused_endowment_is_paid_for_at_a_price_of_zero():
     assert result.taxes["c"] == pytest.approx(-1, abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_relay_that_is_a_member_of_a_limit_is_paid():
     scenario = problems.garage(3)
     scenario["environment"]["agents"]["a0000"] = {"device": "load", "power": 0.0}
     assert assert_matches_reference(scenario).taxes["a0000"] < -0.01
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["100.0-newton"])
 @pytest.mark.parametrize("rule", ["newton", "admm"])
 @pytest.mark.parametrize("cap", [100.0, 1e6])
 def test_the_cap_enters_the_payment_of_an_indispensable_device(rule, cap):
@@ -193,12 +188,11 @@ def test_the_cap_enters_the_payment_of_an_indispensable_device(rule, cap):
     assert result.bills["g1"]["market_tax"] == pytest.approx(-50, rel=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_huge_cap_that_does_not_bind_costs_no_accuracy():
     assert list_taxes(problems.generators(1e12)) == pytest.approx([-75, -75, 50], rel=1e-6)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_cap_enters_the_payment_of_an_indispensable_agent():
     bounds = {"floors": {"a": 4.0, "b": 4.0, "c": 0.0}}
     low, high = (
@@ -213,7 +207,6 @@ def test_a_market_price_above_the_cap_gives_a_warning():
     assert "warning: a market price of 3 exceeds environment.price_cap = 2" in result.payment_summary[1]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_infinite_demands_of_linear_utilities_are_clipped():
     utilities = {"a": (0.0, 9.0), "b": (0.0, 6.0), "c": (0.0, 3.0)}
     result = assert_matches_reference(problems.goods(utilities, {"capacities": [9.0], "floor": 0.0}))
@@ -226,12 +219,12 @@ def custom(**more):
     return problems.three_agents() | {"utilities": section}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_custom_utility_gets_the_same_taxes():
     assert list_taxes(custom()) == pytest.approx([6.75, 0, -11.25], abs=1e-4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_nobody_pays_if_a_utility_is_not_finite_on_the_grid():
     result = run(custom(reach=1000.0))
     assert "no VCG payments for agent b: its utility must be finite" in result.stalled
@@ -256,21 +249,19 @@ def test_nobody_pays_if_the_market_does_not_converge(scenario):
     assert result.payment_summary[0].startswith("nobody pays")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_infeasible_market_is_reported_as_such():
     result = run(problems.generators(high=4.0))
     assert result.verdict.startswith("infeasible")
     assert set(result.taxes.values()) == {0.0}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_flow_that_fills_a_shrunken_link_and_a_link_with_one_user():
     # Without a, flow b alone fills what is left of "east". The link "own" has only one user.
     result = assert_matches_reference(problems.two_links())
     assert result.imbalance < 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_limits_with_unequal_endowments_a_lower_bound_or_one_member():
     scenario = problems.generators(20.0)
     scenario["environment"]["limits"] |= {

@@ -38,7 +38,7 @@ def lockstep_runs(tmp_path_factory):
     }
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["public"])
 @every_kind
 def test_lost_messages_and_a_crash_during_the_payments_change_no_bit(kind, lockstep_runs):
     calm = vicinal.run(SCENARIOS[kind], virtual=True, plot=False)
@@ -70,7 +70,7 @@ async def test_a_process_killed_during_the_payments_recovers_with_the_same_bits(
     assert read_outcome(result) == read_outcome(expected)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["goods"])
 @every_kind
 def test_check_compares_the_taxes_with_central_solves(kind, lockstep_runs):
     report = verify_run_directory(Path(lockstep_runs[kind].run_dir))
@@ -120,7 +120,7 @@ def test_check_finds_money_that_was_moved_between_two_agents(kind):
     assert verify_run_directory(folder).failed == ("vcg-payoffs",)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["scenario0-a deficit of 4.5 must be paid from outside"])
 @pytest.mark.parametrize(
     ("scenario", "sentence"),
     [

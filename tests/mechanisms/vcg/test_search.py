@@ -19,7 +19,7 @@ def search(scenario, agent, runs=8):
     return found
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["scenario0-a"])
 @pytest.mark.parametrize(
     ("scenario", "agent"),
     [
@@ -36,7 +36,6 @@ def test_a_false_input_pays_in_the_market_but_not_with_vcg(scenario, agent):
     assert not found.pays
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_vcg_tax_bounds_the_gain_in_the_market():
     found = search(problems.three_agents(payments="market"), "a")
     assert found.bound == pytest.approx(9 - 6.75, abs=1e-4)

@@ -30,7 +30,7 @@ def solve(out, values, primitive, overrides=()):
     return run(plain, overrides=overrides, lockstep=True, plot=False, out=out)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["values4-flow"])
 @pytest.mark.parametrize("primitive", GOSSIP_AVERAGES)
 @pytest.mark.parametrize(
     "values",
@@ -56,7 +56,6 @@ def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
     assert all(abs(x - 3.5e6) <= 1e-6 for (x,) in result.values.values())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 def test_the_relative_tolerance_suffices_at_the_round_limit(tmp_path, rule):
     enough = solve(
@@ -81,7 +80,7 @@ def test_a_tolerance_below_rounding_stalls(tmp_path):
     assert not result.passed
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_slowly_damped_oscillation_is_no_stall(tmp_path):
     result = solve(
         tmp_path / "run", RATES, "metropolis", ["mechanism.rho=0.9999999", "stopping.max_rounds=2100"]

@@ -32,7 +32,7 @@ def surveys():
     return [(graph, surveyed(graph)) for graph in (random_graph(*case) for case in RANDOM)]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_more_than_a_hundred_random_graphs_of_both_kinds(surveys):
     assert len(surveys) >= 100
     assert len({tuple(graph.edges) for graph, _ in surveys}) > 90
@@ -44,7 +44,6 @@ def test_everybody_leaves_at_the_end_of_round_2d_plus_2(surveys):
         assert log.left == dict.fromkeys(graph, 2 * diameter(graph) + 2)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_everybody_finds_everybody_and_the_diameter(surveys):
     for graph, log in surveys:
         for i, got in log.results.items():

@@ -219,7 +219,7 @@ def is_current(net):
 SEARCH = {"intercept": True, "duration": 10, "eventually": [is_current]}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_a_half_open_connection_is_found_shrunk_and_replayed():
     with pytest.raises(Failure) as caught:
         explore(PAIR, subscriber, rules={"timeout": None}, hold=True, **SEARCH)

@@ -34,7 +34,7 @@ def generate(tmp_path, monkeypatch):
     return generated
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_context_holds_this_build_and_nothing_of_the_project(generate, tmp_path):
     out, services = generate(with_dockerfile=True)
     context = out / services["recorder"]["build"]["context"]

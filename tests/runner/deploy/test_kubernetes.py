@@ -42,7 +42,7 @@ def write_deployment(tmp_path, overrides=(), **wishes):
     return made, first, {(one["kind"], one["metadata"]["name"]): one for one in objects}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["hosts"])
 @pytest.mark.parametrize(("overrides", "wishes"), KINDS.values(), ids=KINDS)
 def test_every_object_is_valid_and_its_references_resolve(tmp_path, overrides, wishes):
     made, first, objects = write_deployment(tmp_path, overrides, **wishes)
@@ -64,7 +64,6 @@ def test_every_object_is_valid_and_its_references_resolve(tmp_path, overrides, w
     assert (("Namespace", "vicinal-tree-7") in objects) == ("namespace" not in wishes)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_each_pod_sees_only_its_own_configuration(tmp_path, monkeypatch):
     # Lower the size limit, so that even seven agents' configurations need several Secrets.
     monkeypatch.setattr(project, "MAX_SECRET_BYTES", 8_000)
@@ -108,7 +107,6 @@ def test_no_policy_and_no_service_selects_pods_of_others(tmp_path, nats):
     assert {selector["app.kubernetes.io/name"] for selector in selectors} == {"vicinal"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_rewriting_for_nats_leaves_no_old_files_and_hides_passwords(tmp_path):
     write_deployment(tmp_path)
     made, _, objects = write_deployment(tmp_path, namespace="lab", nats=True)
@@ -121,7 +119,6 @@ def test_rewriting_for_nats_leaves_no_old_files_and_hides_passwords(tmp_path):
     assert password not in "".join(public.values())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_namespace_has_a_name_that_kubernetes_takes(tmp_path):
     assert write_deployment(tmp_path, ["name=My_Tree_"])[0].namespace == "vicinal-my-tree"
     with pytest.raises(UserError, match="--namespace My Lab: expected"):
@@ -155,7 +152,6 @@ def test_memory_limits_can_be_set(tmp_path):
     assert found == {"agents": "1536Mi", "recorder": "3072Mi", "broker": "300Mi"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_file_that_mosquitto_opens_is_mounted_without_a_symbolic_link(tmp_path):
     made, _, objects = write_deployment(tmp_path)
     (broker,) = objects["Deployment", "broker"]["spec"]["template"]["spec"]["containers"]

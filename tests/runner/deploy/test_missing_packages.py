@@ -41,7 +41,7 @@ def warnings_of(tmp_path, monkeypatch):
     return generate
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_an_imported_package_is_named_until_the_images_may_have_it(warnings_of, tmp_path):
     needs = tmp_path / "needs.txt"
     needs.write_text("tabulate\n")
@@ -73,7 +73,7 @@ def test_a_python_without_wheels_is_not_recommended(tmp_path, monkeypatch):
     assert "python:3.15" not in warnings[0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize(("minor", "warned"), [(12, False), (14, True)])
 def test_another_python_than_the_images_have_is_named(warnings_of, tmp_path, monkeypatch, minor, warned):
     monkeypatch.delenv("VICINAL_PYTHON_IMAGE")

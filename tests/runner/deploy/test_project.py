@@ -63,13 +63,12 @@ def schema():
     return jsonschema.validators.validator_for(schema)(schema)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["one connection per host"])
 @kinds
 def test_the_file_follows_the_compose_specification(compose, schema, overrides, wishes):
     schema.validate(document_of(compose(*overrides, **wishes)))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_schema_refuses_keys_outside_the_specification(compose, schema):
     document = document_of(compose())
     document["services"]["broker"]["read_only"] = ["yes"]

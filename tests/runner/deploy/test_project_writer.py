@@ -42,7 +42,7 @@ def test_a_foreign_file_is_refused_before_anything_is_written(generate, command,
     assert_refused_without_writing(generate, command, tmp_path / name, tmp_path, capsys)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", ["secrets/token", "build-context/notes.txt"])
 def test_a_file_added_to_a_generated_folder_is_not_deleted(generate, name, tmp_path, capsys):
     assert generate(COMPOSE, "--with-dockerfile") == 0

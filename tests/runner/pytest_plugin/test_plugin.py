@@ -37,7 +37,6 @@ def test_result_survives_random_faults(virtual_network, seed):
     net.trace.assert_kinds("oldest")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_virtual_time_can_be_advanced(virtual_network):
     net = virtual_network(RING, oldest, contract={"rounds": 1000}, private=AGES)
     net.run_until(lambda: net.agents["ann"].round >= 10)

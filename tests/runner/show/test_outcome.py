@@ -65,7 +65,7 @@ def test_partners_and_their_chances_are_mutual(run):
             assert row[other] == pytest.approx(chance.row(other)[agent])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_actions_are_named_also_in_a_run_stored_without_names(run, tmp_path):
     result = run("contribution-ring-5")
     assert "abstain in stage 1, contribute in stages 2 to 7" in format_outcome(result, 10).rows[1]
@@ -76,7 +76,7 @@ def test_actions_are_named_also_in_a_run_stored_without_names(run, tmp_path):
     assert open_runs([path.parent])[0].result.outcome_table == result.outcome_table
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["network-microgrid-7"])
 @pytest.mark.parametrize("scenario", ["network-microgrid-7", "network-multicast-9"])
 def test_links_have_the_quoted_price(run, capsys, scenario):
     rows = export(capsys, run(scenario).run_dir, "--table", "links")

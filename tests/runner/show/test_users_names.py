@@ -37,7 +37,6 @@ def run(source, **arguments):
     return vicinal.run(source, lockstep=True, plot=False, **arguments)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_flows_with_one_route_keep_their_names(folder):
     (folder / "s.toml").write_text(FLOWS)
     result = run("s.toml")

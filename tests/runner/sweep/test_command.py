@@ -50,7 +50,7 @@ def run_command(capsys, *arguments):
     return code, said.out, said.err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_each_row_matches_the_result_of_vicinal_run(tmp_path, capsys):
     out = tmp_path / "out"
     code, said, _ = run_command(capsys, *SMALL, *GRID, "--out", out)
@@ -77,7 +77,7 @@ def test_each_row_matches_the_result_of_vicinal_run(tmp_path, capsys):
     assert (row["kept"], row["error"]) == (True, None)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_finished_runs_are_not_repeated_and_more_can_be_added(tmp_path, capsys, played):
     out = tmp_path / "out"
     run_command(capsys, *SMALL, *GRID, "--out", out)
@@ -92,7 +92,7 @@ def test_finished_runs_are_not_repeated_and_more_can_be_added(tmp_path, capsys, 
     assert len(pq.read_table(out / "sweep.parquet")) == 5
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_same_command_finds_its_directory_again(tmp_path, capsys, monkeypatch, played):
     monkeypatch.chdir(tmp_path)
     for _ in range(2):
@@ -102,7 +102,6 @@ def test_the_same_command_finds_its_directory_again(tmp_path, capsys, monkeypatc
     assert len(list((tmp_path / "runs").iterdir())) == 2
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monkeypatch, played):
     monkeypatch.chdir(tmp_path)
     file, body = (
@@ -122,7 +121,6 @@ def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monk
     assert "differs in its scenario" in errors
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
     grid = ("--grid", "topology.agents=4,6", "--grid", 'topology={generator="star",agents=5}')
     command = (*SMALL, *grid, "--seeds", "0", "--lockstep", "--out", tmp_path)
@@ -139,7 +137,6 @@ def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
         assert len(played) == 4
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_network_sweep_of_format_1_keeps_counting_steps(tmp_path, capsys):
     command = ("sweep", "network-corn-5", "--lockstep", "--out", tmp_path)
     run_command(capsys, *command, "--seeds", "0")
@@ -153,7 +150,6 @@ def test_a_network_sweep_of_format_1_keeps_counting_steps(tmp_path, capsys):
     assert "play_rounds counts steps" in errors
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_damaged_line_is_named_and_left(tmp_path, capsys, played):
     out = tmp_path / "out"
     run_command(capsys, *SMALL, "--seeds", "0-2", "--out", out)
@@ -165,7 +161,7 @@ def test_a_damaged_line_is_named_and_left(tmp_path, capsys, played):
     assert (out / "cells.jsonl").read_bytes() == damaged
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_run_with_a_truncated_line_is_repeated(tmp_path, capsys, played):
     out = tmp_path / "out"
     run_command(capsys, *SMALL, *GRID, "--out", out)
@@ -178,7 +174,7 @@ def test_run_with_a_truncated_line_is_repeated(tmp_path, capsys, played):
     assert len(pq.read_table(out / "sweep.parquet")) == 6
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, played):
     out = tmp_path / "out"
     grid = ("--grid", "environment.eta=26.0", "--grid", "stopping.max_rounds=3,40", "--seeds", "0-1")
@@ -224,7 +220,6 @@ def test_a_mistake_is_one_line_before_anything_runs(
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_directory_of_something_else_is_not_touched(tmp_path, capsys, played):
     (tmp_path / "mine.txt").write_text("mine")
     code, _, errors = run_command(capsys, *SMALL, "--seeds", "0", "--out", tmp_path)
@@ -239,7 +234,6 @@ def test_a_directory_of_something_else_is_not_touched(tmp_path, capsys, played):
     assert "differs in its overrides; choose another --out" in errors
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_two_sweeps_do_not_work_in_one_directory(tmp_path, capsys, monkeypatch):
     out, inner = tmp_path / "out", []
 
@@ -277,7 +271,6 @@ def test_dollar_sign_in_a_value_is_no_formula_in_the_figure(tmp_path):
     assert (tmp_path / "sweep.png").exists()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_seeds_without_effect_give_no_statistics(tmp_path, capsys):
     asked = ("--seeds", "0-1", "--jobs", "1", "--quiet", "--lockstep")
     code, said, errors = run_command(capsys, "sweep", "network-corn-5", *asked, "--out", tmp_path / "same")
@@ -290,7 +283,6 @@ def test_seeds_without_effect_give_no_statistics(tmp_path, capsys):
     assert "±" in said
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_missing_matplotlib_is_reported_before_anything_runs(tmp_path, capsys, monkeypatch):
     monkeypatch.setitem(sys.modules, "matplotlib", None)
     heard = []

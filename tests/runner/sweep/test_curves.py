@@ -94,7 +94,6 @@ def test_a_grid_of_functions_gives_each_its_curves_and_band(tmp_path, caplog):
         vicinal.plot_sweep(tmp_path, x="seconds")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_missed_answer_keeps_its_released_verdict_beside_the_printed_one(folder, capsys):
     released = "expected 1.2e-01, tolerance 0.01; 0 agents did not converge"
     settings = ["stopping.tolerance=0.01", "record.plot=false"]
@@ -107,7 +106,7 @@ def test_a_missed_answer_keeps_its_released_verdict_beside_the_printed_one(folde
     assert "printed verdict" not in runs.column_names
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["config.seed-False"])
 @pytest.mark.parametrize(
     ("line", "alike"),
     [("import random; random.seed(0)", True), ("# config.seed is unused", True), ("config.seed", False)],

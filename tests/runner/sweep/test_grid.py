@@ -67,7 +67,6 @@ def test_a_key_given_twice_is_refused():
         parse_grid(["environment.eta=1", "environment.eta=2"])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_key_that_a_bundled_scenario_uses_is_known():
     known = scenario_format_keys()
     for name, _, path in bundled():

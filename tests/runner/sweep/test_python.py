@@ -11,7 +11,6 @@ from vicinal._cli.sweep_command import format_confidence_interval
 from vicinal.runner._sweep.statistics import MeanEstimate
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_graph_is_swept_and_other_utilities_do_not_resume_it(tmp_path):
     def sweep(sigma):
         utilities = {i: {"theta": -0.5, "sigma": sigma} for i in (0, 1)}

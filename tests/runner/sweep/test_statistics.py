@@ -34,7 +34,6 @@ def test_students_interval_is_scipys():
     assert (found.low, found.high) == (pytest.approx(low), pytest.approx(high))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("interval", "least"), [("student", 0.92), ("bootstrap", 0.88)])
 def test_an_interval_holds_the_mean_about_as_often_as_it_says(interval, least):
     rng = np.random.default_rng(7)

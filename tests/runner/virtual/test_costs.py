@@ -143,7 +143,6 @@ def assert_rounds_end_at(result, agent, expected):
     assert (lateness < LATEST_START + 3 * LONGEST_DELAY).all(), lateness
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_straggler_sets_the_pace_and_changes_no_result():
     # The steps of a are longer than the time after which a silent agent would be left out.
     steps = {"a": 20, "b": 1.0, "c": 0.0}
@@ -154,7 +153,7 @@ def test_a_straggler_sets_the_pace_and_changes_no_result():
     assert result.values == run(average, private=steps, lockstep=True).values
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_step_delays_the_next_tick_in_asynchronous_mode():
     overrides = {"synchrony.mode": "free", "synchrony.tick": 0.001}
     result = run(average, private={"a": 2.0, "b": 1.0, "c": 0.0}, virtual=True, overrides=overrides)
@@ -173,7 +172,6 @@ def test_a_message_takes_its_bytes_divided_by_the_bandwidth():
     assert_rounds_end_at(result, "b", [2, 4, 6])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_slow_link_delays_its_direction_and_changes_no_result():
     link = {"links": [["a", "b"]], "bandwidth": AVERAGE_BYTES / 20}
     result = run(average, virtual=True, overrides={"faults.link": [link], "recovery.on_down": "continue"})
@@ -224,7 +222,7 @@ def record_much(config):
         yield Say(record={"x": np.full(64, float(k))})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_short_latency_loses_no_recorded_round():
     result = run(record_much, [("a", "b")], virtual=True, overrides={"faults.latency": 1e-6})
     assert np.unique(read_record(Path(result.run_dir)).round).size == 2999

@@ -20,7 +20,7 @@ SCENARIOS = ("summary-tree-31", "erdos-renyi-31", "consensus-flow-tree-31", "dir
 COUNTED = ("result", "rounds", "sent", "received", "epoch", "rejected")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["directed-8"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_every_agent_reports_what_it_reports_over_the_virtual_network_bit_for_bit(name, tmp_path):
     parts = load_scenario(name, ["record.every=3"]).parts("run")
@@ -50,7 +50,7 @@ def test_a_run_in_lockstep_is_judged_like_any_other(tmp_path):
     assert result.observed_rate is None or result.observed_rate < 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_large_virtual_run_uses_lockstep_unless_faults_are_possible():
     def steps(*overrides, **options):
         loaded = load_scenario("summary-tree-31", [f"topology.agents={LOCKSTEP_FROM}", *overrides])
@@ -108,7 +108,6 @@ def test_lockstep_reports_all_agents_to_observers_and_honours_a_stop():
 # Selection of recorded agents ---------------------------------------------------------------------------
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_at_most_a_thousand_agents_are_recorded_spread_over_the_ids(tmp_path):
     loaded = load_scenario("summary-tree-31", ["record.agents=10"])
     assert len(loaded.recorded) == 10
@@ -135,7 +134,7 @@ def test_the_default_number_of_recorded_agents_is_no_part_of_a_scenarios_hash():
     assert "agents" not in plain.resolved()["record"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_seed_makes_the_same_run_in_virtual_time_whatever_its_id(tmp_path):
     """Test that two runs with the same seed also have the same faults, retransmissions and virtual
     duration.

@@ -58,7 +58,7 @@ def send_body(config):
     return repr(received)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["counter-as dict-True"])
 @pytest.mark.parametrize("direct", [False, True])
 @pytest.mark.parametrize(
     ("body", "change"), [("list", "list, which arrives as tuple"), ("counter", "as dict")]
@@ -132,14 +132,12 @@ def test_an_agent_that_alone_returns_without_a_message_is_named(mode):
         run(count_rounds, mode, private={"a": 0, "b": 1, "c": 1})
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_all_agents_may_return_without_a_message():
     lockstep, virtual = (run(count_rounds, mode, private=dict.fromkeys("abc", 0)) for mode in MODES)
     assert lockstep.values == virtual.values == dict.fromkeys("abc", 7)
     assert (lockstep.rounds, lockstep.messages) == (virtual.rounds, virtual.messages)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_virtual_record_follows_virtual_time():
     result = run(count_rounds, "virtual", private=dict.fromkeys("abc", 5), overrides={"faults.delay": [9, 9]})
     record = read_record(Path(result.run_dir))
@@ -154,7 +152,6 @@ def toss(config):
     return random.Random(f"{config.seed}/{config.agent}").random()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mode", MODES)
 def test_a_protocol_reads_the_seed_and_the_replay_has_it_too(mode):
     result = run(toss, mode, seed=7)
@@ -174,7 +171,7 @@ def count_blas_threads(config):
     return max(library["num_threads"] for library in threadpool_info() if library["user_api"] == "blas")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["virtual"])
 @pytest.mark.parametrize("mode", MODES)
 def test_exact_limits_blas_to_one_thread_during_the_run_and_its_replay(mode):
     with threadpool_limits(2):
@@ -184,7 +181,6 @@ def test_exact_limits_blas_to_one_thread_during_the_run_and_its_replay(mode):
         assert run(count_blas_threads, mode).values["a"] == 2
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mode", MODES)
 def test_a_replay_delivers_what_the_run_delivered(mode):
     assert replay_passes(run(send_body, mode, rules={"body": "list"}))

@@ -126,7 +126,7 @@ def check_links(seed):
     return verdict
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize(("check", "seeds"), [(check_goods, 80), (check_links, 20)])
 def test_random_problems_are_confirmed_and_balanced(check, seeds):
     for seed in range(seeds):
@@ -143,13 +143,13 @@ def test_round_inputs_give_round_payments():
     assert [one.payment for one in proposals.values()] == [-12, 6, 6]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_mechanism_that_runs_its_own_protocol_is_as_accurate(monkeypatch):
     monkeypatch.setattr(_standing, "_SEARCHING_MECHANISMS", ())
     assert [seed for seed in range(20) if check_goods(seed).faults] == []
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["check_links-12"])
 @pytest.mark.parametrize(("check", "seeds"), [(check_goods, 40), (check_links, 12)])
 def test_the_bound_holds_for_wrong_results_and_rejects_them(check, seeds, monkeypatch):
     rng = random.Random(0)
@@ -219,7 +219,7 @@ def test_a_search_that_is_cut_short_falls_back():
     assert "did not converge" in decision.reason
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["summary"])
 @pytest.mark.parametrize("name", ["summary", "private-goods", "unicast"])
 def test_each_part_of_a_partition_divides_its_own_fallback_shares(name):
     section, inputs = (

@@ -50,7 +50,7 @@ class Meter:
         return sum(min(x, power) * max(0, min(b, last) - max(a, first)) for (a, x), (b, _) in spans)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_cars_get_their_energy_by_seven_in_the_cheapest_hours():
     inputs = {"a": car(20, 0, depart="2027-01-06T08:00:00+01:00"), "b": car(18, 13, 7, efficiency=0.9)}
     meter = Meter(garage({"a": 12, "b": 0}), inputs)
@@ -111,14 +111,14 @@ def check_night(seed):
     return verdicts
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_feasible_night_stays_feasible():
     nights = [check_night(seed) for seed in range(8)]
     assert {night[0] for night in nights} == {False, True}
     assert all(all(night) for night in nights if night[0])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_state_survives_an_outage_and_a_report_replaces_it():
     inputs = {"a": car(20_000, 8, 11_000, quadratic=1.0), "b": {"device": "load", "power": 0}}
     meter = Meter(garage({"a": 1000, "b": 11_000}, periods=3, tariff=0, unit=1000), inputs)
@@ -135,7 +135,6 @@ def test_the_state_survives_an_outage_and_a_report_replaces_it():
         assert 5000 <= meter.energy("a", 8, 12) <= 5020
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_infeasible_horizon_is_rationed_without_harming_a_modest_member():
     inputs = {"a": car(100, 3), "b": car(10, 3), "c": {"device": "load", "power": 1}}
     meter = Meter(garage({"a": 2, "b": 4, "c": 6}, periods=3), inputs)
@@ -153,7 +152,7 @@ def test_an_infeasible_horizon_is_rationed_without_harming_a_modest_member():
     assert world.peak[0] <= 12
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_cold_room_warms_up_and_a_fixed_load_is_always_covered():
     pump = {"device": "heat-pump", "power": 3, "cop": 3, "resistance": 5, "capacitance": 3, "start": 16}
     pump |= {"low": 20, "high": 22, "outside": {"start": START, "every": 4 * HOUR, "values": [2, -3]}}

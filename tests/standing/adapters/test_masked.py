@@ -61,7 +61,7 @@ def inputs_of(name, shift=0):
     return dict(zip(MEMBERS, inputs[shift:] + inputs[:shift], strict=True))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["capped"])
 @pytest.mark.parametrize("name", NETWORKS)
 def test_masked_members_decide_as_plain_ones(name):
     outcomes = []
@@ -116,19 +116,18 @@ def observe(monkeypatch):
     return observe
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["capped"])
 @pytest.mark.parametrize("name", NETWORKS)
 def test_permuting_the_inputs_changes_nothing_but_the_masked_terms(name, observe):
     assert observe(network_of(name), inputs_of(name)) == observe(network_of(name), inputs_of(name, 1))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_without_masks_the_permutation_shows(observe):
     plain = network_of("goods", masked=False)
     assert observe(plain, inputs_of("goods")) != observe(plain, inputs_of("goods", 1))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_neighbours_cannot_see_who_changed_its_input(observe):
     def change(member):
         def act(world):
@@ -143,7 +142,6 @@ def test_neighbours_cannot_see_who_changed_its_input(observe):
     assert change("b") == change("c")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("least", "status"), [(3, "confirmed"), (4, "fallback")])
 def test_members_fall_back_if_too_few_take_part(least, status):
     with start(network_of("goods", least=least), inputs_of("goods")) as world:
@@ -154,7 +152,6 @@ def test_members_fall_back_if_too_few_take_part(least, status):
         assert least == 3 or "min_participants is 4" in decision.reason
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_term_out_of_range_makes_all_members_fall_back():
     inputs = {**inputs_of("sum"), "a": {"value": 1e30}}
     with start(network_of("sum"), inputs) as world, pytest.MonkeyPatch.context() as patch:
@@ -163,7 +160,7 @@ def test_a_term_out_of_range_makes_all_members_fall_back():
         assert {d.status for d in latest(world).values()} == {"fallback"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(3))
 def test_crashes_and_a_hostile_broker_break_no_limit_and_repeat_no_mask(seed, monkeypatch):
     rng, used, hide, old, statuses = random.Random(seed), Counter(), Masks.hide, defaultdict(list), Counter()

@@ -28,7 +28,7 @@ def test_a_typing_error_costs_at_most_the_cap_and_takes_nobodys_share():
     assert none == []
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_nobody_is_worse_off_than_with_its_fallback_share():
     seen = set()
     for seed in range(25):

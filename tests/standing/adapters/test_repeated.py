@@ -155,7 +155,6 @@ def test_two_decisions_equal_single_runs(name, tmp_path, monkeypatch):
     assert len(set(random)) == len(random)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_equal_inputs_give_different_draws():
     section = {"kind": "alternatives", "alternatives": ["x", "y"]}
     network = make_network(section, {"name": "apex-voting", "rounds": 1}, None, "ab")

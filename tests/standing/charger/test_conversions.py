@@ -22,7 +22,6 @@ def test_a_limit_is_rounded_down_to_a_current_that_a_charger_can_offer(phases, k
     assert profiles.Wiring(phases, 230).to_amperes(kilowatts) == amperes
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_profile_never_exceeds_its_schedule_and_loses_at_most_a_second():
     rng, wiring = random.Random(1), profiles.Wiring(3, 230)
     for _ in range(200):

@@ -118,7 +118,7 @@ async def bench(tmp_path, monkeypatch):
         yield bench
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["watts"])
 @pytest.mark.parametrize(
     "quirks",
     [
@@ -200,7 +200,7 @@ async def test_a_test_without_evidence_does_not_pass(bench, fault, cause):
     assert charger.amperes(bench.now + 1000) == 0
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_turns_need_a_new_test_with_a_day_of_periods(bench):
     await bench.commission(keeps_periods=29)
     assert bench.problems["charger"] is None
@@ -217,7 +217,6 @@ async def test_turns_need_a_new_test_with_a_day_of_periods(bench):
     assert [charger.amperes(bench.now + 3600 * hour) for hour in (21, 22, 23, 24)] == [0, 10.6, 0, 0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_too_few_declared_phases_fail_the_test(bench):
     await bench.link.close()
     await bench.start(phases=1)
@@ -225,7 +224,7 @@ async def test_too_few_declared_phases_fail_the_test(bench):
     assert "drew 4.14 kW at a limit of 1.38 kW (are --phases" in bench.problems["charger"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_an_excess_stops_the_acknowledgements_until_the_charger_obeys(bench):
     charger = await bench.commission()
     assert await bench.offer((0, 11), (10, 5))
@@ -245,7 +244,6 @@ async def test_an_excess_stops_the_acknowledgements_until_the_charger_obeys(benc
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_the_profile_is_sent_again_after_a_boot_a_reconnection_and_a_restart(bench, monkeypatch):
     monkeypatch.setattr(session, "_BOOT_SECONDS", 0)
     charger = await bench.commission()
@@ -269,7 +267,6 @@ async def test_the_profile_is_sent_again_after_a_boot_a_reconnection_and_a_resta
     assert "not commissioned" in bench.problems["charger"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_metered_energy_reaches_the_plan_and_the_ledger_across_a_restart(bench):
     def needed():
         bench.link.report_energy()
@@ -319,7 +316,6 @@ async def test_wrong_and_late_registers_are_not_counted(bench):
     assert bench.metered() == pytest.approx(0.3)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_silent_meter_is_reported_and_an_overtaken_status_is_ignored(bench):
     charger = await bench.commission()
     await charger.send_status()

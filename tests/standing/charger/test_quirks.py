@@ -40,7 +40,6 @@ def test_the_inlet_counts_only_until_the_outlet_has_reported_the_same_quantity(m
     assert [reading.power for reading in readings] == powers
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_the_house_raises_no_alarm_before_the_first_reading_or_after_a_restart(bench):
     async def report_house():
         await charger.send(
@@ -67,7 +66,6 @@ async def test_a_charger_that_calls_its_own_meter_the_inlet_passes_the_first_tes
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_charger_that_meters_at_its_inlet_is_asked_for_one_reading_after_an_outage(bench):
     charger = await bench.commission(location="Inlet")
     charger.requests.clear()
@@ -75,7 +73,6 @@ async def test_a_charger_that_meters_at_its_inlet_is_asked_for_one_reading_after
     assert charger.requests.count("TriggerMessage") == 1
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_the_test_offers_the_minimum_power_of_the_input(bench):
     await restart(
         bench, test_link.NETWORK.replace("periods = 4", "periods = 4, price_cap = 1"), min_power=5.6

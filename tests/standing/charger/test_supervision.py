@@ -68,7 +68,7 @@ def claim(bench, start=None):
     return bench.network.adapter.describe_charging(bench.member.check_input(values))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("forgets", [False, True])
 async def test_the_register_shows_an_excess_while_the_agent_was_down(bench, forgets):
     charger = await bench.commission()
@@ -84,7 +84,7 @@ async def test_the_register_shows_an_excess_while_the_agent_was_down(bench, forg
         assert (bench.problems["charger"], findings(bench, "excess")) == (None, [])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["False"])
 @pytest.mark.parametrize("forgets", [False, True])
 async def test_a_short_excess_at_the_end_of_a_long_outage_shows_in_the_power(bench, forgets):
     charger = await bench.commission()
@@ -101,7 +101,7 @@ async def test_a_short_excess_at_the_end_of_a_long_outage_shows_in_the_power(ben
     assert findings(bench, "excess") == ["it drew 11 kW at a limit of 7.45 kW"] * forgets
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["9000-11000-False"])
 @pytest.mark.parametrize(
     ("age", "watts", "excess"),
     [
@@ -126,7 +126,7 @@ async def test_a_stored_reading_is_compared_with_the_limit_of_its_time(bench, ag
     assert bool(findings(bench, "excess")) == excess
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["SuspendedEV"])
 @pytest.mark.parametrize("status", ["Available", "SuspendedEV"])
 async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share(bench, status):
     await restart(bench, CAPPED)
@@ -145,7 +145,6 @@ async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share
     assert charger.amperes() == 15.9
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_an_excess_is_recorded_in_the_interval_in_which_it_ends(bench):
     charger = await bench.commission()
     assert await bench.offer((0, 0))
@@ -160,7 +159,6 @@ async def test_an_excess_is_recorded_in_the_interval_in_which_it_ends(bench):
     assert bench.ledger.get(START // 900 + 1).excess
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_wrong_clock_gets_a_pause_that_it_understands_and_no_acknowledgement(bench):
     charger = await bench.commission()
     held = bench.member.schedule.id
@@ -205,7 +203,7 @@ async def test_a_lasting_excess_stops_the_transaction_until_the_car_has_left(ben
         assert claim(bench).energy == 20 * restarts
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["0-False-key0"])
 @pytest.mark.parametrize("key", [("TxDefaultProfile", 1, 3), ("TxDefaultProfile", 0, 3)])
 @pytest.mark.parametrize(("amperes", "crude"), [(0, False), (16, False), (16, True)])
 async def test_an_earlier_controllers_profile_is_cleared_under_a_pause(bench, key, amperes, crude):
@@ -218,7 +216,6 @@ async def test_an_earlier_controllers_profile_is_cleared_under_a_pause(bench, ke
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_register_that_disagrees_with_the_power_is_doubtful(bench):
     charger = await bench.connect(register_factor=0.001)
     charger.plugged = True
@@ -267,7 +264,7 @@ def test_a_coarse_or_slow_register_at_a_high_voltage_is_no_excess(step, refresh)
         energy += power / 3.6
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["Charging-11-0-0-150-False"])
 @pytest.mark.parametrize(
     ("status", "limit", "watts", "growth", "seconds", "doubtful"),
     [
@@ -343,7 +340,7 @@ async def test_a_slip_in_the_settings_is_never_a_pass(bench, monkeypatch, answer
     assert not bench.link._failed.done()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["fault0"])
 @pytest.mark.parametrize("fault", [{"settings": {"ChargingScheduleMaxPeriods": "16"}}, {}])
 async def test_a_charger_gets_as_many_turns_as_it_holds(bench, fault):
     await restart(bench, NETWORK + 'turns = { groups = [["a", "b"]] }')
@@ -353,7 +350,6 @@ async def test_a_charger_gets_as_many_turns_as_it_holds(bench, fault):
     assert [charger.amperes(bench.now + 3600 * hour) for hour in (13, 14, 15, 16, 22)] == [0, 10.6, 0, 0, 0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_status_shows_the_pause_of_a_charger_whose_meter_is_then_silent(bench):
     charger = await bench.connect()
     await charger.plug_in()
@@ -411,7 +407,6 @@ async def test_a_full_car_releases_its_claim_and_regains_it_on_waking(bench):
     assert claim(bench).energy == pytest.approx(30, abs=0.1)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_car_that_was_offered_nothing_keeps_its_claim(bench):
     await bench.commission()
     bench.member.set_input({"energy": 30, "depart": START + 36_000})
@@ -420,7 +415,6 @@ async def test_a_car_that_was_offered_nothing_keeps_its_claim(bench):
     assert claim(bench).energy == 30
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_plugging_in_starts_the_usual_request_once_for_each_visit(bench):
     await restart(bench, CAPPED, on_plug_in=USUAL)
     charger = await bench.commission()
@@ -477,7 +471,6 @@ def test_the_usual_departure_follows_daylight_saving_time():
     assert usual.next_departure(evening) == datetime(2027, 3, 28, 5, tzinfo=UTC).timestamp()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_record_of_format_1_keeps_its_test_result(bench):
     await bench.commission()
     await bench.link.close()
@@ -513,7 +506,7 @@ def test_settle_names_the_findings_and_changes_no_amount(tmp_path, capsys):
     assert [each["kind"] for each in json.loads(capsys.readouterr().out)["findings"]] == ["excess", "doubt"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize("seed", [3, 228])
 async def test_the_fault_simulation_reports_excesses_and_no_obedient_charger(seed):
     violations, counts = await run_trial(seed)

@@ -15,14 +15,13 @@ from vicinal._standing.study.network import VirtualStandingNetwork
 from vicinal.node._driver import status
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize("seed", range(6))
 def test_guarantees_hold_under_random_faults(seed):
     assert Trial(seed).run() == []
 
 
 # The following searches start at a seed that is known to expose the bug, so they usually need one trial.
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("module", "first"), [(decision_protocol, 45), (limits, 0)], ids=["lower before the vote", "guard time"]
 )
@@ -32,20 +31,18 @@ def test_campaign_detects_a_missing_rule(monkeypatch, module, first):
     assert any(text.startswith("capacity") for seed in seeds for text in Trial(seed).run())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_campaign_detects_members_that_trust_a_new_or_restored_ledger(monkeypatch):
     monkeypatch.setattr(LimitKeeper, "_forget_share", lambda self, doubt: None)
     monkeypatch.setattr(LimitKeeper, "give_up_share", lambda self: False)
     assert any(text.startswith("capacity") for seed in range(21, 120, 5) for text in Trial(seed).run())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_campaign_detects_rows_that_are_not_rebuilt(monkeypatch):
     monkeypatch.setattr(LedgerComparison, "_add_rebuilt", lambda self, rows: None)
     assert any(text.startswith("settlement") for seed in range(0, 100, 5) for text in Trial(seed).run())
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_members_keep_no_objects_from_old_decisions(street):
     street.on_decision = lambda name, decision: None
     counts = []
@@ -60,7 +57,6 @@ def test_members_keep_no_objects_from_old_decisions(street):
     assert counts[1] - counts[0] < 100
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_base_load_member_varies_the_capacity_of_the_others():
     file = build_network("summary", ["ab", "bh", "ha"], {"a": 3.0, "b": 3.0, "h": 14.0})
     pools = {name: file.pool(name, {"theta": -0.5, "sigma": 20.0}) for name in "ab"}

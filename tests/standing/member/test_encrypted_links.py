@@ -46,7 +46,7 @@ def test_stand_ins_get_a_member_to_take_the_whole_capacity_only_without_keys(con
             assert "do not decrypt" in street.sites["a"].member.problems["neighbour b"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["2"])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_broker_that_alters_and_replays_messages_changes_no_share(seed):
     rng, history = random.Random(seed), defaultdict(list)
@@ -102,7 +102,6 @@ def test_members_with_and_without_keys_name_the_cause_until_all_have_the_file():
         assert [site.member.problems for site in street.sites.values()] == [{}] * 3
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_member_joins_and_leaves_without_a_failed_decision():
     larger = replace(
         KEYED,

@@ -117,7 +117,6 @@ def test_silent_device_costs_the_others_one_decision(street):
     assert street.sites["a"].member.problems == {}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_device_that_is_always_too_slow_does_not_block_the_others(street):
     street.delays["a", "schedule/ack"] = (3.0,)
     street.run(14)

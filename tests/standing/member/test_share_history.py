@@ -116,7 +116,6 @@ def test_old_file_suffices_for_a_share_that_has_not_changed(street):
     assert held(street) == [0, 6, 12]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_most_members_lose_their_ledgers_and_hear_from_one_that_knows_better(street):
     move_share(street)
     street.reload("c", replace(MOVED, rules={"other": 1}))
@@ -126,7 +125,6 @@ def test_most_members_lose_their_ledgers_and_hear_from_one_that_knows_better(str
     assert held(street) == [0, 0, 12]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_old_file_that_omits_the_taker_does_not_look_complete(street):
     neighbours = {**CONFIG.neighbours, "a": ("b", "c", "d"), "d": ("a",)}
     shares = {**CONFIG.fallback, "a": (0.0, 0.0), "d": (6.0, 12.0)}
@@ -139,7 +137,6 @@ def test_old_file_that_omits_the_taker_does_not_look_complete(street):
     assert held(street) == [0, 6, 6, 6]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_backup_copied_by_hand_is_recognised_only_once_a_neighbour_is_heard(tmp_path):
     with Street() as street:
         street.run(2)

@@ -21,7 +21,6 @@ def ledger_command(*arguments):
     return main(["ledger", *map(str, arguments)])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_backup_of_a_running_member_is_complete_and_restores_marked(tmp_path, capsys):
     backup, plain = tmp_path / "backup.sqlite", tmp_path / "plain.sqlite"
     with Street(folder=tmp_path) as street:

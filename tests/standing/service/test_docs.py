@@ -68,7 +68,6 @@ def render(text, states, now=0, **names):
     return rendered.strip()
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_home_assistant_follows_the_newest_schedule_in_amperes():
     keep, follow = home_assistant_blocks()[0]["template"]
     states = {("number.charger_limit", "min"): 6, ("number.charger_limit", "max"): 16}

@@ -119,7 +119,7 @@ async def test_an_agent_does_not_start_without_its_own_secret(make_garage):
         await garage.join("a")
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.broker
 async def test_a_running_network_switches_to_keys_over_a_real_broker(make_garage, caplog):
     garage = make_garage()

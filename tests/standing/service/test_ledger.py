@@ -74,7 +74,6 @@ def test_contradictions_are_found(tmp_path, capsys, last, cause):
     assert cause in capsys.readouterr().err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_ledgers_that_cannot_be_compared_are_refused(tmp_path, capsys):
     a, other = write(tmp_path, "a"), write(tmp_path, "b", replace(CONFIG, name="street"))
     for second, cause in [(a, "each member once"), (other, "'street'"), (str(tmp_path), "No such file")]:

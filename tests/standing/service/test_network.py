@@ -41,7 +41,6 @@ async def test_secrets_are_private_and_all_different(make_garage):
     assert readable == {"network.toml", "ca.pem"}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(make_garage):
     garage = make_garage()
     before = contents(garage.folder / "logins")
@@ -69,7 +68,6 @@ async def test_a_member_that_gives_up_its_share_leaves_its_turns(
     assert ("No longer taking turns: b" in said) == (remaining is None)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 async def test_an_edited_copy_applies_unless_it_is_outdated(make_garage, capsys):
     garage = make_garage(scheme="mqtts")
     garage.source.write_text(garage.source.read_text().replace("18.0", "30.0"))
@@ -167,7 +165,6 @@ async def test_a_broken_file_is_ignored_and_other_rules_are_named_by_both_sides(
     await c.feed.until(lambda each: "rules" in str(each["reason"]))
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.broker
 @pytest.mark.parametrize("server", [pytest.param("mosquitto", marks=pytest.mark.mosquitto)], indirect=True)
 async def test_a_separate_mosquitto_admits_a_member_on_sighup(make_garage, server):

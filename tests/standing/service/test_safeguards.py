@@ -22,7 +22,6 @@ def test_a_new_network_and_a_study_warn_unless_prices_are_capped(command, cap, t
     assert (WARNING in "".join(capsys.readouterr())) == (not cap)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.broker
 async def test_every_start_of_an_agent_names_what_is_missing(make_garage, caplog):
     garage = make_garage()

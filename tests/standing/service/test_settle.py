@@ -104,7 +104,6 @@ def settle(run, export, tmp_path):
     return settle
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run):
     write_ledgers(tmp_path)
     with Ledger.open(tmp_path / "a/ledger.sqlite", CONFIG, "a") as ledger:
@@ -140,7 +139,6 @@ def test_hidden_debts_are_attributed_and_rebuilt(tmp_path, settle, command, deni
     ]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_a_roster_tells_a_deleted_row_from_an_offline_member(tmp_path, settle):
     write_ledgers(tmp_path)
     delete_debts(tmp_path / "a")
@@ -153,7 +151,6 @@ def test_only_a_roster_tells_a_deleted_row_from_an_offline_member(tmp_path, sett
     assert (code, due["a"], found["joint"]) == (1, 2.5, [{"members": [], "due": 1}])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_one_confirmation_makes_a_decision_due(tmp_path, settle):
     write_ledgers(tmp_path)
     edit(tmp_path / "a", "update decisions set entry = json_set(entry, '$.status', 'unconfirmed')")
@@ -161,7 +158,6 @@ def test_one_confirmation_makes_a_decision_due(tmp_path, settle):
     assert (code, due, found["bills"]["a"]["confirmed_by_others"]) == (0, DUE, 4)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_members_without_statements_are_named(tmp_path, settle, run):
     write_ledgers(tmp_path)
     assert settle("ab", like_ledger=False)[:2] == (1, DUE)
@@ -170,7 +166,7 @@ def test_members_without_statements_are_named(tmp_path, settle, run):
     assert (code, due, found["joint"]) == (1, {"a": 3.5, "b": -1}, [{"members": ["b", "c"], "due": -2.5}])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_records_of_one_member_merge(tmp_path, settle):
     write_ledgers(tmp_path)
     shutil.copytree(tmp_path / "a", tmp_path / "a-backup")
@@ -184,7 +180,7 @@ def test_the_records_of_one_member_merge(tmp_path, settle):
     assert "the records of b contradict each other" in found["conflicts"][0]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_payments_must_sum_to_the_imbalance(tmp_path, settle):
     write_ledgers(tmp_path, [{"a": 3.0, "b": -1.0, "c": 0.0}])
     assert "the payments sum to 2 instead of 0" in settle()[2]["conflicts"][0]
@@ -230,7 +226,6 @@ def test_damaged_statements_are_refused(tmp_path, export, run, old, new, cause):
     assert cause in error
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_study_of_version_0_2_settles(tmp_path, export, run):
     study = shutil.copytree(Path(__file__).parents[2] / "released/d8d0b335/study", tmp_path / "study")
     with Ledger.read(study / "dana/ledger.sqlite") as ledger:

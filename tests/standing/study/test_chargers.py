@@ -30,7 +30,7 @@ def test_cars_whose_shares_are_below_their_minimum_charge_one_after_another(stud
     assert sum(figures(summary, "due").values()) == pytest.approx(0, abs=1e-12)
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize("interval", [1800, 3600])
 def test_three_phase_cars_do_not_displace_a_single_phase_car_within_its_share(study, interval):
     """The minimums do not fit together, so rounding costs some car part of an interval at its minimum."""
@@ -51,7 +51,7 @@ def test_three_phase_cars_do_not_displace_a_single_phase_car_within_its_share(st
     assert min(charged["a"], charged["b"]) > 3 * 1.14 * 4 - 4.14 * interval / 3600
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_impossible_request_falls_short_alone_and_pays(study):
     table = f"{HEADER}\n18:00,a,vehicle,1000,4.14,9000,22:00\n18:00,b,vehicle,11,4.14,10,22:00"
     code, summary = study(CAPPED, table)
@@ -61,7 +61,7 @@ def test_an_impossible_request_falls_short_alone_and_pays(study):
     assert 0 < summary["members"]["a"]["due"] <= charged["a"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_fallback_share_below_the_minimum_is_not_counted_as_energy(study):
     table = f"{HEADER},online\n18:00,a,vehicle,11,4.14,0,,\n18:00,b,vehicle,11,4.14,25,01:00,\n"
     code, summary = study(CAPPED, table + "18:30,a,,,,,,no\n20:30,a,,,,,,yes")
@@ -77,7 +77,7 @@ def test_a_network_of_goods_fails_if_a_charger_cannot_draw_its_limit(study):
     assert figures(summary, "charged")["b"] == 0 < figures(summary, "charged")["a"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.further_cases(core=["4,20:00,-21:30,a,,,,01:00,-8-network0"])
 @pytest.mark.parametrize("network", [CARS, CAPPED])
 @pytest.mark.parametrize(
     ("first", "second", "energy"),
@@ -100,7 +100,6 @@ def test_a_misspelt_minimum_is_refused_where_it_could_apply(study):
     assert "expected the name min_power" in error
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_column_that_resembles_min_power_is_ignored_without_a_cap(study):
     table = "time,agent,device,power,max_power,energy\n18:00,a,vehicle,11,22,0\n18:00,b,vehicle,11,22,0"
     assert study(CARS, table)[0] == 0
@@ -123,7 +122,7 @@ def test_a_bad_minimum_is_refused(study, network, row, expected):
     assert expected in error
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_impossible_request_is_no_better_off_than_the_largest_possible_one(study, tmp_path):
     network = CAPPED | {"topology": ring("abc"), "fallback": {"a": 4, "b": 3, "c": 3}}
     others = "18:00,b,vehicle,11,4.14,10,20:00\n18:00,c,vehicle,11,4.14,9,22:00"

@@ -21,7 +21,6 @@ def list_failures(summary):
     return {check["name"]: check["text"] for check in summary["checks"] if not check["passed"]}
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_limits_prices_and_payments_match_a_calculation_by_hand(study, tmp_path, capsys):
     code, summary = study(GOODS, DAY, "--set=inputs.until=4:00")
     assert (code, summary["decisions"], summary["end"]) == (0, 4, "2027-01-05T04:00:00+00:00")
@@ -46,7 +45,7 @@ def test_limits_prices_and_payments_match_a_calculation_by_hand(study, tmp_path,
     assert ledgers["totals"]["a"]["due"] == summary["members"]["a"]["due"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_member_is_offline_before_its_first_row_and_the_others_decide(study):
     network = GOODS | {"topology": ring("abc"), "fallback": {"a": 3, "b": 3, "c": 4}}
     code, summary = study(network, DAY + "1:30,c,-0.5,4\n")
@@ -57,7 +56,7 @@ def test_a_member_is_offline_before_its_first_row_and_the_others_decide(study):
     assert counts == [[4, 0, 0], [4, 0, 0], [1, 1, 2]]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a second")
 def test_intervals_before_the_first_start_have_no_price(study):
     network = GOODS | {"topology": ring("abc"), "fallback": {"a": 3, "b": 3, "c": 4}}
     table = "time,agent,theta,sigma\n0:00,a,-0.5,9\n2:30,b,-0.5,3\n2:30,c,-0.5,4\n"
@@ -68,7 +67,6 @@ def test_intervals_before_the_first_start_have_no_price(study):
     assert resource["scarce_hours"] == summary["members"]["b"]["confirmed"]
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_shared_links_are_listed_for_the_members_that_use_them(study):
     links = {"east": {"capacity": 4, "agents": ["a", "b"]}, "west": {"capacity": 9, "agents": ["b", "c"]}}
     network = GOODS | {
@@ -125,7 +123,6 @@ def test_a_decision_that_does_not_finish_fails_the_study(study):
     assert (code, list(list_failures(summary))) == (1, ["progress"])
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_device_that_keeps_its_limit_too_long_fails_the_capacity_check(study, monkeypatch):
     limit_of = UsageLimits.limit_in_interval
     monkeypatch.setattr(
@@ -172,7 +169,7 @@ def test_a_network_file_without_inputs_is_pointed_to_the_study(tmp_path, capsys)
     assert "--inputs TABLE --virtual" in capsys.readouterr().err
 
 
-@pytest.mark.extended("a long computation in code that the core covers")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_limits_stay_zero_until_most_members_have_started_as_in_a_real_network(study, tmp_path, capsys):
     network = GOODS | {"topology": ring("abcd"), "fallback": {"a": 4, "b": 4, "c": 1, "d": 1}}
     assert study(network, DAY + "2:30,c,-0.5,4\n3:30,d,-0.5,4\n")[0] == 0
