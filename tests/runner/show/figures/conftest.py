@@ -17,7 +17,7 @@ KINDS = {
     "public": ("public-tree-31", ("topology.agents=7",), {"lockstep": True}),
     "summary": ("summary-tree-1023", ("topology.agents=127", "record.agents=70"), {"lockstep": True}),
     "network": ("network-microgrid-7", (), {"lockstep": True}),
-    "multicast": ("network-multicast-9", ("stopping.tolerance=1e-2",), {"lockstep": True, "plot": True}),
+    "multicast": ("network-multicast-9", ("stopping.tolerance=1e-2",), {"lockstep": True}),
     "consensus": ("consensus-ratio-er-31", ("topology.agents=12",), {"lockstep": True}),
     "exact": ("consensus-minimum-ring-100", ("topology.agents=12",), {"lockstep": True}),
     "counted": ("consensus-tree-path-31", ("topology.agents=7",), {"lockstep": True}),

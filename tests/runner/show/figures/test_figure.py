@@ -18,7 +18,7 @@ from tests.runner.show.figures.made_up import optimum, recorded
 from tests.runner.show.figures.test_series import KEYS
 from vicinal.runner._record.batch import TelemetryBatch
 from vicinal.runner._record.parquet import ChunkWriter, Record, read_record
-from vicinal.runner._show.figures import figure, lines
+from vicinal.runner._show.figures import figure
 from vicinal.runner._show.figures.canvas import (
     CurveLabel,
     PlotUnavailable,
@@ -55,7 +55,7 @@ DRAWN = {
 }
 
 
-@pytest.mark.further_cases(core=["summary"])
+@pytest.mark.further_cases(core=["exact"])
 @pytest.mark.parametrize(("kind", "what"), DRAWN.items(), ids=DRAWN)
 def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind: str, what: list[str]):
     path = tmp_path / "all.svg"
@@ -104,18 +104,11 @@ def test_the_same_figure_is_the_same_file(runs: dict[str, Path], tmp_path: Path)
 
 
 @pytest.mark.extended("draws figures")
-def test_a_network_run_leaves_a_picture(runs: dict[str, Path]):
-    assert (runs["multicast"] / "convergence.png").read_bytes().startswith(b"\x89PNG")
-
-
-@pytest.mark.extended("draws figures")
-def test_lines_of_runs_differ_without_colour_too(tmp_path: Path):
-    with figure_saved_on_exit(tmp_path / "p.png", (4, 3)) as drawn:
-        axes = drawn.subplots()
-        for k in range(figure.MAX_RUNS):
-            lines.draw_styled_run_line(axes, k, [0, 1], [0, k])
-        looks = {(str(line._dash_pattern), line.get_marker()) for line in axes.lines}
-    assert len(looks) == figure.MAX_RUNS
+def test_a_network_run_leaves_a_picture(tmp_path: Path):
+    vicinal.run(
+        "network-multicast-9", overrides=["stopping.tolerance=1e-2"], lockstep=True, out=tmp_path / "run"
+    )
+    assert (tmp_path / "run" / "convergence.png").read_bytes().startswith(b"\x89PNG")
 
 
 @pytest.mark.extended("draws figures")

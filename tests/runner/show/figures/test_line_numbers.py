@@ -8,6 +8,7 @@ import pytest
 from matplotlib.figure import Figure
 from numpy.testing import assert_allclose
 
+from tests.runner.show.built_runs import read_curves, read_numbers, read_texts
 from vicinal.runner._show.figures import (
     band_panels,
     bands,
@@ -18,6 +19,7 @@ from vicinal.runner._show.figures import (
 )
 from vicinal.runner._show.figures.canvas import PALETTE
 from vicinal.runner._show.figures.series import QuantitySeries
+from vicinal.runner.errors import UserError
 
 ROUNDS = np.array([2, 5, 11])
 VALUES = [[9, 1, 2], [3, 8, 4], [7, nan, 5]]
@@ -48,6 +50,49 @@ def test_each_agent_has_a_line_and_the_targets_stand_at_the_last_round(axes):
     by_colour = {line.get_color(): line.get_ydata() for line in axes.lines}
     assert_allclose([by_colour[colour] for colour in PALETTE[:3]], np.transpose(VALUES))
     assert_allclose(axes.lines[3].get_xydata(), [[11, -1], [11, 6]])
+    assert {text.get_text(): text.xy for text in axes.texts} == {"n0": (11, 7), "n1": (5, 8), "n2": (11, 5)}
+    assert axes.get_ylabel() == "x"
+
+
+@pytest.mark.parametrize(
+    ("ends", "scale", "labels"),
+    [
+        ([2, 1], "linear", ["n1", "n0"]),
+        ([1] * 7, "linear", [f"n{k}" for k in range(7)]),
+        ([-1] * 8, "linear", ["all 8 overlap"]),
+        ([1] * 8, "log", ["n0 (lowest of 8)", "n7 (highest of 8)"]),
+        ([1, 2, 0, 0, 0, 0, 0], "log", ["n0", "n1"]),
+        (range(8), "log", ["n7"]),
+        (range(60), "linear", ["n0 (lowest of 60)", "n59 (highest of 60)"]),
+        (range(61), "linear", ["smallest", "10th percentile", "median", "90th percentile", "largest"]),
+    ],
+)
+def test_the_labels_of_visible_lines_become_fewer_as_lines_become_many(axes, ends, scale, labels):
+    lines.draw_series(axes, build_series([np.multiply(ends, 2), ends]), 3.0, scale)
+    assert [text.replace("\n", " ") for text in read_texts(axes.texts)] == labels
+
+
+@pytest.mark.parametrize("scale", ["auto", "log"])
+def test_zeros_are_gaps_on_the_logarithmic_axis_of_a_distance(axes, scale):
+    lines.draw_series(axes, build_series([[2], [0], [0.5]], log=True), 3.0, scale)
+    assert axes.get_yscale() == "log"
+    assert_allclose(read_curves(axes), [[ROUNDS, [2, nan, 0.5]]])
+
+
+def test_a_distance_that_is_always_zero_is_stated_instead_of_drawn(axes):
+    lines.draw_series(axes, build_series([[0], [0]], log=True), 3.0)
+    assert (axes.get_yscale(), read_numbers(*read_texts(axes.texts))) == ("linear", [0])
+
+
+def test_one_negative_value_rules_out_a_logarithmic_axis(axes):
+    with pytest.raises(UserError, match="negative"):
+        lines.draw_series_comparison(axes, [build_series(VALUES), build_series([[1, -1e-9]])], 3.0, "log")
+
+
+def test_the_lines_of_28_runs_differ_without_colour(axes):
+    for k in range(28):
+        lines.draw_styled_run_line(axes, k, [0, 1], [0, k])
+    assert len({(str(line._dash_pattern), line.get_marker()) for line in axes.lines}) == 28
 
 
 def test_of_many_lines_the_lowest_and_the_highest_are_named_where_they_end(axes):
@@ -60,6 +105,7 @@ def test_a_crowd_is_drawn_as_its_median_deciles_and_range(axes):
     ranks = np.random.default_rng(0).permutation(101)
     lines.draw_series(axes, build_series([ranks**2, -100 * ranks]), 3.0)
     assert_allclose(axes.lines[0].get_xydata(), [[2, 2500], [5, -5000]])
+    assert sorted(y[0] for _, y in read_curves(axes)) == [0, 100, 2500, 8100, 10_000]
     whole, inner = map(read_corners, axes.collections)
     assert whole == {(2, 0), (2, 10_000), (5, -10_000), (5, 0)}
     assert inner == {(2, 100), (2, 8100), (5, -9000), (5, -1000)}
@@ -88,6 +134,8 @@ def test_a_compared_run_is_its_median_agent_or_its_largest_error_or_link(axes, k
         ([[[100, 5], [1, 0.001]]], nan, "linear"),
         ([[[500], [1], [0]]], nan, "linear"),  # a count that reaches 0
         ([[[500], [1.5], [0]]], nan, "log"),
+        ([[[5], [1.5], [0]]], nan, "linear"),
+        ([[[500, 1], [nan, 1]]], 1, "symlog"),
         ([[[500, 1], [1, 1]]], [nan, 1], "symlog"),
         ([[[500], [1]], [[-1], [1]]], nan, "symlog"),
         ([[[500, 1], [1, -50]]], nan, "linear"),
@@ -100,7 +148,15 @@ def test_only_magnitudes_that_span_decades_get_a_logarithmic_axis(axes, runs, ta
 
 @pytest.mark.parametrize(
     ("curve", "scale"),
-    [([51, 0.5], "log"), ([50, 0.5], "linear"), ([500, 1], "linear"), ([51, 0.5, -1], "linear")],
+    [
+        ([51, 0.5], "log"),
+        ([50, 0.5], "linear"),
+        ([500, 1], "linear"),
+        ([51, 0.5, -1], "linear"),
+        ([51, 0.5, 0], "log"),
+        ([5, 0.5, 0], "linear"),
+        ([0, 0], "linear"),
+    ],
 )
 def test_one_run_that_spans_decades_gives_the_bands_a_logarithmic_axis(axes, curve, scale):
     bands.draw_bands(axes, [[build_line(curve), build_line([2, 3])]])
@@ -108,16 +164,33 @@ def test_one_run_that_spans_decades_gives_the_bands_a_logarithmic_axis(axes, cur
 
 
 def test_a_logarithmic_band_shows_zero_a_decade_below_the_smallest_value(axes):
-    bands.draw_bands(axes, [[build_line([8, 2, 0])], [build_line([3, 0.5])]], "log")
+    bands.draw_bands(axes, [[build_line(y)] for y in ([8, 2, 0], [0.5, 0], [0, 0], [3, 1])], "log")
     assert_allclose(axes.lines[0].get_ydata(), [8, 2, 0.05])
     assert axes.get_ylim()[0] == pytest.approx(0.05)
+    assert not axes.collections
+
+
+def test_a_band_fills_the_range_of_its_curves_and_a_group_without_any_keeps_its_legend_entry(axes):
+    curves = [build_line(y) for y in ([90, 0.5], [90, 7], [], [90, 2])]
+    bands.draw_bands(axes, [[build_line([])], curves], "linear")
+    assert axes.get_yscale() == "linear"
+    assert [y for _, y in read_curves(axes)] == [[], [90, 0.5], [90, 7], [90, 2]]
+    assert read_corners(*axes.collections) == {(0, 90), (1, 0.5), (1, 7)}
+    assert read_numbers(axes.get_title("right")) == [1, 4]
+    assert read_numbers(bands.describe_group("", ["passed"] * 4, without_curve=1)) == [1]
+
+
+def test_a_long_band_is_thinned_but_keeps_both_ends():
+    band = bands.compute_band([build_line(range(10_000))], log=False)
+    assert band.x.size < 10_000
+    assert band.median[[0, -1]].tolist() == [0, 9999]
 
 
 @pytest.mark.parametrize(
     ("runs", "marks"),
     [
         ([([-3, 1, 1],), ([2, 1, 1],), ([-1, -1e6, 1], "not converged")], [("*", 1, -3000)]),
-        ([([1, -4000, 1],), ([1, 5000, 1e6], "failed")], [("*", 2, 8000)]),
+        ([([1, 1, 1],), ([1, -4000, 1],), ([1, 5000, 1e6], "failed")], [("*", 2, 8000)]),
         ([([-2, 1e6], "failed"), ([5, -1e6], "failed")], [("*", 1, 2000), ("*", 1, -2000)]),
         ([([1, 1, 1],), ([2, 2000], "failed")], [("x", 1, 2000)]),
         ([([0, 1e6], "not converged"), ([0, 0],)], []),
@@ -128,6 +201,12 @@ def test_runs_are_marked_where_they_diverge_fail_or_end_early(axes, runs, marks)
     bands.draw_bands(axes, [[build_line(*run) for run in runs]], "linear")
     points = [line for line in axes.lines if line.get_linestyle() == "None"]
     assert [(point.get_marker(), *point.get_xydata()[0]) for point in points] == marks
+    caption = axes.get_title("right")
+    explained = {
+        mark for mark, word in {"*": "diverged", "x": "failed", "|": "earlier"}.items() if word in caption
+    }
+    assert explained == {mark for mark, _, _ in marks}
+    assert read_numbers(caption) == [len(runs)]
 
 
 def test_the_bars_of_two_runs_stand_side_by_side_and_suppliers_are_hatched(axes):

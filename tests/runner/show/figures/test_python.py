@@ -8,6 +8,7 @@ import pytest
 from matplotlib.figure import Figure
 
 import vicinal
+from tests.runner.show.built_runs import build_result, read_curves
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -33,23 +34,40 @@ def test_given_axes_are_used_and_returned(runs: dict[str, Path], axes):
     assert axes.get_title(loc="left") == ""
 
 
-@pytest.mark.extended("draws figures")
-def test_a_new_figure_is_what_a_notebook_shows(runs: dict[str, Path], tmp_path: Path):
-    drawn = vicinal.plot(runs["private"], width=4.0, headline=False, out=tmp_path / "f.svg")
-    assert drawn.get_figwidth() == 4.0
-    assert drawn.get_suptitle() == ""
-    assert drawn._repr_png_().startswith(b"\x89PNG")
-    assert (tmp_path / "f.svg").read_text().startswith("<?xml")
-
-
 def test_what_cannot_be_drawn_is_named(runs: dict[str, Path], axes):
     for arguments, said in [
         ({"what": "prises"}, "did you mean prices"),
         ({"what": ["graph", "prices"], "ax": axes}, "expected a single panel"),
         ({"ax": axes, "out": "f.pdf"}, "out=.*the axes already have a figure"),
+        ({"scale": "lug", "ax": axes}, "did you mean log"),
         ({"width": "colum"}, "did you mean column"),
     ]:
         with pytest.raises(vicinal.UserError, match=said):
             vicinal.plot(runs["private"], **arguments)
     with pytest.raises(vicinal.UserError, match="2 panels, one for each good"):
         vicinal.plot(runs["two-goods"], "allocations", ax=axes)
+
+
+@pytest.mark.parametrize("headline", [True, False])
+def test_one_list_among_the_labelled_runs_gives_bands(runs: dict[str, Path], axes, headline):
+    vicinal.plot({"one": str(runs["counted"]), "two": [runs["counted"]] * 2}, ax=axes, headline=headline)
+    assert len(read_curves(axes)) == 2
+    assert ("median" in axes.get_title("right")) == headline
+
+
+def test_a_callers_own_title_is_kept(runs: dict[str, Path], axes):
+    axes.set_title("mine", loc="right")
+    vicinal.plot(runs["counted"], ax=axes, headline=False)
+    assert axes.get_title("right") == "mine"
+
+
+def test_a_new_figure_has_the_chosen_panel_and_is_saved_and_shown(runs: dict[str, Path], tmp_path: Path):
+    drawn = vicinal.plot(runs["exact"], ["graph"], width="column", headline=False, out=tmp_path / "f.svg")
+    assert (drawn.get_figwidth(), drawn.get_suptitle(), len(drawn.axes)) == (3.5, "", 1)
+    assert (tmp_path / "f.svg").read_text().startswith("<?xml")
+    assert drawn._repr_png_().startswith(b"\x89PNG")
+
+
+def test_a_result_without_a_directory_is_refused():
+    with pytest.raises(vicinal.UserError, match="no run directory"):
+        build_result().plot()
