@@ -1,9 +1,11 @@
-"""A synthetic run result for tests of tables and figures."""
+"""Synthetic run results for tests of tables and figures."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism
 from vicinal.runner._judge.result import Result
 
 
@@ -50,3 +52,42 @@ def result_of(n: int = 5, **other: Any) -> Result:
         "run_dir": None,
     }
     return Result.made(**{**fields, **other})
+
+
+class StatedMechanism(Mechanism):
+    """A mechanism whose checks and quantities are stated in the result."""
+
+    environments = ("private-goods",)
+
+    def checks(self, found):
+        return found.stated_checks
+
+    def quantities(self, found):
+        return found.stated_quantities
+
+
+def quantity(name, values, **other):
+    return Quantity(name, name, name, "", values, **other)
+
+
+def column(name, values, kind="amounts", **layout):
+    """Return a column for ``result_showing``: its layout, and its value for each agent."""
+    return {"name": name, "key": name, "kind": kind, **layout}, values
+
+
+def result_showing(*columns, checks=(), quantities=(), presentation=(), **other):
+    """Return a result that has only the given outcome columns, checks and quantities."""
+    values = {layout["name"]: by_agent for layout, by_agent in columns}
+    described = {
+        "declared": [[name, name] for name in values],
+        "payment": next((layout["name"] for layout, _ in columns if layout["kind"] == "payment"), None),
+        "layout": [layout for layout, _ in columns],
+    }
+    return result_of(
+        _family=StatedMechanism(),
+        stated_checks=checks,
+        stated_quantities=quantities,
+        presentation=described | dict(presentation),
+        **values,
+        **other,
+    )

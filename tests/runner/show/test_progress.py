@@ -241,3 +241,85 @@ def test_a_long_final_check_shows_its_time(monkeypatch):
         clock.now = 6.0
         assert written.wait(10)
     assert file.getvalue() == "checking the outcome: 6 s\n"
+
+
+def test_the_panel_counts_connected_agents_from_round_zero():
+    shown = RunProgressDisplay(console()[0], "abc", clock=Clock())
+    shown.update("a", info(0))
+    assert "round" in shown.panel_lines()
+    shown.update("b", info(2))
+    assert shown.panel_lines()["round"] == "0 to 2"
+    assert shown.panel_lines()["agents"].startswith("2 of 3")
+
+
+def test_async_agents_are_shown_in_seconds():
+    screen, file = console()
+    shown = RunProgressDisplay(screen, "a", tick=0.5)
+    assert "time" not in shown.panel_lines()
+    for sample, seconds in ((0, "0.0 s"), (7, "3.5 s")):
+        shown.update("a", info(sample))
+        assert shown.panel_lines()["time"] == seconds
+    assert "round" not in file.getvalue()
+
+
+def test_joining_and_the_setup_of_an_asynchronous_run_are_not_called_running():
+    shown = RunProgressDisplay(console()[0], "a")
+    shown.update("a", info(0, state="joining"))
+    assert shown.phase == "starting"
+    shown.update("a", info(1, "waiting+rounds(survey)"))
+    assert shown.phase == "discovery"
+
+
+def test_the_speed_is_that_of_the_latest_seconds():
+    clock = Clock()
+    clock.now = 100.0
+    shown = RunProgressDisplay(console()[0], "a", clock=clock)
+    for clock.now, round_, speed in ((104.0, 40, 10), (104.1, 99, 10), (109.0, 140, 20)):
+        shown.update("a", info(round_))
+        assert shown.pace == speed
+
+
+def test_a_line_has_the_limit_the_elapsed_time_and_no_stale_residual():
+    clock = Clock()
+    clock.now = 100.0
+    screen, file = console()
+    shown = RunProgressDisplay(screen, "ab", 50, every=3.0, together="in one process", clock=clock)
+    for clock.now, round_, state in ((101, 4, ""), (102, 5, ""), (103, 6, "gone"), (104, 6, "gone")):
+        shown.update("a", info(round_, state=state, record={"residual": 0.5}))
+        shown.update("b", info(round_, state=state, record={"residual": 0.25}))
+    numbers = [re.findall(r"\d[\d.e-]*", line) for line in file.getvalue().splitlines()]
+    assert numbers == [["2", "4", "50", "2.0", "5.00e-01"], ["2", "6", "50", "4.0"]]
+
+
+def test_long_lists_of_missing_agents_say_what_they_omit():
+    for count in range(1, 9):
+        screen, file = console()
+        shown = RunProgressDisplay(screen, "a", every=60.0, clock=Clock())
+        others = {f"@{k}": "down" for k in range(count)}
+        shown.update("a", info(1, suspects=others, absent=others))
+        excluded = shown.panel_lines()["excluded"]
+        assert ("..." in excluded) == (excluded.count("@") < count)
+        omitted = count - file.getvalue().count("@")
+        assert re.findall(r"(\S+) more", file.getvalue()) == ([str(omitted)] if omitted else [])
+
+
+def test_a_terminal_has_a_panel_from_the_start_and_no_lines():
+    clock = Clock()
+    screen, file = console(terminal=True)
+    with RunProgressDisplay(screen, "a", every=3.0, clock=clock) as shown:
+        assert "starting" in file.getvalue()
+        clock.now = 10.0
+        shown.update("a", info(1, suspects={"b": "down"}))
+    assert "suspected down" in file.getvalue()
+    assert ":" not in file.getvalue()
+
+
+def test_the_final_check_replaces_the_panel_on_a_terminal(monkeypatch):
+    monkeypatch.setattr("vicinal.runner._show.progress._CHECK_UPDATE_SECONDS", 0.001)
+    screen, file = console(terminal=True)
+    written = threading.Event()
+    with RunProgressDisplay(screen, "a", clock=lambda: 100.0) as shown:
+        monkeypatch.setattr(file, "flush", written.set)
+        with shown.show_final_check():
+            assert written.wait(10)
+    assert "checking the outcome: 0 s" in file.getvalue()

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import math
+
 import networkx as nx
 import numpy as np
 import pytest
+from scipy.spatial.distance import pdist
 
 from vicinal.runner._show.graph_layout import MAX_EXACT_NODES, lay_out_graph
 
@@ -50,6 +53,7 @@ def test_levels_of_a_tree_are_circles_and_no_two_edges_cross() -> None:
     for level in range(1, 5):
         ring = radii[[depth[agent] == level for agent in agents]]
         assert ring.max() - ring.min() < 1e-9
+    assert pdist(places).min() > 0.1
     at = dict(zip(agents, places, strict=True))
     edges = [(at[a], at[b]) for a, b in network.edges if a < b]
     assert not any(_cross(*one, *two) for k, one in enumerate(edges) for two in edges[:k])
@@ -59,6 +63,30 @@ def test_agents_that_are_not_connected_among_themselves_are_placed_too() -> None
     network = directed(nx.path_graph(9))
     agents = tuple(sorted(network))[::2]
     assert len({tuple(p) for p in lay_out_graph(network, agents).round(6)}) == len(agents)
+
+
+def test_a_ring_is_a_regular_polygon_whatever_its_agents_are_called() -> None:
+    order = [0, 3, 1, 5, 2, 4]
+    network = directed(nx.cycle_graph(order))
+    corners = lay_out_graph(network, sorted(network))[order]
+    assert np.linalg.norm(corners - np.roll(corners, 1, axis=0), axis=1) == pytest.approx([1] * 6)
+
+
+@pytest.mark.parametrize("side", [4, math.isqrt(MAX_EXACT_NODES) + 1])
+def test_a_grid_is_drawn_as_a_grid_that_fills_the_frame(side: int) -> None:
+    grid = nx.grid_2d_graph(side, side)
+    places = lay_out_graph(grid.to_directed(), list(grid))
+    assert np.corrcoef(pdist(places), pdist(list(grid)))[0, 1] > 0.99
+    assert places.max(axis=0) == pytest.approx(-places.min(axis=0))
+    assert places.max() == pytest.approx(1)
+
+
+def test_a_crowded_centre_is_spread_out() -> None:
+    graph = nx.lollipop_graph(12, 8)
+    places = lay_out_graph(graph.to_directed(), list(graph))
+    # To scale, the clique would take up one of nine hops.
+    assert pdist(places[:12]).max() > pdist(places).max() / 2
+    assert places.max(axis=0) == pytest.approx(-places.min(axis=0))
 
 
 def _cross(a: np.ndarray, b: np.ndarray, c: np.ndarray, d: np.ndarray) -> bool:
