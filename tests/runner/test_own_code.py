@@ -12,6 +12,7 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal.runner._record.stored_code import load_for_display, load_with_code
 from vicinal.topologies import ScenarioError, load_scenario
 
 FILES = {
@@ -146,3 +147,23 @@ def test_containers_get_packages_and_binary_data(source, tmp_path):
     assert main(["compose", str(source / "s.toml"), "--out", "c"]) == 0
     assert (tmp_path / "c/secrets/street/scale.bin").read_bytes() == b"\x01\xff"
     assert (tmp_path / "c/compose.yaml").read_text().count("/run/secrets/street/tariff.py") == 4
+
+
+def test_a_run_without_a_view_is_displayed_without_its_code(archived):
+    (archived / "view.json").unlink()
+    stored = load_for_display(archived)
+    assert (stored.family.name, stored.family.target(stored.game())) == ("summary", None)
+    assert "street" not in sys.modules
+
+
+def test_code_that_cannot_be_verified_is_not_imported(archived):
+    tariff = archived / "street/tariff.py"
+    for damage, named in (
+        (lambda: edit(tariff, "1.0", "2.0"), "tariff.py"),
+        (tariff.unlink, "tariff.py"),
+        (lambda: (archived / "meta.json").write_text('{"format": 2, "code": 7}'), "code = 7"),
+    ):
+        damage()
+        with pytest.raises(vicinal.UserError, match=named):
+            load_with_code(archived)
+    assert "street" not in sys.modules

@@ -81,3 +81,9 @@ def test_second_ledger_resumes_from_the_acknowledgements_of_the_first():
     assert second.accept(batch(0, 3, floor=0)) is None
     assert second.accept(batch(3, 1, floor=3)) is not None
     assert not second.lost.total()
+
+
+def test_a_stream_whose_start_is_missing_is_not_acknowledged():
+    ledger = AcknowledgedRows(["a"])
+    ledger.accept(batch(4, 2))
+    assert ledger.take_acknowledgements() == []

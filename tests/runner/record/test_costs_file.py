@@ -35,6 +35,7 @@ def test_the_cost_of_a_round_includes_its_own_messages(tmp_path):
 
 def test_a_run_without_the_file_differs_from_one_that_sent_nothing(tmp_path):
     assert read_costs(tmp_path) is None
+    assert read_total_costs(tmp_path) is None
     write_costs(tmp_path, Costs.from_rows({}))
     assert read_costs(tmp_path).sent_until(np.array([4]))[1].tolist() == [0]
 
@@ -54,6 +55,7 @@ def test_a_data_file_of_the_user_with_the_same_name_is_neither_read_nor_replaced
     (tmp_path / "meta.json").write_text('{"code": {"costs.parquet": "0f"}}')
     (tmp_path / "costs.parquet").write_bytes(b"tariffs")
     assert read_costs(tmp_path) is None
+    assert read_total_costs(tmp_path) is None
     write_costs(tmp_path, Costs.from_rows(ROWS))
     assert read_costs(tmp_path).bytes.sum() == 62
     assert (tmp_path / "costs.parquet").read_bytes() == b"tariffs"
@@ -68,3 +70,11 @@ def test_costs_are_written_and_summed_in_pieces(tmp_path, monkeypatch):
     totals = read_total_costs(tmp_path)
     assert totals.messages.tolist() == [3, 3, 1]
     assert totals.bytes.tolist() == [27, 9, 7]
+
+
+def test_a_file_with_other_columns_is_refused(tmp_path):
+    path = tmp_path / "costs.parquet"
+    write_costs(tmp_path, Costs.from_rows(ROWS))
+    pq.write_table(pq.read_table(path).drop_columns("bytes"), path)
+    with pytest.raises(UserError, match="columns"):
+        read_costs(tmp_path)

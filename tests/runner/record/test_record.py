@@ -15,18 +15,16 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pyarrow.parquet as pq
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
+from tests.runner.record.payloads import payload
 from vicinal.broker import topics
 from vicinal.broker.access import agent_grant, recorder_grant
-from vicinal.broker.codec import Malformed, pack
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BrokerUnreachable, Transport
 from vicinal.runner._record import parquet as module
 from vicinal.runner._record import recorder as recorder_module
-from vicinal.runner._record.batch import TelemetryBatch, decode_batch
+from vicinal.runner._record.batch import TelemetryBatch
 from vicinal.runner._record.parquet import SCHEMA, ChunkWriter, RecordError, merge_chunks, read_record
 from vicinal.runner._record.recorder import RecorderConfig, TelemetryRecorder, record_telemetry
 
@@ -35,94 +33,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def payload(columns=("allocation", "price"), rounds=(3, 4), values=None, last=False, **other) -> bytes:
-    n = len(rounds)
-    fields = {
-        "version": 2,
-        "incarnation": 0,
-        "epoch": 0,
-        "origin": 0,
-        "floor": 0,
-        "first": 0,
-        "last": last,
-        "columns": tuple(columns),
-        "rounds": np.array(rounds, float),
-        "times": 1e9 + np.arange(n, dtype=float),
-        "values": np.arange(n * len(columns), dtype=float).reshape(n, len(columns))
-        if values is None
-        else values,
-        **other,
-    }
-    return pack(tuple(fields.values()))
-
-
 def batch(agent: str, rounds, columns=("allocation", "price"), offset=0.0, last=False) -> TelemetryBatch:
     rounds = np.array(rounds, np.int64)
     values = offset + rounds[:, None] * 10.0 + np.arange(len(columns))
     return TelemetryBatch(agent, columns, rounds, 1e9 + rounds, values, last)
-
-
-# --- decoding ---------------------------------------------------------------------------------------------
-
-
-def test_batch_round_trips_through_the_codec():
-    got = decode_batch(payload(last=True), "n1")
-    assert (got.agent, got.columns, got.rounds.tolist(), got.last) == (
-        "n1",
-        ("allocation", "price"),
-        [3, 4],
-        True,
-    )
-    assert got.values.tolist() == [[0.0, 1.0], [2.0, 3.0]]
-    assert got.value_count == 4
-
-
-def test_the_last_batch_may_be_empty():
-    got = decode_batch(payload(columns=(), rounds=(), last=True), "n1")
-    assert got.last
-    assert got.value_count == 0
-
-
-@pytest.mark.parametrize(
-    ("wrong", "kind"),
-    [
-        (b"", "undecodable"),
-        (b"\xc1", "undecodable"),
-        (b"\x00" * (1 << 20) + b"\x00", "oversized"),
-        (pack(None), "header"),
-        (pack((1, 2, 3)), "header"),
-        (payload(version=1), "header"),
-        (payload(epoch=-1), "header"),
-        (payload(origin=2**63), "header"),
-        (payload(first=1.0), "header"),
-        (payload(floor=3, first=2), "header"),
-        (payload(incarnation="0"), "header"),
-        (payload(last=1), "header"),
-        (payload(columns=("a", "a")), "header"),
-        (payload(columns=("a", "two\nlines")), "header"),
-        pytest.param(payload(columns=tuple(f"c{i}" for i in range(8193))), "header", id="too-wide"),
-        (payload(rounds=(0.5, 1)), "header"),
-        (payload(rounds=(-1, 1)), "header"),
-        (payload(rounds=(1, 2.0**53)), "header"),
-        (payload(rounds=(1, 2), values=[[1.0, 2.0], [3.0, 4.0]]), "header"),
-        (payload(values=np.zeros((3, 2))), "shape"),
-        (payload(values=np.zeros(4)), "shape"),
-        (payload(times=np.zeros(3)), "shape"),
-        (payload(values=np.array([[1.0, math.nan], [0.0, 0.0]])), "not-finite"),
-        (payload(rounds=(1, math.inf)), "not-finite"),
-    ],
-)
-def test_a_wrong_batch_is_refused_by_kind(wrong: bytes, kind: str):
-    with pytest.raises(Malformed) as caught:
-        decode_batch(wrong, "n1")
-    assert caught.value.kind == kind
-
-
-@given(st.binary(max_size=300), st.integers(0, 200))
-def test_garbage_raises_nothing_but_malformed(garbage: bytes, cut: int):
-    for wrong in (garbage, payload()[:cut], payload()[:cut] + garbage):
-        with contextlib.suppress(Malformed):
-            decode_batch(wrong, "n1")
 
 
 # --- writing and reading ----------------------------------------------------------------------------------
