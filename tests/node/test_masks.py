@@ -11,10 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.node.stepping import trace
 from vicinal.node._privacy.keyring import MASKED_SUMS, count_partners_per_side, draw_keyrings
 from vicinal.node._privacy.keys import SecretKey
 from vicinal.node._privacy.masks import Masks, decode_slots
 from vicinal.node.consensus._masked_tree import choose_partners, elect_masked_tree
+from vicinal.node.consensus._primitives.finite import run_tree_sum
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
@@ -115,3 +117,55 @@ def test_every_sum_and_every_reply_changes_the_mask():
     assert (
         len({hide_after(), hide_after(None), hide_after(b"1"), hide_after(b"2"), hide_after(b"1", b"1")}) == 5
     )
+
+
+def test_a_masked_tree_sum_sends_no_readable_term_and_counts_all_its_rounds():
+    parts = path_of(3)
+    graph = {i: part.hears for i, part in parts.items()}
+    results, rounds = trace(graph, lambda i: run_tree_sum(parts[i], (2.5,), 3, 2))
+    assert {(result.value, result.rounds) for result in results.values()} == {((7.5,), len(rounds))}
+    leaf, parent = rounds[-4]["a002"], rounds[-4]["a001"]
+    term = leaf.to["a001"]
+    assert decode_slots(term, 1)[0] != 2.5
+    assert leaf.snapshot is None
+    assert not parent.accepts_told(term[1:], "a002")
+    assert not parent.accepts_told(tuple(term), "a002")
+
+
+def test_every_agent_advances_its_masks_by_the_reply_of_a_wave(monkeypatch):
+    replies = []
+    monkeypatch.setattr(Masks, "advance", lambda masks, reply: replies.append(reply))
+    run_wave(path_of(3), ones(3))
+    assert replies.count(np.array([3.0]).tobytes()) == 3
+
+
+def test_a_maximum_that_equals_its_threshold_does_not_exceed_it():
+    assert run_wave(path_of(3), [TreeAggregation((), [0.0], threshold=0.0)] * 3)[0][1] == [0.0]
+
+
+@pytest.mark.parametrize(("agents", "present", "least"), [(3, 2, 2), (5, 3, 4)])
+def test_at_least_three_and_at_least_the_stated_number_must_take_part(agents, present, least):
+    with pytest.raises(ComponentTooSmall):
+        run_wave(path_of(agents, range(present), min_participants=least), ones(present))
+
+
+@pytest.mark.parametrize(("agents", "change"), [(4, {"agents": 3}), (3, {"position": 3})])
+def test_a_keyring_for_another_ring_is_detected_in_the_election(agents, change):
+    parts = path_of(agents)
+    parts["a000"].keyring.update(change)
+    with pytest.raises(AgentError, match="who has which key"):
+        run_wave(parts, ones(agents))
+
+
+def test_one_entry_out_of_range_voids_the_whole_term():
+    masks = Masks([], 1)
+    assert masks.reveal(masks.hide(np.array([1.0, -(2.0**107)]))) is None
+
+
+def test_a_keyring_holds_the_key_of_every_agent_that_can_become_a_partner():
+    keyrings = list(draw_keyrings("abcdefghi", {"colluders": 1, "min_participants": 7}).values())
+    public = [SecretKey.from_hex(keyring["secret"]).public for keyring in keyrings]
+    for present in itertools.combinations(range(9), 7):
+        keyring = keyrings[present[0]]
+        for partner in choose_partners(present[0], present, 1):
+            assert keyring["public"][(partner - keyring["first"]) % 9] == public[partner]

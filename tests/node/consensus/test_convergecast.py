@@ -14,10 +14,18 @@ from hypothesis import strategies as st
 from tests.mechanisms.summary.formulas import spanning_tree
 from tests.node.consensus.test_stopping import at, scripted
 from tests.node.instances import hears, named, random_graph, step
+from tests.node.stepping import feed
 from vicinal.broker import codec
 from vicinal.node.consensus.counters import counters, tree_counters
-from vicinal.node.consensus.spanning_tree import ConvergecastResult, convergecast, tree_sum
-from vicinal.node.protocol import lockstep, together
+from vicinal.node.consensus.spanning_tree import (
+    ConvergecastResult,
+    add_exactly,
+    convergecast,
+    require_parent_listens,
+    tree_sum,
+)
+from vicinal.node.protocol import AgentConfig, Heard, Say, lockstep, together
+from vicinal.node.protocol.errors import AgentError
 
 LAWS = settings(deadline=None, max_examples=40, derandomize=True)
 graphs = st.builds(random_graph, n=st.integers(2, 12), seed=st.integers(0, 999), directed=st.just(False))
@@ -191,3 +199,18 @@ def test_tree_counters_resumed_from_a_snapshot_repeat_their_message():
         assert (again.body, again.report, again.snapshot) == (say.body, say.report, say.snapshot)
         say = side.send(lockstep.Heard({"b": (k, 2**62)}, report=k > 1))
     assert say.report is not None
+
+
+def test_a_tiny_term_is_kept_in_either_order():
+    assert add_exactly((-1e30,), (1.0,)) == add_exactly((1.0,), (-1e30,)) == (1.0, -1e30)
+
+
+def test_only_an_agent_whose_final_parent_cannot_hear_it_is_refused():
+    one_way = AgentConfig("c", "run", ("b",), ("d",), {}, {})
+    alone, child = feed(convergecast("c"), Heard({"b": ("b", 0, "b", None, None)}))
+    require_parent_listens(alone, one_way, root="c")
+    require_parent_listens(child, one_way, root="a")
+    require_parent_listens(Say(child.body, steady=child.steady), one_way, root="b")
+    require_parent_listens(child, AgentConfig("c", "run", ("b",), ("b",), {}, {}), root="b")
+    with pytest.raises(AgentError, match="agent c listens to b"):
+        require_parent_listens(child, one_way, root="b")

@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.node.instances import hears, random_graph
+from tests.node.stepping import feed
 from vicinal.node.consensus.sealed import derive_secret, seal, sealed, surveyed
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, lockstep
@@ -220,3 +221,18 @@ def test_malformed_value_is_reported_and_rejected():
 def test_values_that_cannot_be_committed_to_are_refused():
     with pytest.raises(TypeError, match="expected None, a bool"):
         next(sealed("a", [1], ("a",), 0, "secret", "run/0"))
+
+
+def test_an_agent_that_opens_a_value_without_a_commitment_is_named():
+    def without_a_commitment(src, dst, kind, round_, said):
+        return () if (src, round_) == ("a", 0) else said[src]
+
+    results = run_tampered(RING, build_commit_protocols(RING, dict.fromkeys(RING, 1)), without_a_commitment)
+    assert [list(results[i].broken) for i in "bcde"] == [["a"]] * 4
+
+
+def test_the_proof_of_two_commitments_is_forwarded_once():
+    protocol = build_commit_protocols(RING, dict.fromkeys(RING, 1))["b"]
+    second = Heard({"c": ("a", b"2" * 32)})
+    says = feed(protocol, Heard({"a": ("a", b"1" * 32)}), second, second)
+    assert [say.body for say in says[1:]] == [("a", b"1" * 32), ("a", b"2" * 32), ()]

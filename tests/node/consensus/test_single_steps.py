@@ -4,6 +4,7 @@ import numpy as np
 import pytest
 from numpy.polynomial import Chebyshev
 
+from tests.node.consensus.small_graph import GRAPH, INPUTS, configure
 from vicinal.node.consensus._gossip.acceleration import ChebyshevAccelerator
 from vicinal.node.consensus._gossip.accuracy import (
     MAX_RECORDED_COORDINATES,
@@ -23,10 +24,7 @@ from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.consensus.trimmed import trimmed
 from vicinal.node.consensus.windows import widen
 from vicinal.node.protocol import Heard, Say, lockstep
-from vicinal.runner.testing import parts_of
 
-GRAPH = {"a": ["b"], "b": ["a", "c", "d"], "c": ["b", "d"], "d": ["b", "c"]}
-INPUTS = {"a": 9.0, "b": -2.0, "c": 0.5, "d": 4.0}
 X = np.array(list(INPUTS.values()))
 METROPOLIS_WEIGHTS = np.array([[9, 3, 0, 0], [3, 3, 3, 3], [0, 3, 5, 4], [0, 3, 4, 5]]) / 12
 RATIO_SHARES = np.array([[6, 3, 0, 0], [6, 3, 4, 4], [0, 3, 4, 4], [0, 3, 4, 4]]) / 12
@@ -52,11 +50,6 @@ def expected_metropolis(rho):
 def expected_ratio():
     shares = np.linalg.matrix_power(RATIO_SHARES, STEPS)
     return shares @ X / shares.sum(axis=1)
-
-
-def configure(primitive, stopping, **rules):
-    rules |= {"primitive": primitive, "stopping": stopping}
-    return parts_of(GRAPH, rules=rules, private={i: {"value": [x]} for i, x in INPUTS.items()})
 
 
 def average_arrays(primitive, stopping, **rules):

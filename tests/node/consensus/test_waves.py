@@ -4,9 +4,11 @@ import networkx as nx
 import numpy as np
 import pytest
 
+from tests.node.stepping import feed, trace
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 from vicinal.node.consensus.spanning_tree import convergecast
-from vicinal.node.protocol import lockstep
+from vicinal.node.protocol import Heard, lockstep
+from vicinal.node.protocol.errors import AgentError
 
 GRAPH = nx.relabel_nodes(nx.lollipop_graph(4, 5), str)
 NEIGHBOURS = {i: list(GRAPH[i]) for i in GRAPH}
@@ -52,3 +54,47 @@ def test_sums_must_fit_and_come_from_a_child():
     accepts = next(aggregate_over_tree(TREES["7"], WAVES["7"])).accepts_told
     assert accepts(np.zeros(5), "8")
     assert not any([accepts(np.zeros(5), "6"), accepts(np.zeros(4), "8"), accepts((0.0,) * 5, "8")])
+    assert not accepts(np.zeros(5, np.float32), "8")
+
+
+def test_the_parent_must_send_the_reply_in_its_round():
+    _, rounds = trace(NEIGHBOURS, restarting)
+    must_speak = [not says["7"].accepts(None, "6") for says in rounds]
+    assert must_speak == [says["6"].body is not None for says in rounds]
+    assert all(says["7"].accepts(None, "8") for says in rounds)
+
+
+def test_a_child_that_sends_no_sums_is_named():
+    with pytest.raises(AgentError, match="agent 8"):
+        feed(aggregate_over_tree(TREES["7"], WAVES["7"]), Heard({"6": None, "8": None}))
+
+
+def test_measurements_are_recorded_once_in_a_run_that_skips_idle_rounds():
+    def twice(agent):
+        for _ in range(2):
+            yield from aggregate_over_tree(TREES[agent], WAVES[agent], {"x": 1.0})
+
+    _, rounds = trace(NEIGHBOURS, twice)
+    assert [k for k, says in enumerate(rounds) if says["0"].record] == [0, 12]
+    assert rounds[0]["0"].steady == 0
+
+
+def double_the_sum_on_a_path(*terms):
+    graph = nx.path_graph("abc"[: len(terms)])
+    trees, _ = trace(graph, convergecast)
+    waves = {
+        i: TreeAggregation([np.array([1.0, x])], finish=lambda sums: [2 * np.nan_to_num(sums[0], posinf=0)])
+        for i, x in zip(graph, terms, strict=True)
+    }
+    replies, _ = trace(graph, lambda i: aggregate_over_tree(trees[i], waves[i]))
+    return replies["a"][0][0].tolist()
+
+
+def test_an_agent_that_is_alone_finishes_its_own_sums():
+    assert double_the_sum_on_a_path(3.0) == [2, 6]
+
+
+@pytest.mark.parametrize("terms", [(np.nan,), (np.nan, 1.0), (1e308, 1e308)])
+def test_one_entry_that_is_not_finite_fails_the_sum_before_it_is_finished(terms):
+    with pytest.raises(FloatingPointError):
+        double_the_sum_on_a_path(*terms)
