@@ -65,3 +65,12 @@ def join_blocks(graph, blocks):
             except StopIteration as stop:
                 results.update(stop.value)
     return results
+
+
+def script(*says):
+    """Yield these messages, and return the list of what was heard."""
+    heard = []
+    for say in says:
+        received = yield say
+        heard.append(received)
+    return heard

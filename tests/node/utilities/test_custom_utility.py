@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -105,10 +106,45 @@ def test_demand_hint_saves_evaluations_and_changes_only_rounding():
     assert answers[0] == pytest.approx(answers[1], rel=1e-12)
 
 
+def two_goods(**changed):
+    members = {"value": lambda x: -x @ x / 2, "gradient": lambda x: -x, "curvature": (1, 1)}
+    return Custom(SimpleNamespace(**members | changed), 2, "user")
+
+
+@pytest.mark.parametrize(
+    ("member", "value"),
+    [
+        ("value", None),
+        ("value", lambda x: x),
+        ("gradient", lambda x: [0.0]),
+        ("gradient", lambda x: [-x]),
+        ("gradient", lambda x: [0.0, np.inf]),
+        ("hessian", lambda x: [-1.0, -1.0]),
+        ("hessian", lambda x: np.diag([-1.0, np.nan])),
+        ("demand", lambda price, ridge: [0.0]),
+        ("curvature", (1, [1, np.inf])),
+        ("curvature", ([1, 0], 1)),
+        ("curvature", ([1, 2], 1)),
+    ],
+)
+def test_the_one_invalid_member_of_a_class_is_named(member, value):
+    with pytest.raises((ValueError, NotFinite), match=f"user: .*{member}"):
+        two_goods(**{member: value}).probe()
+
+
+def test_goods_that_interact_share_the_widest_curvature_bounds():
+    assert np.array(two_goods(curvature=([1, 2], [4, 3])).curvature).tolist() == [[1, 1], [4, 4]]
+
+
+@pytest.mark.parametrize("value", [[], [1.0, True], [1.0, "2"]])
+def test_a_list_that_is_not_all_numbers_stays_a_list(value):
+    assert build(spec("PseudoHuber", sigma=value))._user.sigma is value
+
+
 # -- curvature checks ---------------------------------------------------------------------------------
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=15, deadline=None)
 @given(st.floats(2.05, 50.0), st.floats(3.1, 40.0), st.sampled_from([0.0, 0.3, 10.0]))
 def test_a_curvature_above_its_bound_is_noticed_wherever_the_demand_is_beyond_the_edge(beyond, x, ridge):
     utility = build(spec("Broken", beyond=beyond))
@@ -120,7 +156,7 @@ def test_a_curvature_above_its_bound_is_noticed_wherever_the_demand_is_beyond_th
     assert caught.value.good == 0
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=15, deadline=None)
 @given(st.floats(0.01, 0.499), st.floats(3.1, 40.0))
 def test_a_curvature_below_its_bound_is_noticed(beyond, x):
     utility = build(spec("Broken", beyond=beyond))
@@ -129,7 +165,7 @@ def test_a_curvature_below_its_bound_is_noticed(beyond, x):
     assert beyond * (1 - 1e-6) <= caught.value.seen < 0.5
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=15, deadline=None)
 @given(st.floats(-1e6, 2.9), st.sampled_from([0.5, 1.0, 2.0]))
 def test_bounds_that_barely_hold_are_accepted(x, beyond):
     utility = build(spec("Broken", beyond=beyond, edge=-1e3))

@@ -110,6 +110,7 @@ def test_the_curvature_between_any_two_points_is_within_the_bounds(utility, data
         assert np.linalg.norm(drop) <= highest[0] * length + np.linalg.norm(noise)
 
 
+@pytest.mark.extended("tries many random examples")
 @FEW
 @given(families, st.data())
 def test_only_utilities_without_interacting_goods_are_separable(utility, data):
@@ -233,17 +234,39 @@ def log_cosh(**changed):
     return {"family": "log-cosh", **plain, **changed}
 
 
+def second_good(**changed):
+    """Return a log-cosh utility of two goods, of which only the second has the changed parameters."""
+    first = {key: value[0] for key, value in log_cosh().items() if key != "family"}
+    return log_cosh(**{key: [value, changed.get(key, value)] for key, value in first.items()})
+
+
+def quadratic(theta, sigma=(1.0, 1.0)):
+    return {"family": "quadratic", "theta": theta, "sigma": sigma}
+
+
 WRONG = [
+    (quadratic([-1.0]), "shape"),
+    (quadratic([[-1.0]], [[1.0]]), "shape"),
+    (quadratic([], []), "shape"),
+    (quadratic([-1.0, -math.inf]), "be finite"),
+    (quadratic([-1.0, -1.0], [1.0, math.nan]), "be finite"),
+    (quadratic([0.0, 0.01]), "negative"),
     ({"family": "cubic"}, "unknown utility 'cubic'.*'log-cosh' with low, high, sigma, centre, width"),
     ({"family": "log-cosh", "low": [1.0]}, "unknown utility 'log-cosh' with low; expected"),
     (form([-1.0, 2.0], [2.0, -1.0]), "negative definite"),
     (form([-1.0, 0.2], [0.1, -1.0]), "symmetric"),
     (form([-1.0, 0.2]), r"shape \(1, 2\)"),
-    (form([math.nan]), "finite"),
-    (log_cosh(low=[3.0]), "expected 0 < low <= high"),
-    (log_cosh(low=[0.0]), "expected 0 < low <= high"),
-    (log_cosh(width=[0.0]), "width must be positive"),
-    (log_cosh(sigma=[math.inf]), "sigma must be finite"),
+    (form([-1.0]) | {"sigma": [[1.0]]}, "shape"),
+    (form() | {"hessian": np.zeros((0, 0))}, "shape"),
+    (form([-1.0, 0.0], [0.0, 0.0]), "negative definite"),
+    (form([-1.0, 0.0], [0.0, math.nan]), "be finite"),
+    (form([-1.0, 0.0], [0.0, -1.0]) | {"sigma": [1.0, math.inf]}, "be finite"),
+    (log_cosh(low=[], high=[], sigma=[], centre=[], width=[]), "shapes"),
+    (log_cosh(low=1.0, high=2.0, sigma=0.0, centre=0.0, width=1.0), "shapes"),
+    (second_good(low=3.0), "expected 0 < low <= high"),
+    (second_good(low=0.0), "expected 0 < low <= high"),
+    (second_good(width=0.0), "width must be positive"),
+    (second_good(sigma=math.inf), "sigma must be finite"),
     (log_cosh(low=[1.0, 1.0]), "shapes"),
 ]
 
@@ -261,3 +284,9 @@ def test_a_hessian_that_rounding_has_made_asymmetric_is_made_symmetric():
     assert below >= utility.hessian[0, 1] >= above
     with pytest.raises(ValueError, match="symmetric"):
         build(form([-1.0, above], [above + 1e-12, -1.0]))
+
+
+def test_the_curvature_of_interacting_goods_spans_the_eigenvalues():
+    utility = build(form([-2.0, 1.0, 0.0], [1.0, -2.0, 0.0], [1e-17, 0.0, -2.0]))
+    assert not utility.separable
+    assert np.array(utility.curvature) == pytest.approx(np.array([[1] * 3, [3] * 3]))
