@@ -169,3 +169,10 @@ def test_a_keyring_holds_the_key_of_every_agent_that_can_become_a_partner():
         keyring = keyrings[present[0]]
         for partner in choose_partners(present[0], present, 1):
             assert keyring["public"][(partner - keyring["first"]) % 9] == public[partner]
+
+
+def test_a_secret_key_is_read_from_its_own_format_only():
+    secret = SecretKey.generate()
+    assert SecretKey.from_pem(secret.to_pem()).public == secret.public
+    with pytest.raises(ValueError, match="PEM"):
+        SecretKey.from_pem(secret.public.encode())

@@ -5,6 +5,7 @@ tree.
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 
 import networkx as nx
 import pytest
@@ -210,6 +211,7 @@ def test_only_an_agent_whose_final_parent_cannot_hear_it_is_refused():
     alone, child = feed(convergecast("c"), Heard({"b": ("b", 0, "b", None, None)}))
     require_parent_listens(alone, one_way, root="c")
     require_parent_listens(child, one_way, root="a")
+    require_parent_listens(replace(child, steady=0), one_way, root="b")  # the election has ended
     require_parent_listens(Say(child.body, steady=child.steady), one_way, root="b")
     require_parent_listens(child, AgentConfig("c", "run", ("b",), ("b",), {}, {}), root="b")
     with pytest.raises(AgentError, match="agent c listens to b"):

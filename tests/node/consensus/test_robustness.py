@@ -22,7 +22,7 @@ def guess_cut(graph, r):
     return masks and sorted(list(closed_sets.bitmask_indices(mask)) for mask in masks)
 
 
-@pytest.mark.parametrize("size", [6, 10])
+@pytest.mark.parametrize("size", [5, 10])
 def test_two_cliques_with_a_matching_are_one_neighbour_short_of_robustness(size):
     graph = hears(named(join_by_matchings(nx.complete_graph(size), 1)))
     agents = tuple(graph)
@@ -37,9 +37,9 @@ def test_the_two_sets_of_a_cut_need_not_cover_the_graph():
 
 def test_eigenvectors_separate_communities_where_the_exhaustive_search_gives_up(monkeypatch):
     monkeypatch.setattr(robustness, "find_disjoint_closed_sets", lambda *arguments: (None, False))
-    graph = hears(named(join_by_matchings(nx.random_regular_graph(10, 20, seed=1), 2)))
+    graph = hears(named(join_by_matchings(nx.random_regular_graph(10, 20, seed=1), 3)))
     agents = tuple(graph)
-    assert robustness.find_non_robust_cut(graph, 3) == ((agents[:20], agents[20:]), True)
+    assert robustness.find_non_robust_cut(graph, 4) == ((agents[:20], agents[20:]), True)
 
 
 @pytest.mark.parametrize("limit", ["EIGENVECTOR_COUNT", "MAX_SPECTRAL_AGENTS"])
@@ -47,4 +47,17 @@ def test_balls_around_the_agents_find_a_cut_without_eigenvectors(monkeypatch, li
     monkeypatch.setattr(closed_sets, limit, 0)
     assert guess_cut(nx.barbell_graph(5, 0), 2) == [[0, 1, 2, 3, 4], [5, 6, 7, 8, 9]]
     assert guess_cut(nx.disjoint_union(*[nx.cycle_graph(6)] * 2), 1) == [[*range(6)], [*range(6, 12)]]
+    assert guess_cut(nx.lollipop_graph(4, 1), 2) == [[0, 1, 2, 3], [4]]
     assert guess_cut(nx.complete_graph(7), 2) is None
+
+
+def test_the_last_agent_counts_as_a_neighbour_like_any_other():
+    for size in (9, 10, 11):
+        star = {f"leaf{k}": ["z"] for k in range(size - 1)} | {"z": []}
+        assert robustness.find_non_robust_cut(star, 1) == (None, True)
+
+
+def test_high_degrees_prove_robustness_without_a_search(monkeypatch):
+    monkeypatch.setattr(robustness, "find_disjoint_closed_sets", lambda *arguments: (None, False))
+    graph = hears(named(join_by_matchings(nx.complete_graph(11), 2)))
+    assert robustness.find_non_robust_cut(graph, 2) == (None, True)

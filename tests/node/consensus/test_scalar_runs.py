@@ -15,6 +15,7 @@ from vicinal.node.consensus._primitives.result import build_agent_result
 from vicinal.node.consensus._runs import relative_tolerance
 from vicinal.node.consensus._runs.asynchronous_run import run_asynchronous_consensus
 from vicinal.node.consensus._runs.synchronous_run import AveragingFactory, run_consensus
+from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.node.consensus.flow import flow_updating
 from vicinal.node.consensus.metropolis import metropolis
@@ -205,3 +206,8 @@ def test_there_is_no_reference_for_an_infinite_input_or_an_unknown_quantity():
     for primitive, diameter in [("median", 2), ("diameter", None)]:
         with pytest.raises(ValueError, match=primitive):
             ConsensusProblem({"a": [1.0]}).exact_result(primitive, diameter)
+
+
+def test_an_agent_that_has_not_converged_adopts_the_earliest_announced_stop():
+    says = feed(counters(2), Heard({"a": (0, 1), "c": (0, 5)}), Heard({}))
+    assert [say.report for say in says] == [None, None, 1]

@@ -5,6 +5,7 @@ import pytest
 from numpy.polynomial import Chebyshev
 
 from tests.node.consensus.small_graph import GRAPH, INPUTS, configure
+from tests.node.stepping import feed
 from vicinal.node.consensus._gossip.acceleration import ChebyshevAccelerator
 from vicinal.node.consensus._gossip.accuracy import (
     MAX_RECORDED_COORDINATES,
@@ -181,3 +182,7 @@ def test_skipping_all_steady_rounds_ends_the_flooding():
     assert protocol.send(Heard({"b": (2.0,)})).steady == 4
     with pytest.raises(StopIteration):
         protocol.send(Heard({"b": (2.0,)}, skipped=4))
+
+
+def test_flooding_skips_no_round_unless_it_is_allowed_to():
+    assert feed(maximum([1.0], 6), Heard({}))[-1].steady == 0

@@ -173,3 +173,8 @@ def test_discovery_accepts_the_largest_number_of_agents_and_no_more(monkeypatch)
     assert hear_of("b", "c") == ("a", "b", "c")
     with pytest.raises(ValueError, match="neighbour b"):
         hear_of("b", "c", "d")
+
+
+def test_vectorised_windows_decide_at_the_end_of_the_second_window():
+    rule = VectorisedWindows(IncomingEdges({"a": "b", "b": "a"}), 3, 0.0)
+    assert [rule.process_round(np.ones(2), {}, round_) for round_ in range(6)] == [False] * 5 + [True]

@@ -56,6 +56,12 @@ def test_a_part_that_all_messages_share_travels_once():
     assert say.accepts(((("", (("x", 2),), "ids"),), None), "east")
 
 
+def test_a_message_needs_only_the_validators_that_its_readers_have():
+    says = {"a": Say(accepts=REAL), "b": Say(), "c": Say()}
+    say = next(start_host(lambda configs: script(BlockMessages("", says))))
+    assert say.accepts(bundle(("x", 1.0)), "east")
+
+
 def test_each_flaw_of_a_bundle_gets_it_rejected():
     accepts = next(start_host()).accepts
     valid = bundle(("x", 1.0))

@@ -11,7 +11,7 @@ from vicinal.broker import codec
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._declarations import TwoWaySay
 from vicinal.node.protocol._validation import as_decoded_by_receiver
-from vicinal.node.protocol.block import all_stop_together, step_protocols_in_turn
+from vicinal.node.protocol.block import all_stop_together, has_only_rules, step_protocols_in_turn
 from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned
 from vicinal.node.protocol.lockstep import run
 from vicinal.node.protocol.shapes import REAL
@@ -120,3 +120,9 @@ def test_a_run_leaves_the_garbage_collector_on(request):
     gc.enable()
     trace(PAIR, lambda i: script(Say()))
     assert gc.isenabled()
+
+
+def test_a_vectorised_form_serves_rules_that_use_all_of_its_keys():
+    rules = {"mechanism": "m", "life": "f", "rho": 0.5, "stopping": {"rule": "windows"}}
+    assert has_only_rules(rules, "rho stopping.rule")
+    assert not has_only_rules(rules, "rho")

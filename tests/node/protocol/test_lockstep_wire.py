@@ -109,3 +109,12 @@ def test_the_first_message_to_a_running_agent_that_cannot_receive_it_is_reported
     notice = find_first_stray_message([(9, "a later one"), None, log.stray_message])
     assert f"round {round_}" in notice
     assert receiver in notice
+
+
+def test_a_stray_message_lists_the_listeners_or_marks_that_there_are_more():
+    for count in range(1, 12):
+        log = SendLog(replace(CONFIGS["a"], heard_by=tuple(f"n{k}" for k in range(count))))
+        log.look_for_stray_message(0, Say(to={"z": 1}))
+        _, notice = log.stray_message
+        assert (f"n{count - 1}" in notice) != ("..." in notice)
+        assert "strings" not in notice

@@ -2,6 +2,7 @@
 
 import itertools
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -86,7 +87,8 @@ def test_any_small_term_of_the_first_order_condition_tightens_the_tolerance(pric
 def test_the_demand_does_not_depend_on_the_hessian_that_a_class_offers(kind):
     utility = Custom(kind([3.0, -4.0], rows=[[9.0, 4.0]]), 2, "user")
     x = np.array([0.5, -1.1])
-    assert utility.demand(utility.gradient(x) - 0.1 * x, 0.1) == pytest.approx(x, rel=1e-10)
+    for ridge in (0.1, 2.0):
+        assert utility.demand(utility.gradient(x) - ridge * x, ridge) == pytest.approx(x, rel=1e-10)
 
 
 def test_a_log_cosh_demand_that_overflows_in_one_good_is_an_error():
@@ -190,3 +192,49 @@ def test_a_value_may_disagree_with_its_gradient_by_rounding_only(offset, slope):
         probe(sign * 4 * EPS)
         with pytest.raises(UtilityError, match="disagree"):
             probe(sign * 400 * EPS)
+
+
+def test_each_of_many_unlike_goods_gets_the_demand_that_it_would_get_alone():
+    rng = np.random.default_rng(0)
+    low, peak, width = 10 ** rng.uniform((-4, 0, -3), (0, 6, 0), (300, 3)).T
+    centre, x = rng.normal(0, 3 * width, (2, 300))
+    parameters = np.array([low, low * peak, 0 * low, centre, width])
+
+    def solve(goods):
+        utility = LogCosh(*parameters[:, goods])
+        price = utility.gradient(x[goods])
+        zero = 0 * price
+        demand = solve_separable_demand(
+            utility.gradient, price, zero, utility.curvature, zero, 1e-12 * (1 + abs(price))
+        )
+        assert utility.gradient(demand) == pytest.approx(price, rel=2e-12, abs=2e-12)
+        return demand.tolist()
+
+    assert solve(slice(None))[:20] == [solve([k])[0] for k in range(20)]
+
+
+def test_a_correct_hessian_saves_evaluations_of_the_gradient():
+    def count_evaluations(kind):
+        user = kind([3.0, -4.0])
+        user.gradient = Mock(wraps=user.gradient)
+        Custom(user, 2, "user").demand(np.array([2.8, -4.1]))
+        return user.gradient.call_count
+
+    assert count_evaluations(users.CoupledWithHessian) < 0.7 * count_evaluations(users.Coupled)
+
+
+def test_an_overflow_in_one_of_several_interacting_goods_is_a_failed_inversion():
+    huge = np.array([0.0, 1e308, 0.0])
+    with pytest.raises(NotInverted):
+        solve_coupled_demand(lambda x: huge - x, -huge, 0 * huge, (1.0, 2.0), 0 * huge, np.ones(3))
+
+
+def test_an_ill_conditioned_form_meets_its_first_order_condition_up_to_rounding():
+    form = QuadraticForm(-np.array([[1.0, 1 - 1e-7], [1 - 1e-7, 1.0]]), np.array([0.3, 0.3]))
+    assert form.gradient(form.demand(-0.41 * ONES)) == pytest.approx(-0.41, rel=0, abs=8 * EPS)
+
+
+def test_interacting_goods_may_use_the_widest_of_their_curvature_bounds():
+    curvature = np.array([1.0, 5.0])
+    checker = GradientChecker(lambda x: -curvature * x, (curvature, curvature), separable=False)
+    assert checker.probe_around(ONES).tolist() == [-1, -5]

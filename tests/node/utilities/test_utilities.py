@@ -190,6 +190,7 @@ def test_log_cosh_neither_overflows_nor_loses_digits(x):
     exact = {1e-9: 5e-19, 1e-5: 4.999999999916667e-11, 0.5: 0.12011450695827752, 1.0: 0.4337808304830271}
     log_cosh = exact.get(x, x - math.log(2))
     assert utility.value(np.array([x])) == pytest.approx(-x * x / 2 - 2 * log_cosh, rel=4 * EPS)
+    assert utility.value(np.array([-x])) == utility.value(np.array([x]))
 
 
 def test_log_cosh_of_equal_bounds_is_a_quadratic():
