@@ -73,3 +73,9 @@ def test_runs_that_failed_are_counted_and_left_out():
     assert (one["parameters"], one["runs"], one["failed"], one["broken"]) == ({"k": 1}, 3, 1, 1)
     assert (one["metrics"]["rounds"].runs, one["metrics"]["rounds"].mean) == (2, 5.0)
     assert two["metrics"]["rounds"] == MeanEstimate(0)
+
+
+@pytest.mark.parametrize("values", [[0.1] * 7, [1 / 3] * 10])
+def test_the_bootstrap_interval_of_equal_values_contains_their_mean(values):
+    found = estimate_mean(values, "bootstrap")
+    assert found.low <= found.mean <= found.high

@@ -75,7 +75,8 @@ def estimate_mean(values: Sequence[float], interval: str = "student") -> MeanEst
     low, high = np.quantile(
         _bootstrap_interval(x), [0.5 - CONFIDENCE_LEVEL / 2, 0.5 + CONFIDENCE_LEVEL / 2]
     ).tolist()
-    return MeanEstimate(n, mean, deviation, low, high)
+    # If the values are equal, rounding can put every resampled mean on one side of the mean.
+    return MeanEstimate(n, mean, deviation, min(low, mean), max(high, mean))
 
 
 def _bootstrap_interval(x: Vector) -> Vector:
