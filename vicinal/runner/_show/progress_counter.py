@@ -49,7 +49,7 @@ class ProgressCounter:
         self._description = what
         self._total = total
         self._clock = clock
-        self._done, self._status = 0, ""
+        self._done = 0
         self._prints_lines = not quiet and not console.is_terminal
         self._began = self._printed_at = clock()
         count_columns = (BarColumn(), MofNCompleteColumn()) if total is not None else (SpinnerColumn(),)
@@ -85,7 +85,6 @@ class ProgressCounter:
 
     def show(self, more: str) -> None:
         """Show a status text next to the count, without counting a step."""
-        self._status = more
         self._bar.update(self._task, completed=self._done, more=more)
         if self._prints_lines and self._clock() - self._printed_at >= LINE_EVERY:
             self._printed_at = self._clock()
