@@ -22,6 +22,12 @@ AGENTS = "cab"
 EVERY_ROUND = dict.fromkeys(AGENTS, 1)
 
 
+@pytest.fixture(autouse=True)
+def low_thresholds(monkeypatch):
+    monkeypatch.setattr(downsampling, "FULL_ROUNDS", 20)
+    monkeypatch.setattr(downsampling, "FULL_VALUES", 30)
+
+
 def from_agents(records, measure=None):
     says = {agent: Say(None, record=record) for agent, record in zip(AGENTS, records, strict=True)}
     return BlockMessages("play", says, _measure=measure)
@@ -86,7 +92,8 @@ def test_lockstep_records_the_rows_that_agents_would_send(tmp_path, every):
 
 
 def test_an_agent_without_measurements_is_not_in_the_record(tmp_path):
-    record = record_in_lockstep([from_agents([{"x": 1.0}, None, {"x": 2.0}])], tmp_path)
+    rounds = [from_agents([None] * 3)] * 2 + [from_agents([{"x": 1.0}, {}, {"x": 2.0}])]
+    record = record_in_lockstep(rounds, tmp_path, periods=dict.fromkeys(AGENTS, 2))
     assert (record.agents, record.latest("x")) == (("b", "c"), {"b": 2.0, "c": 1.0})
 
 
@@ -94,17 +101,13 @@ def test_an_agent_without_measurements_is_not_in_the_record(tmp_path):
     ("every", "thin", "thin_above", "is_thinned"),
     [
         (1, True, 0, True),
-        (3, True, 0, True),
+        (2, True, 0, True),
         (1, True, 449, True),
         (1, True, 450, False),
         (1, False, 0, False),
     ],
 )
-def test_skipping_rounds_equals_thinning_afterwards(
-    tmp_path, monkeypatch, every, thin, thin_above, is_thinned
-):
-    monkeypatch.setattr(downsampling, "FULL_ROUNDS", 20)
-    monkeypatch.setattr(downsampling, "FULL_VALUES", 30)
+def test_skipping_rounds_equals_thinning_afterwards(tmp_path, every, thin, thin_above, is_thinned):
     periods = dict.fromkeys(AGENTS, every)
     silence = [from_agents([None] * 3, dict)]
     rounds = silence * 600 + [from_arrays(x=[k, -k, 0.5]) for k in range(80)]
@@ -114,6 +117,16 @@ def test_skipping_rounds_equals_thinning_afterwards(
         expected = downsampling.downsample([expected])
     record = record_in_lockstep(rounds, tmp_path, periods=periods, thin=thin, thin_above=thin_above)
     assert (rows_of(record), record.thinned_from) == (rows_of(expected), expected.thinned_from)
+
+
+def test_a_record_is_marked_as_thinned_as_soon_as_it_lacks_a_round(tmp_path):
+    start = downsampling.next_interval_start(1000)
+    # After 20 whole rounds, the first of an interval and the last three are kept.
+    for count, thinned_from in ((24, None), (25, start)):
+        rounds = [from_agents([None] * 3, dict)] * (start - 19) + [from_arrays(x=[1.0, 2.0, 3.0])] * count
+        assert record_in_lockstep(rounds, tmp_path, thin=True).thinned_from == thinned_from
+    rounds.append(from_arrays(x=[1.0, np.inf, 3.0]))
+    assert np.isfinite(record_in_lockstep(rounds, tmp_path, thin=True).value).all()
 
 
 def test_long_estimates_become_errors_and_what_is_left_out_gets_a_notice(tmp_path):

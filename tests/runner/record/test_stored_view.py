@@ -11,9 +11,12 @@ import pytest
 import vicinal
 from tests.runner.judge.altered_runs import build_scenario
 from tests.runner.results import quantity, result_showing
+from tests.runner.user_module import user_module as user_module
+from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
 from vicinal.runner._record import stored_view
+from vicinal.runner._record.code_consent import stored_code_policy
 from vicinal.runner._record.parquet import Record, read_record
-from vicinal.runner._record.stored_code import load_for_display
+from vicinal.runner._record.stored_code import load_for_display, load_with_code
 from vicinal.runner._record.stored_view import StoredMechanism, write_final_view, write_initial_view
 from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
@@ -113,3 +116,56 @@ def test_a_view_of_a_later_format_is_refused(tmp_path):
     (tmp_path / "view.json").write_text('{"format": 2}')
     with pytest.raises(UserError, match="format 2"):
         load_for_display(tmp_path)
+
+
+GIFT = """
+from vicinal.mechanisms import Allocation, DirectMechanism
+class Gift(DirectMechanism[float]):
+    amount: float = 1.0
+    def protocol(self, agent, own, routes):
+        yield Say(None)
+        return Allocation([self.amount])
+    def utility(self, own, allocation):
+        return own * allocation[0]
+"""
+
+
+def test_the_users_class_is_needed_only_if_its_run_has_no_view(user_module, tmp_path):
+    mechanism = {"name": user_module(GIFT).Gift, "amount": 2.0}
+    loaded = scenario_from_arguments([("a", "b")], mechanism=mechanism, private={"a": 1.0, "b": 2.0})
+    folder = tmp_path / "run"
+    vicinal.run(loaded, lockstep=True, plot=False, out=folder)
+    write_initial_view(folder, loaded, live=False)
+    with stored_code_policy(no_code=True):
+        stored = load_for_display(folder)
+        assert (stored.family.name, stored.family.outcome) == (loaded.family.name, loaded.family.outcome)
+        assert stored.spec.mechanism.amount == 2
+        (folder / "view.json").unlink()
+        with pytest.raises(UserError, match="no-code"):
+            load_for_display(folder)
+
+
+def test_a_run_of_a_bundled_mechanism_needs_no_stored_code(tmp_path, finished):
+    loaded, _ = finished
+    (tmp_path / "resolved.json").write_text(json.dumps(loaded.resolved()))
+    assert load_with_code(tmp_path).family is load_for_display(tmp_path).family is loaded.family
+    (tmp_path / "resolved.json").write_text("{")
+    with pytest.raises(UserError, match=r"resolved\.json"):
+        load_with_code(tmp_path)
+
+
+class AnyName(PrivateGoodsMechanism.section):
+    name: str
+
+
+class GoodsWithoutPrices(PrivateGoodsMechanism):
+    section = AnyName
+    outcome = replace(PrivateGoodsMechanism.outcome, extra=())
+
+
+def test_a_subclass_is_displayed_like_its_base_until_its_own_outcome_is_stored(tmp_path):
+    loaded = scenario_from_arguments(build_scenario("private-goods"), mechanism=GoodsWithoutPrices)
+    write_initial_view(tmp_path, loaded, live=False)
+    assert read_mechanism(tmp_path).outcome == PrivateGoodsMechanism.outcome
+    write_final_view(tmp_path, loaded, result_showing(), None)
+    assert read_mechanism(tmp_path).outcome == GoodsWithoutPrices.outcome

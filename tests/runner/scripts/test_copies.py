@@ -3,6 +3,7 @@
 import gc
 import random
 import re
+import sys
 from dataclasses import replace
 from functools import partial
 
@@ -14,7 +15,7 @@ from vicinal.agents import Simulation, launch
 from vicinal.node.protocol._script_objects import script_objects
 from vicinal.runner._agents.interception.stand_ins import EPOCH
 from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._scripts.main_guard import is_script_unguarded
+from vicinal.runner._scripts.main_guard import hide_unguarded_script, is_script_unguarded
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -82,6 +83,9 @@ def test_another_version_of_python_does_not_read_the_pickle(script):
         ("def f(w=[1]): pass", "the default of w in f"),
         ("f = functools.partial(lambda w, step: 0, w=[1], step=2)", "the argument w of <lambda>"),
         ("class S:\n    def mix(self): pass\nf = S().mix", "self in mix"),
+        ("g = functools.partial(max, 2)\ndef f(): return g(1)", None),
+        ("g = functools.partial(max, [2])\ndef f(): return g()", "g"),
+        ("import typing\nRow = typing.List[int]\ndef f(): return Row", None),
         ("lookup = {'a': 1}.get\ndef f(): return lookup('a')", "lookup"),
         ("BIDS = [1]\nclass f:\n    def protocol(self): pass\n    def optimum(self): return BIDS", "BIDS"),
         ("class f:\n    bids = [1]", "f.bids"),
@@ -165,5 +169,8 @@ def test_a_closure_is_kept_only_as_long_as_its_scenario(script):
     ],
 )
 def test_a_guard_is_recognised(script, source, is_unguarded):
-    script(source)
+    main = script(source)
     assert is_script_unguarded() == is_unguarded
+    with hide_unguarded_script():
+        assert (sys.modules["__main__"] is not main) == is_unguarded
+    assert sys.modules["__main__"] is main

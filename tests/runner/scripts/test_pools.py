@@ -60,6 +60,7 @@ def test_a_sweep_labels_partials_by_their_arguments(script, jobs):
 
 
 @pytest.mark.processes
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_each_run_of_a_sweep_starts_from_the_scripts_values(script, jobs):
     main = script("""

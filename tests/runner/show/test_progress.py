@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import io
+import itertools
 import re
 import threading
 from typing import Any
+from unittest.mock import Mock
 
+import pytest
 from rich.console import Console
 
 from vicinal.runner._launch.launch_state import RestartStormDetector
@@ -323,3 +326,22 @@ def test_the_final_check_replaces_the_panel_on_a_terminal(monkeypatch):
         with shown.show_final_check():
             assert written.wait(10)
     assert "checking the outcome: 0 s" in file.getvalue()
+
+
+@pytest.mark.parametrize(("every", "expected"), [(None, []), (5, ["6", "12"])])
+def test_the_final_check_prints_lines_only_at_the_given_interval(monkeypatch, every, expected):
+    monkeypatch.setattr("vicinal.runner._show.progress._CHECK_UPDATE_SECONDS", 0.001)
+    screen, file = console()
+    clock = Mock(return_value=100.0)
+    shown = RunProgressDisplay(screen, "a", every=every, clock=clock)
+    ended = threading.Event()
+
+    def pass_time():
+        yield from range(100, 115, 2)
+        ended.set()
+        yield from itertools.repeat(114)
+
+    clock.side_effect = pass_time()
+    with shown.show_final_check():
+        assert ended.wait(10)
+    assert re.findall(r"\d+", file.getvalue()) == expected

@@ -42,3 +42,9 @@ def test_progress_is_shown_on_request_and_by_default_in_notebooks(displayed, cap
         assert displayed[2:] == ["", "0 of 3 runs", "1 of 3 runs  slow", ""]
     else:
         assert displayed == []
+
+
+@pytest.mark.parametrize("place", ["notebook"])
+def test_an_unknown_number_of_runs_is_left_out(displayed):
+    with show_finished_runs(None, progress=None):
+        assert displayed == ["0 runs"]

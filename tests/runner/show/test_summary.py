@@ -32,7 +32,7 @@ def of_agents(*values):
     [
         ([3, 7, 2, -4, -1], {}, ["3 get 2 C 7 B", "2 give 1 E 4 D"]),
         ([3, 7, 2], {"units": {"amount": "W"}}, ["3 get 2 W C 7 W B 12 W"]),
-        ([3, 7], {"suppliers": ["B"], "labels": {"B": "MILL"}}, ["A get 3", "MILL give 7"]),
+        ([3, 0.5], {"suppliers": ["B"], "labels": {"B": "MILL"}}, ["A get 3", "MILL give 0.5"]),
         ([3, 3, 0], {}, ["2 get 3"]),
         ([-5, 1e-12, -1e-12], {}, ["A give 5"]),
         ([1e-12], {}, ["A get 1e-12"]),
@@ -51,7 +51,7 @@ def test_shares_are_summarised_by_their_extremes(shares, presentation, expected)
     [
         ([1, 2.345, -3, -1, []], "", ["B pays 2.345 C receives 3"]),
         ([1234.56, -0.004], "EUR", ["A pays 1234.56 EUR B receives 0.004 EUR"]),
-        ([0, 2], "", ["B pays 2"]),
+        ([0, 0.5], "", ["B pays 0.5"]),
         ([0, -2], "", ["B receives 2"]),
         ([1e-14, -1e-14], "", []),
         ([[], []], "", []),

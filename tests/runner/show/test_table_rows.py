@@ -162,7 +162,7 @@ def test_each_disturbance_adds_only_its_own_rows(stated, added):
         ({"play_rounds": 347}, "rounds", [347]),
         ({"synchrony": "free"}, "ticks", [347, 305]),
         ({"stopped_unsatisfied": 2}, "stopped in round", [346, 2]),
-        ({"mode": "virtual", "rounds": 100, "seconds": 4.0}, "virtual time", [4, 25]),
+        ({"mode": "virtual", "rounds": 100, "seconds": 0.5}, "virtual time", [500, 200]),
         ({"mode": "virtual", "seconds": 0.0}, "virtual time", [0]),
         ({"mode": "lockstep"}, "bytes", []),
         ({"bytes": 400, "messages": 10}, "bytes", [400, 40]),
@@ -211,3 +211,9 @@ def test_a_list_has_an_ellipsis_exactly_if_it_is_cut():
         found |= async_rows(components=[component(agents, agents)])
         for name, item in (("left", "@"), ("down at the end", "@"), ("components", "77")):
             assert ("..." in found[name]) == (found[name].count(item) < count)
+
+
+def test_the_periods_follow_the_bills():
+    tables = {"tables": [["bills", "bills"], ["periods", "periods"]]}
+    result = result_showing(presentation=tables, bills={"a": {"total": 66}}, periods=[{"load": 77}])
+    assert "outcome agent total a 66 periods load 77" in printed(result)

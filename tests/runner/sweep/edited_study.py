@@ -122,20 +122,20 @@ def draw_edits(seed):
     return edits
 
 
-def check_edits(edits, **options):
+def check_edits(edits, seeds=SEEDS, **options):
     """Make the edits, and compare all that sweeps with these options report with fresh local sweeps."""
     folders = (f"out-{number}" for number in itertools.count())
-    before = sweep()
+    before = sweep(seeds=seeds)
     for name, version, rows in edits:
         if rows:
             with after_rows(rows, lambda name=name, version=version: write(name, version)):
-                _check_edit_during_sweep(name, rows, before, out=next(folders), **options)
+                _check_edit_during_sweep(name, rows, before, seeds=seeds, out=next(folders), **options)
         else:
             write(name, version)
-        fresh = sweep(out=next(folders))
+        fresh = sweep(seeds=seeds, out=next(folders))
         assert [row["error"] for row in fresh] == [None] * len(fresh)
         assert [row["distance"] for row in fresh] != [row["distance"] for row in before], name
-        assert sweep(**({} if rows else options)) == fresh, name
+        assert sweep(seeds=seeds, **({} if rows else options)) == fresh, name
         before = fresh
 
 

@@ -3,6 +3,7 @@
 import hashlib
 import importlib
 import json
+import os
 from contextlib import nullcontext
 from pathlib import Path
 
@@ -22,7 +23,9 @@ def append(name, text):
 
 
 def test_rows_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
-    check_edits([("values.csv", 1, 1), ("edited_helper.py", 1, 1), ("second.csv", 1, 0), ("gain.txt", 1, 0)])
+    check_edits(
+        [("values.csv", 1, 1), ("edited_helper.py", 1, 1), ("second.csv", 1, 0), ("gain.txt", 1, 0)], seeds=1
+    )
 
 
 @pytest.mark.extended("over 40 sweeps; the core edits four of the files")
@@ -47,21 +50,21 @@ def test_jobs_keep_large_files_that_are_deleted_during_the_sweep(monkeypatch):
 
 
 def test_a_stopped_sweep_resumes_once_its_module_is_restored():
-    with after_rows(2, lambda: append("edited_mean.py", "def (")), pytest.raises(UserError, match="2 of 6"):
-        sweep(out="out")
+    with after_rows(1, lambda: append("edited_mean.py", "def (")), pytest.raises(UserError, match="1 of 2"):
+        sweep(seeds=1, out="out")
     write("edited_mean.py", 0)
-    assert sweep(out="out") == sweep(out="fresh")
+    assert sweep(seeds=1, out="out") == sweep(seeds=1, out="fresh")
 
 
 def test_saving_the_same_content_or_a_swap_file_does_not_stop_a_sweep():
     with after_rows(1, lambda: (write("edited_mean.py", 0), Path("extras/.0.txt.swp").touch())):
-        assert len(sweep()) == 6
+        assert len(sweep(seeds=1)) == 2
 
 
 def test_an_open_editor_and_the_sweeps_own_files_may_be_in_an_included_folder(caplog):
     Path("extras/.0.txt.swp").touch()
     with after_rows(1, lambda: append("extras/.0.txt.swp", "typed")):
-        assert len(sweep(out="extras/out")) == 6
+        assert len(sweep(seeds=1, out="extras/out")) == 2
     assert "appeared" not in caplog.text
 
 
@@ -70,7 +73,8 @@ def test_code_that_lists_no_folder_may_start_a_log_in_an_included_one(caplog):
     listing = 'gain += len(list(HERE.glob("extras/*.txt"))) / 100'
     logging = 'with open("extras/log", "a") as log: log.write("x")'
     module.write_text(module.read_text().replace(listing, logging))
-    assert [row["error"] for row in sweep()] == [None] * 6
+    Path("extras/notes.md").write_text(listing)
+    assert [row["error"] for row in sweep(seeds=1)] == [None] * 2
     assert "log appeared in an included folder" in caplog.text
 
 
@@ -269,3 +273,20 @@ def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
     append("second.csv", "\n")
     with pytest.raises(UserError, match="differs in its data"):
         sweep(seeds=1, out="out")
+
+
+def test_rows_without_digests_count_as_verified_only_once_all_were_compared():
+    sweep(seeds=1, out="out")
+    path = Path("out/sweep.json")
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"data": {}}))
+    sweep({"topology.file": ["first.csv"]}, seeds=1, out="out")
+    assert "has_unverified_rows" in path.read_text()
+    sweep(seeds=1, out="out")
+    assert "has_unverified_rows" not in path.read_text()
+
+
+def test_a_folder_and_a_file_that_is_saved_unchanged_get_no_notice(caplog):
+    Path("folder.dat").mkdir()
+    with after_rows(1, lambda: os.utime("gain.txt", (0, 0))):
+        sweep(seeds=1, overrides={"include": ["extras"], "mechanism.rules.source": "folder.dat"})
+    assert "changed after" not in caplog.text

@@ -2,19 +2,31 @@
 
 from __future__ import annotations
 
+import json
 import tomllib
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from tests.runner.sweep import training
+from vicinal.runner._load_scenario import parse_seed_range
 from vicinal.runner._sweep.grid import (
     convert_grid_values,
     grid_combinations,
     list_cells,
+    load_grid_variants,
+    may_read_seed,
+    overwritten_set_warnings,
     parse_grid,
     plugin_setting_keys,
     scenario_format_keys,
+    seeds_matter,
     validate_grid_values,
 )
+from vicinal.runner._sweep.grid_functions import NamedGrid
+from vicinal.runner._sweep.source import InlineScenario
 from vicinal.runner.errors import UserError
 from vicinal.topologies import bundled
 
@@ -102,3 +114,91 @@ def test_numbers_stay_numbers_and_the_rest_is_text():
         "learning.k": {"1": "1", "x": "x"},
         "topology": {"'a'": "a", "'b'": "b"},
     }
+
+
+def test_brackets_and_other_quotes_inside_quotes_are_text():
+    assert parse_grid(["""title="it's, [",'b'"""]) == {"title": ('"it\'s, ["', "'b'")}
+
+
+def test_the_limit_counts_combinations_times_seeds(monkeypatch):
+    monkeypatch.setattr("vicinal.runner._sweep.grid.MAX_CELLS", 6)
+    assert len(list_cells({"k": ("1", "2")}, range(3))) == 6
+    with pytest.raises(UserError, match="8 runs"):
+        list_cells({"k": ("1", "2")}, range(4))
+
+
+def test_a_range_of_seeds_includes_both_ends():
+    assert [list(parse_seed_range(text)) for text in ("3-5", "4-4", "7")] == [[3, 4, 5], [4], [7]]
+    for text in ("5-4", "1,2"):
+        with pytest.raises(UserError, match=text):
+            parse_seed_range(text)
+
+
+def test_settings_that_the_grid_overwrites_are_named():
+    notices = overwritten_set_warnings(["a.b=1", "a.bc=2", "c.d=3"], {"a.b": ("0",), "c": ("{}",)})
+    assert [notice.split()[1] for notice in notices] == ["a.b=1", "c.d=3"]
+
+
+def test_every_value_is_validated_and_only_valid_scenarios_are_kept():
+    grid = parse_grid(["synchrony.mode=free,rounds", "learning.dynamics=exponential,cournot"])
+    assert [x.spec.synchrony.mode for x in load_grid_variants("star-9", (), grid, 0)] == ["free", "rounds"]
+    with pytest.raises(UserError, match="sometimes"):
+        load_grid_variants("star-9", (), parse_grid(["synchrony.mode=rounds,sometimes"]), 0)
+
+
+def test_only_the_users_classes_add_keys():
+    auction = {
+        "topology": {"edges": [["a", "b"]]},
+        "environment": {"values": {"a": 1.0, "b": 2.0}},
+        "mechanism": {"name": "tests.runner.deviate.textbook:FirstPrice"},
+    }
+    assert parse_grid(["mechanism.reserve=1"], InlineScenario(Path("auction.json"), json.dumps(auction)))
+    assert parse_grid(["learning.pace=1", "learning.dynamics=mine:Slow"], "star-9")
+    for source in ("star-9", None):
+        with pytest.raises(UserError, match=r"learning\.pace"):
+            parse_grid(["learning.pace=1", "title='a:b'"], source)
+
+
+@pytest.mark.parametrize(
+    ("option", "seeds", "matter"),
+    [
+        ("synchrony.mode=rounds", [0, 1], False),
+        ("synchrony.mode=rounds", [0], True),
+        ("synchrony.mode=rounds,free", [0, 1], True),
+        ("synchrony.mode=invalid", [0, 1], True),
+        ("faults.loss=0.1", [0, 1], True),
+        ("utilities={}", [0, 1], True),
+    ],
+)
+def test_seeds_are_alike_only_if_nothing_is_random(option, seeds, matter):
+    fixed = {
+        "topology": {"edges": [["a", "b"], ["b", "c"]]},
+        "environment": {"capacities": [3.0]},
+        "utilities": {"agents": {i: {"theta": -1.0, "sigma": 9.0} for i in "abc"}},
+    }
+    source = InlineScenario(Path("fixed.json"), json.dumps(fixed))
+    assert seeds_matter(source, (), parse_grid([option]), seeds) == matter
+
+
+def test_only_python_code_that_reads_a_seed_counts_as_seeded():
+    files = {"broken.py": b"config.seed(", "notes.txt": b"config.seed", "a.py": b"np.random.seed(0)"}
+    loaded = SimpleNamespace(_bundle=SimpleNamespace(contents=files))
+    assert not may_read_seed(loaded)
+    files["b.py"] = b"draw(config.seed)"
+    assert may_read_seed(loaded)
+
+
+def test_functions_in_a_grid_get_names_under_which_workers_find_them():
+    tuned = partial(training.descend, 0.5, rule=training.record_many, path=Path("p"), text="a,b")
+    named = NamedGrid({"mechanism.function": [training.descend, tuned, "m:f"], "title": "ab", "k": 3})
+    labels = [
+        f"{training.__name__}:descend",
+        "__main__:descend(0.5, rule=record_many, path=..., text=...)",
+        "m:f",
+    ]
+    assert named.values == {"mechanism.function": labels, "title": "ab", "k": 3}
+    assert (named.script_code, named.code_folders) == ([tuned], [Path(__file__).parents[3]])
+
+
+def test_a_key_inside_a_known_table_is_accepted():
+    assert parse_grid(["utilities.agents.a=1"]) == {"utilities.agents.a": ("1",)}

@@ -1,14 +1,20 @@
 """Compare a sweep's metrics and summaries with values that are worked out independently."""
 
+from types import SimpleNamespace
+from unittest.mock import Mock
+
 import numpy as np
 import pytest
 from matplotlib.figure import Figure
 from scipy import stats
 
+from tests.runner.deviate.textbook import SecondPrice
 from tests.runner.judge.altered_runs import build_scenario
+from vicinal.interface.outcome import OutcomeSpec
 from vicinal.runner._sweep.figure import draw_metric_panels
 from vicinal.runner._sweep.measurement import measure_scenario
 from vicinal.runner._sweep.statistics import MeanEstimate, estimate_mean, summarise_by_parameters
+from vicinal.runner.errors import RunFailed
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
@@ -95,3 +101,95 @@ def test_the_figure_has_each_mean_with_its_interval_and_marks_failed_runs():
     assert intervals == [[[4, 8], [7, 7]], [[-1, 3]]]
     assert [list(line.get_xdata()) for line in axes.lines if line.get_marker() == "x"] == [[1], [0]]
     assert "1 to 3 seeds" in figure.get_suptitle()
+
+
+class Rebate(SecondPrice):
+    """The winner pays the second bid, and the loser receives 1."""
+
+    measures = ("by_agent",)
+
+    def rule(self, rank, bids):
+        return (1, bids[1]) if rank == 0 else (0, -1)
+
+    def judge(self, run):
+        return {**super().judge(run), "by_agent": {"a": 1.0}, "certificate": 0.25}
+
+
+@pytest.fixture(scope="module")
+def auction():
+    return scenario_from_arguments([("a", "b")], mechanism=Rebate, private={"a": 5.0, "b": 3.0})
+
+
+def test_the_metrics_of_a_one_class_mechanism_in_virtual_time(auction):
+    result, row = measure_scenario(auction, lockstep=False, gain=False)
+    expected = {"welfare": 5, "tax_sum": 3 - 1, "tax_scale": 3 + 1, "by_agent": None, "distance": 0.25}
+    expected |= {"bytes": result.bytes, "virtual_seconds": result.seconds}
+    assert {name: row[name] for name in expected} == expected
+
+
+def test_async_agents_have_no_rounds_but_the_measures_of_their_expected_answer():
+    mechanism = {"name": "async", "function": "tests.interface.gossiping:return_input"}
+    loaded = scenario_from_arguments([(0, 1)], mechanism=mechanism, private={0: 2.0, 1: 1.0}, expected=2.0)
+    _, row = measure_scenario(loaded, lockstep=False, gain=False)
+    assert [row[name] for name in ("rounds", "play_rounds", "seconds_to_tolerance")] == [None] * 3
+    assert row["distance"] == 0.5
+
+
+def finding(**other):
+    fields = {"runs": 4, "usable_runs": 4, "pays": False, "gain": 1e-12, "not_checked": (), "notices": ()}
+    return SimpleNamespace(**{**fields, "sign_keeping_gain": None, **other})
+
+
+FOREIGN_SIGN = {
+    "agent": "a",
+    "input": {"x": -1},
+    "sign_keeping_input": {},
+    "sign_keeping_gain": 0,
+    "noise": 0,
+}
+
+
+@pytest.mark.parametrize(
+    ("search", "gain", "notices"),
+    [
+        ([finding(), finding(runs=0, usable_runs=0)], 0.0, 0),
+        ([finding(notices=["only whole bids"])], 0.0, 1),
+        ([finding(pays=True, gain=2.0, **FOREIGN_SIGN), finding(usable_runs=0)], 2.0, 1),
+        ([finding(), finding(usable_runs=0)], None, 1),
+        ([finding(runs=0, usable_runs=0)], None, 1),
+        (RunFailed("stalled"), None, 1),
+    ],
+)
+def test_the_gain_is_zero_only_if_every_agents_lies_were_tried(auction, monkeypatch, search, gain, notices):
+    monkeypatch.setattr("vicinal.runner._deviate.input_search.search_scenario", Mock(side_effect=[search]))
+    given = []
+    _, row = measure_scenario(auction, lockstep=True, gain=True, warn=given.append)
+    assert (row["gain"], len(given)) == (gain, notices)
+
+
+def test_an_untested_agent_of_a_bundled_mechanism_does_not_hide_its_gain(monkeypatch):
+    search = Mock(return_value=[finding(), finding(usable_runs=0)])
+    monkeypatch.setattr("vicinal.runner._deviate.input_search.search_scenario", search)
+    loaded = scenario_from_arguments("maxmin-links-10")
+    assert measure_scenario(loaded, lockstep=True, gain=True)[1]["gain"] == 0
+
+
+@pytest.mark.parametrize(
+    ("outcome", "judged", "expected"),
+    [
+        (OutcomeSpec(payment=None), {}, {"tax_sum": None, "welfare": 5}),
+        (OutcomeSpec(payment=None, allocation=None), {"optimal_welfare": 5.0}, {"welfare": None}),
+        (None, {}, {"tax_sum": None, "welfare": None}),
+        (Rebate.outcome, {"tax_sum": 9.0, "regret": np.inf}, {"tax_sum": 9, "regret": None}),
+    ],
+)
+def test_a_row_has_the_judges_finite_numbers_and_only_declared_totals(
+    auction, monkeypatch, outcome, judged, expected
+):
+    result, _ = measure_scenario(auction, lockstep=True, gain=False)
+    result.numbers.pop("welfare", None)
+    result.numbers.update(judged)
+    monkeypatch.setattr("vicinal.runner._sweep.measurement.run_unrecorded", Mock(return_value=result))
+    monkeypatch.setattr(Rebate, "outcome", outcome)
+    _, row = measure_scenario(auction, lockstep=True, gain=False)
+    assert {name: row[name] for name in expected} == expected

@@ -16,7 +16,7 @@ def directed(graph: nx.Graph) -> nx.DiGraph:
     return nx.DiGraph(nx.relabel_nodes(graph, {k: f"a{k:04}" for k in graph}).to_directed())
 
 
-@pytest.mark.further_cases(core=["1-0", "160-480"])
+@pytest.mark.further_cases(core=["1-0", "2-1", "121-239"])
 @pytest.mark.parametrize(
     "graph",
     [
@@ -27,6 +27,7 @@ def directed(graph: nx.Graph) -> nx.DiGraph:
         nx.complete_graph(5),
         nx.gnp_random_graph(60, 0.2, seed=1),
         nx.connected_watts_strogatz_graph(MAX_EXACT_NODES + 40, 6, 0.2, seed=1),
+        nx.complete_multipartite_graph(1, 1, MAX_EXACT_NODES - 1),
         nx.barbell_graph(MAX_EXACT_NODES // 3, 80),
     ],
     ids=lambda graph: f"{graph.number_of_nodes()}-{graph.number_of_edges()}",

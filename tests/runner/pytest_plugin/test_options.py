@@ -1,0 +1,109 @@
+"""Test the plugin's options and summary in sessions of pytest that run inside this process."""
+
+import re
+import sys
+from dataclasses import replace
+
+import pytest
+
+from vicinal.runner import pytest_plugin
+from vicinal.runner._agents.search_defaults import SEARCH_DEFAULTS
+
+NOTICES = """
+import logging, pytest
+
+say = logging.getLogger("vicinal").warning
+say("not checked: on import")
+
+@pytest.fixture
+def doubtful(): say("not checked: in setup")
+@pytest.fixture
+def broken(doubtful): raise OSError
+
+def test_sound(): say("another notice")
+def test_twice(): say("not checked: twice"); say("not checked: twice")
+def test_setup(doubtful): pass
+def test_error(broken): pass
+def test_skipped(doubtful): pytest.skip()
+@pytest.mark.xfail
+def test_unexpected(doubtful): pass
+@pytest.mark.vicinal_unchecked
+def test_intended(doubtful): pass
+"""
+DEFAULTS = """
+from vicinal.runner._agents.search_defaults import SEARCH_DEFAULTS
+
+def test_defaults(): print("defaults:", SEARCH_DEFAULTS.seed, SEARCH_DEFAULTS.seconds)
+"""
+# These plugins would change the state of the process, which belongs to the outer session.
+LEFT_OUT = ("cacheprovider", "faulthandler", "logging", "threadexception", "unraisableexception")
+
+
+@pytest.fixture
+def run_pytest(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
+    monkeypatch.setattr(SEARCH_DEFAULTS, "seed", 0)
+    monkeypatch.setattr(SEARCH_DEFAULTS, "seconds", None)
+
+    def run(source, *options, plugins=()):
+        (tmp_path / "test_inner.py").write_text(source)
+        plain = [
+            "-s",
+            "--assert=plain",
+            "--tb=no",
+            "--import-mode=importlib",
+            "-Werror::pytest.PytestUnknownMarkWarning",
+        ]
+        pytest.main([*plain, *(f"-pno:{name}" for name in LEFT_OUT), *options], [pytest_plugin, *plugins])
+        sys.modules.pop("test_inner", None)
+        return "".join(capsys.readouterr())
+
+    return run
+
+
+@pytest.mark.vicinal_unchecked
+def test_the_summary_has_each_notice_of_an_unmarked_pass_once(run_pytest):
+    output = run_pytest(NOTICES)
+    summary = output.partition("passed, but not checked")[2].partition("short test summary")[0]
+    assert re.findall(r"(?:::|not checked: )(.*)", summary) == [
+        "test_twice",
+        "twice",
+        "test_setup",
+        "in setup",
+    ]
+    assert "--vicinal-seed" not in output
+
+
+@pytest.mark.vicinal_unchecked
+def test_the_strict_option_fails_those_tests_after_running_them(run_pytest):
+    output = run_pytest(NOTICES, "--vicinal-strict", "--tb=line")
+    assert re.findall(r"FAILED \S+::(\w+)", output) == ["test_twice", "test_setup"]
+    assert "not checked: twice" in output
+    assert "passed, but not checked" not in output
+
+
+@pytest.mark.parametrize(("option", "seconds"), [("--vicinal-seed 7", None), ("--vicinal-seconds 0.5", 0.5)])
+def test_an_option_sets_the_default_of_searches_for_its_session(run_pytest, option, seconds):
+    before = replace(SEARCH_DEFAULTS)
+    output = run_pytest(DEFAULTS, *option.split())
+    assert option in output
+    assert f"defaults: {0 if seconds else 7} {seconds}" in output
+    assert before == SEARCH_DEFAULTS
+
+
+def test_a_random_seed_is_printed_and_passed_to_the_workers_of_xdist(run_pytest):
+    class Worker:
+        def pytest_sessionstart(self, session):
+            self.workerinput = {}
+            session.config.hook.pytest_configure_node(node=self)
+
+    worker = Worker()
+    output = run_pytest(DEFAULTS, "--vicinal-seed=random", plugins=[worker])
+    (seed,) = worker.workerinput.values()
+    assert f"--vicinal-seed {seed}" in output
+
+
+def test_no_time_for_a_search_is_refused(run_pytest):
+    assert "seconds > 0" in run_pytest(DEFAULTS, "--vicinal-seconds=0")

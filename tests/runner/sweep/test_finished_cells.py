@@ -1,0 +1,162 @@
+"""Test the stored rows of a sweep, and the settings under which they resume."""
+
+import json
+from types import SimpleNamespace
+
+import pyarrow.parquet as pq
+import pytest
+
+from vicinal.node._shared_state.watch import CHANGE_NOTICE_START
+from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY
+from vicinal.runner._sweep.finished_cells import FinishedCells, parse_finished_cells
+from vicinal.runner._sweep.grid import SweepCell, list_cells
+from vicinal.runner._sweep.options import METRICS
+from vicinal.runner._sweep.row_notices import (
+    warn_of_discarded_changes,
+    warn_of_omitted_rows,
+    warn_of_resumed_script,
+)
+from vicinal.runner.errors import UserError
+
+IDENTITY = {
+    "format": 2,
+    "scenario": "content",
+    "text": "text",
+    "defaults": 2,
+    "counts_steps": False,
+    "modules": {"a.py": "1"},
+    "includes_imports": True,
+    "overrides": [],
+    "mode": "virtual",
+}
+GRID = {"k": ("7", "8")}
+FIRST, SECOND = list_cells(GRID, [3])
+FUNCTIONS = {"mechanism.function": ["a:f"]}
+
+
+def open_sweep(folder, grid=GRID, **changes):
+    return FinishedCells(folder, IDENTITY | changes, grid, [3])
+
+
+def store_manifest(folder, changes):
+    (folder / "sweep.json").write_text(json.dumps(IDENTITY | changes))
+
+
+def tabulate(folder, row):
+    with open_sweep(folder) as finished:
+        finished.add(SECOND, row)
+        (stored,) = pq.ParquetFile(finished.write_parquet([FIRST, SECOND], GRID)).read().to_pylist()
+    return stored
+
+
+def test_a_plain_table_has_parameters_metrics_and_status(tmp_path):
+    stored = tabulate(tmp_path, {"rounds": 5, "own": 0.5, "kept": True, INCONCLUSIVE_KEY: "not checked"})
+    assert list(stored) == ["cell", "k", "seed", *METRICS, "own", "kept", "verdict", "error", "hash"]
+    assert repr([value for value in stored.values() if value is not None]) == "[1, 8, 3, 5, 0.5, True]"
+
+
+def test_a_table_keeps_the_values_and_types_of_curves(tmp_path):
+    row = {
+        "has expected answer": True,
+        "curve.rounds": [1],
+        "curve.error": [0.5],
+        "curve.label": "error",
+        "curve.bytes.loss": [2],
+        "curve.value.loss": [0.25],
+    }
+    stored = tabulate(tmp_path, row)
+    assert repr({name: stored[name] for name in row}) == repr(row)
+    assert stored["bytes_to_tolerance"] is None
+
+
+def test_a_row_is_synced_before_the_sweep_goes_on(tmp_path, monkeypatch):
+    synced = []
+    with open_sweep(tmp_path) as finished:
+        monkeypatch.setattr("os.fsync", lambda _: synced.append((tmp_path / "cells.jsonl").read_text()))
+        finished.add(FIRST, {"rounds": 5})
+    assert json.loads(synced[0])["row"] == {"rounds": 5}
+
+
+def test_a_torn_last_line_is_dropped_and_the_others_stay(tmp_path):
+    for cell in (FIRST, SECOND):
+        with open_sweep(tmp_path) as finished:
+            finished.add(cell, {})
+        with (tmp_path / "cells.jsonl").open("a") as file:
+            file.write('{"cell": [')
+    with open_sweep(tmp_path) as finished:
+        assert list(finished.done) == [FIRST, SECOND]
+
+
+def test_only_old_rows_in_which_a_section_overwrote_its_key_run_again(tmp_path):
+    overwritten = [["a.b", "1"], ["a", "{}"], ["c", "2"]]
+    entries = [{"cell": overwritten}, {"cell": overwritten[::-1]}, {"cell": overwritten, "format": 2}]
+    lines = [json.dumps({**entry, "seed": k, "row": {}}).encode() + b"\n" for k, entry in enumerate(entries)]
+    assert [cell.seed for cell in parse_finished_cells(lines, tmp_path)[0]] == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("stored", "cause"),
+    [
+        ({"format": 3}, "format 3"),
+        ({"scenario": "other"}, "its scenario"),
+        ({"format": 1, "scenario": "other"}, "its scenario.*title"),
+        ({"mode": "lockstep", "overrides": ["k=1"]}, "overrides and mode"),
+        ({"modules": {}}, "modules"),
+        ({"modules": {"b.py": "1"}, "includes_imports": False}, "modules"),
+        ({"modules": {"a.py": "2"}, "grid": FUNCTIONS}, "modules"),
+        ({"modules": {"b.py": "1", "data.csv": "1"}, "grid": FUNCTIONS}, "modules"),
+    ],
+)
+def test_a_sweep_with_other_settings_does_not_resume(tmp_path, stored, cause):
+    store_manifest(tmp_path, stored)
+    with pytest.raises(UserError, match=cause), open_sweep(tmp_path):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("stored", "kept"),
+    [
+        ({"format": 1, "scenario": "text"}, {"format": 2, "defaults": 1, "counts_steps": True}),
+        ({"modules": {}, "includes_imports": False}, {"modules": {"a.py": "1"}}),
+        ({"modules": {"b.py": "2"}, "grid": FUNCTIONS}, {"grid_modules": {"b.py": "2"}}),
+        ({"grid": FUNCTIONS, "has_unverified_rows": True}, {"has_unverified_rows": True}),
+    ],
+)
+def test_a_compatible_sweep_resumes_and_keeps_what_its_rows_depend_on(tmp_path, stored, kept):
+    store_manifest(tmp_path, stored)
+    with open_sweep(tmp_path):
+        assert kept.items() <= json.loads((tmp_path / "sweep.json").read_text()).items()
+
+
+@pytest.mark.parametrize("name", ["notes.txt", "cells.jsonl"])
+def test_a_folder_with_other_files_is_left_alone(tmp_path, name):
+    (tmp_path / "cells.jsonl").touch()
+    (tmp_path / name).write_text("mine")
+    with pytest.raises(UserError, match="not empty"), open_sweep(tmp_path):
+        pass
+    assert (tmp_path / name).read_text() == "mine"
+
+
+def test_verified_rows_stay_verified(tmp_path):
+    with open_sweep(tmp_path, has_unverified_rows=True) as finished:
+        finished.mark_rows_verified()
+    with open_sweep(tmp_path) as finished:
+        assert not finished.has_unverified_rows
+
+
+def test_the_options_for_an_earlier_grid_cover_only_its_own_rows(tmp_path):
+    notices = []
+    with open_sweep(tmp_path) as finished:
+        finished.add(SweepCell((("m", "1"),), 5), {})
+        warn_of_omitted_rows(finished, [FIRST], notices.append)
+    assert notices[0].endswith("--seeds 5-5 --grid m=1")
+
+
+def test_one_variant_with_a_scripts_code_or_one_changed_variable_is_enough_for_a_notice(tmp_path):
+    notices = []
+    with open_sweep(tmp_path) as finished:
+        finished.add(FIRST, {})
+        variants = [SimpleNamespace(_has_script_code=has) for has in (False, True)]
+        warn_of_resumed_script(finished, variants, notices.append)
+    warn_of_discarded_changes(["another notice", CHANGE_NOTICE_START], notices.append)
+    assert len(notices) == 2
