@@ -159,6 +159,7 @@ def test_a_cut_edge_does_not_hold_up_a_ring(average, primitive, events, values):
     assert result.seconds < 8
 
 
+@pytest.mark.extended("a whole run; test_edge_bypass.py scripts unanswered probes")
 def test_a_partition_is_waited_for(average):
     overrides = {**ASYNCHRONOUS, "faults.event": [cut(0.15, 2, "01", "10", "23", "32")]}
     result = average(mode="virtual", overrides=overrides)

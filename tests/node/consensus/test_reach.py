@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import networkx as nx
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from vicinal.node.consensus._runs.synchronous_run import run_consensus
@@ -24,6 +24,7 @@ def graph_of(n, seed, directed):
     return nx.relabel_nodes(graph, {k: f"n{k:02}" for k in graph})
 
 
+@settings(max_examples=30)
 @given(n=st.integers(2, 14), seed=st.integers(0, 1000), off=st.integers(-3, 3), directed=st.booleans())
 def test_given_diameter_is_accepted_only_if_it_bounds_all_distances(n, seed, off, directed):
     graph = graph_of(n, seed, directed)

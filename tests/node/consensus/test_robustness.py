@@ -36,10 +36,12 @@ def test_the_two_sets_of_a_cut_need_not_cover_the_graph():
 
 
 def test_eigenvectors_separate_communities_where_the_exhaustive_search_gives_up(monkeypatch):
+    monkeypatch.setattr(closed_sets, "EIGENVECTOR_COUNT", 1)
     monkeypatch.setattr(robustness, "find_disjoint_closed_sets", lambda *arguments: (None, False))
-    graph = hears(named(join_by_matchings(nx.random_regular_graph(10, 20, seed=1), 3)))
+    communities = join_by_matchings(nx.random_regular_graph(10, 20, seed=1), 3)
+    graph = hears(named(nx.relabel_nodes(communities, lambda k: (k % 20, k))))  # the ids alternate
     agents = tuple(graph)
-    assert robustness.find_non_robust_cut(graph, 4) == ((agents[:20], agents[20:]), True)
+    assert robustness.find_non_robust_cut(graph, 4) == ((agents[::2], agents[1::2]), True)
 
 
 @pytest.mark.parametrize("limit", ["EIGENVECTOR_COUNT", "MAX_SPECTRAL_AGENTS"])

@@ -27,16 +27,24 @@ def surveyed(graph):
     return step({i: survey(i) for i in sorted(graph)}, hears(graph), sorted(graph))
 
 
-@pytest.fixture(scope="module")
-def surveys():
-    return [(graph, surveyed(graph)) for graph in (random_graph(*case) for case in RANDOM)]
+@pytest.fixture(
+    scope="module",
+    params=[
+        pytest.param(SIZES[:6], id="small"),
+        pytest.param(SIZES[6:], id="large", marks=pytest.mark.extended("the core has the smaller graphs")),
+    ],
+)
+def surveys(request):
+    graphs = (random_graph(n, seed, directed) for n, seed, directed in RANDOM if n in request.param)
+    return [(graph, surveyed(graph)) for graph in graphs]
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-def test_more_than_a_hundred_random_graphs_of_both_kinds(surveys):
-    assert len(surveys) >= 100
-    assert len({tuple(graph.edges) for graph, _ in surveys}) > 90
-    assert max(route.echo for graph, _ in surveys for route in routes(graph).values()) > 3
+def test_more_than_a_hundred_random_graphs_of_both_kinds():
+    graphs = [random_graph(*case) for case in RANDOM]
+    assert len(graphs) >= 100
+    assert len({tuple(graph.edges) for graph in graphs}) > 90
+    assert max(route.echo for graph in graphs for route in routes(graph).values()) > 3
 
 
 def test_everybody_leaves_at_the_end_of_round_2d_plus_2(surveys):
@@ -81,8 +89,8 @@ def test_echo_is_the_shortest_way_back_to_oneself(surveys):
 
 
 def test_echo_is_one_on_undirected_graphs(surveys):
-    for (_, _, directed), (_, log) in zip(RANDOM, surveys, strict=True):
-        if not directed:
+    for graph, log in surveys:
+        if nx.reciprocity(graph) == 1:
             assert {got.echo for got in log.results.values()} == {1}
 
 
@@ -174,6 +182,7 @@ def strongly_connected(n):
             yield named(graph)
 
 
+@pytest.mark.extended("tries a model of the rule on many graphs; the core tests the protocol")
 def test_flooding_the_largest_eccentricity_is_enough_on_undirected_graphs():
     assert all(exact_by_maximum(random_graph(n, seed, directed=False)) for n in SIZES for seed in range(6))
 

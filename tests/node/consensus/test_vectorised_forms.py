@@ -78,6 +78,7 @@ def test_ratio_consensus_agrees_when_running_sums_stand_still_or_fall():
         ((-8.0, -5.0), (3.0, 1.0)),  # the agent's weight becomes negative
         ((-7.0, -4.9), (4.0, 1.1)),  # and stays so
         ((-6.0, 0.0), (5.0, 2.0)),
+        ((-5.0, -0.1), (6.0, 3.0)),  # one falls, but the weight stays positive
     ]
     single = ratio(6.0, "ac")
     next(single)

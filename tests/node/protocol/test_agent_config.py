@@ -60,6 +60,11 @@ def test_the_digest_covers_exactly_the_settings_that_neighbours_must_share():
     assert replace(CONFIG, agent="b", grace=1.0, on_state_loss="rejoin").digest() == "44136fa355b3678a"
 
 
+def test_an_asynchronous_agent_rejoins_only_on_request():
+    assert replace(CONFIG, tick=1, on_state_loss="rejoin").rejoins
+    assert not replace(CONFIG, tick=1).rejoins
+
+
 def test_each_launch_of_a_run_has_its_own_voice():
     assert len({replace(CONFIG, seal=seal).voice for seal in ("", "1", "2")}) == 3
 
