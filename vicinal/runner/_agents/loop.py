@@ -20,6 +20,7 @@ from vicinal.node._async.asyncio_internals import (
     has_unretrieved_exception,
     is_waiting_for_tasks,
     outside_running_loop,
+    peek_exception,
     set_running_loop,
 )
 from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
@@ -222,7 +223,7 @@ class VirtualLoop(_BaseLoop):
     def find_unretrieved_exception(self) -> tuple[float, BaseException] | None:
         """Return the time and exception of the first task that has failed without anybody noticing."""
         for time, task in self._failed_tasks:
-            if has_unretrieved_exception(task) and (error := task.exception()) is not None:
+            if has_unretrieved_exception(task) and (error := peek_exception(task)) is not None:
                 return time, error
         return None
 
