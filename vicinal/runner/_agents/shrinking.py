@@ -27,6 +27,7 @@ Event = dict[str, Any]
 Rates = dict[str, Any]
 
 _RATE_KEYS = ("reorder", "duplicate", "delay", "loss", "link", "slow", "drift")  # in the order of removal
+_TIMING_KEYS = ("latency", "bandwidth")
 
 # Each phase but deletion may do this much work, or that of so many runs like the failed one if that is more.
 _MIN_BUDGET = 300_000
@@ -106,7 +107,11 @@ class _Shrinker:
         self._max_events = max_events
         self._work = 0
         self._budget = max(_MIN_BUDGET, _BUDGET_IN_RUNS * failed.trace.length)
-        self._try(rates, events)  # the same run, with the storm written out as events
+        # Write the storm out as events, and keep the timing of the links only if the failure needs it.
+        self._timing: Rates = {}
+        if not self._try(rates, events):
+            self._timing = {key: failure.faults[key] for key in _TIMING_KEYS if key in failure.faults}
+            self._try(rates, events)
 
     def _try(
         self, rates: Rates, events: Sequence[Event], seed: int | None = None, seconds: float = math.inf
@@ -115,7 +120,7 @@ class _Shrinker:
         # `until` goes only with the last link rate, since without it the faults would be worse.
         if rates.keys() <= {"until", "drift"}:
             rates = _without(rates, "until")
-        faults = FaultsSection.model_validate({**rates, "event": list(events)})
+        faults = FaultsSection.model_validate({**self._timing, **rates, "event": list(events)})
         world = self._run(faults, self.best.world.seed if seed is None else seed, seconds)
         if world.failure is None or world.failure.check != self.best.failure.check:
             return False
