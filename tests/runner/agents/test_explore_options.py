@@ -62,6 +62,7 @@ async def take_turns(node):
         node.send("b", ("round", number % 4, number))
 
 
+@pytest.mark.further_cases(core=["without1"])
 @pytest.mark.parametrize("without", [["duplicate"], ["duplicate", "delay"]])
 def test_shrinking_leaves_the_held_messages_that_matter(without):
     options = {"duration": 2, "without": [*without, "loss", "crash", "pause"]}

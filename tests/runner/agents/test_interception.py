@@ -287,3 +287,22 @@ def test_a_scenario_intercepts_only_in_virtual_time(tmp_path, monkeypatch, capsy
         assert main([command, "counter.toml", "--out", "refused"]) == 2
         assert "mechanism.intercept: only a simulation" in capsys.readouterr().err
     assert not (tmp_path / "refused").exists()
+
+
+def test_the_calendar_functions_use_the_simulated_time_unless_they_get_another():
+    def convert(*now):
+        local = [time.localtime(*now)] if now else []
+        return [time.ctime(*now), time.asctime(*local), time.strftime("%c", *local), time.gmtime(*now).tm_sec]
+
+    async def agent(node):
+        await asyncio.sleep(7)
+        return convert(), convert(None), convert(10**9)
+
+    assert run(agent).results["client"] == [convert(EPOCH + 7), convert(EPOCH + 7), convert(10**9)]
+
+
+def test_a_generator_with_its_own_seed_keeps_its_numbers():
+    async def agent(node):
+        return random.Random(5).random()
+
+    assert run(agent).results["client"] == random.Random(5).random()

@@ -1,9 +1,10 @@
 """Test the states, the limits and the explanations of the checker of linearizability."""
 
 import random
-from collections import UserDict
-from dataclasses import dataclass
+from collections import OrderedDict, UserDict
+from dataclasses import dataclass, replace
 from types import MappingProxyType, SimpleNamespace
+from unittest import mock
 
 import numpy as np
 import pytest
@@ -44,6 +45,12 @@ class Log:
         return iter(self.entries)
 
 
+@dataclass
+class Row(Log):
+    def __eq__(self, other):
+        return np.equal(self.term, other.term)
+
+
 STATES = {
     "list": lambda x: [[x]],
     "set": lambda x: {x},
@@ -53,6 +60,7 @@ STATES = {
     "array": lambda x: np.array([[0, x]]),
     "object": lambda x: SimpleNamespace(key=x),
     "iterable object": Log,
+    "object that compares like an array": lambda x: Row([0, x]),
 }
 
 
@@ -122,3 +130,109 @@ def test_a_stale_read_is_explained_by_its_source_and_one_later_write():
     writes = [Operation("a", "write", (k,), k, k + 0.5) for k in range(12)]
     stale = Operation("b", "read", (), 8.6, 8.7, 3)
     assert list_shown([*writes, stale], Register()) == [writes[3], writes[8], stale]
+
+
+@pytest.mark.parametrize(
+    ("stored", "read", "fits"),
+    [
+        ([1, 2], (1,), False),
+        ([1, 2], (1, 3), False),
+        ({"x": [1], "y": 2}, {"x": (1,), "y": 3}, False),
+        ({"x": [1], "y": 2}, {"x": (1,)}, False),
+        ({"x": [1], "y": 2}, OrderedDict(y=2, x=(1,)), True),
+    ],
+)
+def test_every_part_of_a_result_must_agree(stored, read, fits):
+    assert fits == (not list_shown([Operation("a", "read", (), 0, 1, read)], Register(stored)))
+
+
+@pytest.mark.parametrize(
+    ("initial", "suffixes", "reads"),
+    [
+        ((1,), [[2]], [(1, 2)]),
+        ([1], [[2], (3,)], [(1, 2, 3)]),
+        ((1,), [(2,)], [(1, 2)]),
+        (1, [2, 4], [7]),
+        ("", ["x"], ["", "x"]),
+        ("", ["x"], [mock.ANY, "x"]),
+        (bytearray(), [b"x"], [bytearray(b"x")]),
+        (b"", [b"x"], [bytearray(b"x")]),
+    ],
+)
+def test_open_appends_explain_the_concurrent_reads_that_show_them(initial, suffixes, reads):
+    ops = [Operation("a", "append", ("key", suffix), 0) for suffix in suffixes]
+    ops += [Operation("b", "read", ("key",), 1, 2, result) for result in reads]
+    assert not list_shown(ops, KeyValue(initial))
+
+
+def test_two_open_writes_explain_two_concurrent_reads():
+    ops = [Operation("a", "write", (value,), 0) for value in (1, 2)]
+    ops += [Operation("b", "read", (), 1, 2, value) for value in (1, 2)]
+    assert not list_shown(ops, Register())
+
+
+def test_an_open_write_that_nobody_reads_explains_a_failed_cas():
+    ops = [Operation("a", "write", (1,), 0), Operation("b", "cas", (0, 2), 1, 2, False)]
+    assert not list_shown(ops, Register(0))
+
+
+def test_an_open_write_of_none_lets_an_append_begin_anew():
+    ops = [Operation("a", "write", ("key", None), 0), Operation("a", "append", ("key", "x"), 0, 1)]
+    assert not list_shown([*ops, Operation("b", "read", ("key",), 2, 3, "x")], KeyValue("old"))
+
+
+def test_a_method_that_is_added_to_an_instance_can_show_an_open_write():
+    model = KeyValue()
+    model.exists = lambda state: (state, state is not None)
+    ops = [Operation("a", "write", ("key", 1), 0), Operation("b", "exists", ("key",), 1, 2, True)]
+    assert not list_shown(ops, model)
+
+
+def test_an_explanation_shows_the_history_as_it_was_when_the_impossible_operation_returned():
+    write = Operation("a", "write", (1,), 0, 9)
+    reads = [Operation("b", "read", (), 1, 2, 1), Operation("b", "read", (), 3, 4, None)]
+    with pytest.raises(AssertionError) as caught:
+        check_linearizable([write, *reads], Register())
+    assert str(replace(write, returned=None)) in str(caught.value)
+
+
+def test_an_open_operation_takes_effect_at_most_once():
+    ops = [Operation("a", "add", (), 0), Operation("b", "add", (), 1, 2, 3)]
+    assert list_shown(ops, Counter())
+
+
+def test_a_single_name_in_read_only_does_not_cover_its_parts():
+    class Model(Counter):
+        read_only = "added"
+
+    assert not list_shown([Operation("a", "add", (), 0), Operation("b", "add", (), 1, 2, 2)], Model())
+
+
+@pytest.mark.parametrize(
+    "others",
+    [
+        [Operation("a", "write", (1,), 0), Operation("a", "write", (2,), 0)] * 5,
+        [Operation("a", "cas", (k, 0), 0) for k in range(1, 12)],
+        [Operation("a", "read", (), 0, 1, 0)] * 12,
+    ],
+    ids=["equal open calls", "open calls without an effect", "concurrent reads"],
+)
+def test_interchangeable_operations_do_not_use_up_the_limit(others):
+    assert list_shown([*others, Operation("b", "cas", (-1, 0), 2, 3, True)], Register(0), limit=500)
+
+
+def test_a_wrong_result_is_found_beside_an_open_write_when_no_read_is_left():
+    wrong = Operation("b", "write", (2,), 1, 2, "ok")
+    assert list_shown([Operation("a", "write", (1,), 0), wrong], Register()) == [wrong]
+
+
+@pytest.mark.parametrize("model", [Register(), Queue()], ids=lambda model: type(model).__name__)
+def test_no_order_explains_the_operations_that_an_explanation_lists(model):
+    rng = random.Random(2)
+    for _ in range(60):
+        ops = [replace(draw_operation(rng, model), agent=name) for name in "abcde"]
+        versions = [*ops, *(replace(op, returned=None) for op in ops if op.returned is not None)]
+        if not fits_by_brute_force(ops, model):
+            with pytest.raises(AssertionError) as caught:
+                check_linearizable(ops, model)
+            assert not fits_by_brute_force([op for op in versions if str(op) in str(caught.value)], model)

@@ -175,6 +175,49 @@ def test_an_agent_that_lets_no_time_pass_is_named(delay, monkeypatch):
     assert sim.states["b"] == {"kept": True}
 
 
+def test_the_limits_on_callbacks_and_empty_waits_apply_to_each_instant_alone(monkeypatch):
+    monkeypatch.setattr(loop, "MAX_CALLBACKS_PER_INSTANT", 150)
+    monkeypatch.setattr(loop, "_MAX_TIMERS_FOR_NOW", 2)
+
+    async def agent(node):
+        for second in range(1, 120):
+            await asyncio.sleep(1)
+            await asyncio.sleep(1e-300)
+            asyncio.get_running_loop().call_at(second, int)
+            assert node.time() == second
+
+    assert Simulation(ALONE, agent, duration=200, faults={"latency": 1}).run().now == 119
+
+
+def test_a_failed_run_unwinds_its_tasks_even_if_they_wait_while_they_clean_up():
+    unwound = []
+
+    async def agent(node):
+        asyncio.get_running_loop().call_later(1, int, "x")
+        try:
+            await node.receive()
+        finally:
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(1)
+            unwound.append(node.id)
+
+    with pytest.raises(Failure, match="ValueError"):
+        Simulation(PAIR, agent).run()
+    assert unwound == ["a", "b"]
+
+
+def test_finished_tasks_timers_and_reads_are_forgotten():
+    async def agent(node):
+        for _ in range(150):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(3600):
+                    await asyncio.create_task(asyncio.wait_for(node.receive(), 0.01))
+        parts = [*vars(asyncio.get_running_loop()).values(), *vars(node._port).values()]
+        return max(len(part) for part in parts if isinstance(part, list | dict))
+
+    assert Simulation(ALONE, agent).run().results["a"] < 75
+
+
 async def wait_under_timeout(seconds):
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(seconds):

@@ -102,12 +102,12 @@ def test_shrinking_keeps_the_check():
 @pytest.mark.parametrize(
     "faults",
     [
-        {"storm": {"between": [500, 600], "crash": 1}},
-        {"event": [{"kind": "crash", "at": 500, "agents": ["a"]}]},
+        {"storm": {"between": [3, 600], "crash": 1}},
+        {"event": [{"kind": "crash", "at": 3, "agents": ["a"]}]},
     ],
 )
 def test_faults_after_the_end_of_the_run_give_a_warning(faults, caplog):
-    with pytest.warns(RuntimeWarning, match="has no effect: it begins at 500 s"):
+    with pytest.warns(RuntimeWarning, match="has no effect: it begins at 3 s"):
         search(LINE, fragile, seeds=[0], faults=faults, **OPTIONS)
     assert "not checked: the run ended before any of its fault events struck" in caplog.text
 

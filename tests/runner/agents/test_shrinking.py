@@ -57,13 +57,15 @@ def crash(at, down=0.001, agent="a"):
         {"link": [{"links": [["a", "b"]], "loss": 0.5}, {"links": [["b", "a"]], "duplicate": 0.5}]},
         {"delay": [0.1, 1.5], "duplicate": 0.5, "loss": 0.2, "until": 6.5},
         {"duplicate": 0.5},
+        {"loss": 0.5, "event": [crash(0.5, 2, "b"), crash(20)]},
         {"event": [HOLD | {"at": 0, "lasts": 3.5, "count": 2}, HOLD | {"at": 5.5, "lasts": 9}]},
     ],
 )
 def test_one_event_for_each_disturbed_message_gives_the_same_arrivals(faults):
     world = run_numbers(faults)
     events = list_disturbances(world.setup, 0, world.faults)
-    assert run_numbers({"event": events}).snapshot.states == world.snapshot.states
+    crashes = [event for event in faults.get("event", ()) if event["kind"] == "crash"]
+    assert run_numbers({"event": events + crashes}).snapshot.states == world.snapshot.states
     assert run_numbers({}).snapshot.states != world.snapshot.states
     assert all(event["at"] + event["lasts"] < 14.501 for event in events)
 
@@ -87,6 +89,12 @@ def test_an_event_is_halved_for_as_long_as_the_run_fails(kind, key):
     faults = {"event": [event], "duplicate": 0.1, "until": 5}
     shrunk = shrink(faults, lambda heard: dict(heard).get(2, 1) > 0.1)
     assert shrunk == {"event": [event | {key: 2}]}
+
+
+def test_the_end_of_the_rates_goes_with_the_last_rate_of_links():
+    faults = {"drift": 0.1, "loss": 1e-9, "until": 5}
+    failed = run_numbers(faults, always=[lambda net: not net.clock_rates])
+    assert shrinking.shrink_failure(failed).failure.faults == {"drift": 0.1}
 
 
 def test_a_permanent_crash_stays_permanent():
@@ -140,6 +148,18 @@ def test_another_seed_makes_do_with_fewer_and_earlier_events(when, lifetime):
     found = find_failure(ALONE, agent, faults=faults, rules=rules, duration=10, **{when: [works]})
     (event,) = found.faults["event"]
     assert (found.seed != 0, event["at"] < 6) == (True, True)
+
+
+def test_another_seed_keeps_a_rate_that_the_failure_needs_with_its_end(monkeypatch):
+    def is_bad(heard):
+        """A long delay suffices, except with the first seed, which also needs a duplicate."""
+        delay = dict(heard).get(1, 0)
+        return delay > 0.5 and (delay != of_first_seed or len(heard) > 8)
+
+    monkeypatch.setattr(shrinking, "_MIN_BUDGET", 30_000)
+    rates = {"delay": [0.5, 0.5], "until": 5}
+    of_first_seed = dict(run_numbers(rates).snapshot.states["b"]["heard"])[1]
+    assert shrink({**rates, "duplicate": 0.5}, is_bad) == rates
 
 
 def test_the_budget_ends_the_search_for_a_smaller_failure_that_does_not_exist():

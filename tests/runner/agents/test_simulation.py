@@ -249,6 +249,21 @@ def test_fifo_links_keep_the_order_under_delays(fifo):
     assert (got == list(range(30))) == fifo
 
 
+def test_a_private_input_is_found_by_the_node_or_its_id():
+    async def agent(node):
+        return node.private["x"]
+
+    private = {0: {"x": 5}, "1": {"x": 6}}
+    assert Simulation([(0, 1)], agent, private=private).run().results == {"0": 5, "1": 6}
+
+
+@pytest.mark.parametrize("option", [{"max_message_mib": 2}, {"typed_arrays": True}, {"live_states": True}])
+def test_the_line_that_repeats_a_failure_has_the_options_that_were_set(option):
+    ((name, value),) = option.items()
+    with pytest.raises(Failure, match=f"duration=0.1, {name}={value}, eventually="):
+        Simulation(PAIR, beacon, duration=0.1, eventually=[lambda net: False], **option).run()
+
+
 def generator(node):
     yield
 
@@ -269,6 +284,11 @@ async def two_arguments(node, other):
         ({"graph": 3}, ValueError, "got 3; expected a networkx graph"),
         ({"graph": nx.Graph()}, ValueError, "no nodes"),
         ({"private": {"c": {}}}, ValueError, "private: agent 'c' is not in the graph"),
+        ({"private": ["a"]}, TypeError, "private: .* expected a dict"),
+        ({"step_timeout": 0}, ValueError, "step_timeout: got 0"),
+        ({"keep_arrays": "no"}, ValueError, "keep_arrays: got 'no'"),
+        ({"intercept": "no"}, ValueError, "intercept: got 'no'"),
+        ({"intercept": True, "datagram_kind": "vote"}, TypeError, "datagram_kind: got 'vote'"),
         ({"always": bool}, TypeError, "always: .* expected a list"),
         ({"eventually": [beacon]}, TypeError, "eventually: beacon uses `async`"),
         ({"faults": {"los": 0.1}}, ValueError, "faults.los: .*loss"),
@@ -288,6 +308,8 @@ def test_invalid_arguments_are_refused(arguments, error, text):
         (lambda sim: sim.kill(0, down=-1), "down: got -1"),
         (lambda sim: sim.pause(0, math.nan), "seconds: got nan"),
         (lambda sim: sim.advance(-1), "seconds: got -1"),
+        (lambda sim: sim.run_until(bool, limit=-1), "limit: got -1"),
+        (lambda sim: sim.partition(0, 1), "expected a list of agents"),
         (lambda sim: sim.cut(0, 2), "not neighbours"),
         (lambda sim: sim.partition("01"), "expected a list of agents"),
         (lambda sim: sim.partition([0], [0]), "in two groups"),

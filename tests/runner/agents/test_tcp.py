@@ -32,6 +32,13 @@ def simulate(client, handle, events=(), faults=None, duration=2000, **options):
     return Simulation(PAIR, agent, intercept=True, faults=faults, duration=duration, **options)
 
 
+@pytest.fixture
+def no_full_collection(monkeypatch):
+    """Keep a simulation that is run step by step from thawing and collecting all objects of pytest."""
+    for name in ("freeze", "unfreeze", "collect"):
+        monkeypatch.setattr(gc, name, lambda: None)
+
+
 def result_of(*args, **options):
     return simulate(*args, **options).run().results["client"]
 
@@ -139,6 +146,7 @@ def test_a_wrong_address_is_an_error(host, error, caplog):
     assert ("agent client connects to ('nobody', 1), but has no link" in caplog.text) == (host == "nobody")
 
 
+@pytest.mark.usefixtures("no_full_collection")
 def test_the_diagram_has_no_acknowledgements_or_retransmissions():
     faults = {"duplicate": 0.9}
     with simulate(ask, echo, [partition(1.5, 10)], faults, datagram_kind=lambda data: "greeting") as sim:
@@ -159,6 +167,7 @@ def test_the_diagram_has_no_acknowledgements_or_retransmissions():
 
 
 @pytest.mark.parametrize(("events", "is_seen"), [([], True), ([partition(0.9, 0.2)], False)])
+@pytest.mark.usefixtures("no_full_collection")
 def test_the_diagram_says_if_a_close_waits_for_a_lost_write(events, is_seen):
     async def greet(reader, writer):
         await asyncio.sleep(1)
@@ -178,6 +187,7 @@ def test_the_diagram_says_if_a_close_waits_for_a_lost_write(events, is_seen):
         assert sim.run().results.get("client", False) == is_seen
 
 
+@pytest.mark.usefixtures("no_full_collection")
 def test_a_write_can_be_held_by_its_kind():
     sim = simulate(ask, echo, datagram_kind=lambda data: data.decode().strip())
     held = sim.hold("server", match="hello")
@@ -237,6 +247,7 @@ def test_a_subscriber_with_a_timeout_passes():
     assert explore(PAIR, subscriber, rules={"timeout": 1}, hold=True, steps=4000, **SEARCH).runs > 20
 
 
+@pytest.mark.usefixtures("no_full_collection")
 def test_finished_connections_are_forgotten():
     async def client(node):
         for port in [7000, 1] * 10:
@@ -250,6 +261,22 @@ def test_finished_connections_are_forgotten():
         assert sim._world.tcp.connections == {}
 
 
+@pytest.mark.usefixtures("no_full_collection")
+def test_a_collection_after_enough_work_wakes_the_agent_whose_garbage_it_finds(monkeypatch):
+    monkeypatch.setattr(collector, "_CALLBACKS_PER_COLLECTION", 100)
+
+    async def client(node):
+        finalized = asyncio.Event()
+        monkeypatch.setattr(gc, "collect", finalized.set)
+        await asyncio.sleep(1)
+        for _ in range(100):
+            await asyncio.sleep(0)
+        return await finalized.wait()
+
+    assert result_of(client, echo) is True
+
+
+@pytest.mark.extended("collects all objects of pytest; test_collector.py has the same rules")
 def test_the_seed_decides_when_garbage_closes_a_connection(monkeypatch):
     monkeypatch.setattr(collector, "_CALLBACKS_PER_COLLECTION", 100)
 

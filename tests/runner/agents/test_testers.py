@@ -96,6 +96,18 @@ def test_a_failure_in_an_installed_package_names_its_line_too(tmp_path, function
         Simulation(GRAPH, agent, audit=True).run()
 
 
+def test_neither_the_standard_library_nor_a_package_that_calls_the_user_is_blamed():
+    library = {}
+    exec(compile("def call(function): function()", "/site-packages/some_library.py", "exec"), library)
+
+    async def agent(node):
+        library["call"](lambda: node.random.choice([]))
+
+    with pytest.raises(Failure) as caught:
+        Simulation(GRAPH, agent).run()
+    assert caught.value.reason.count(".py") == caught.value.reason.count(__file__) == 1
+
+
 class Predicate:
     def __call__(self):
         return False

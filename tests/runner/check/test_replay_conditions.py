@@ -67,6 +67,18 @@ def test_an_async_agent_that_reports_another_value_or_none(async_run):
     assert [virtual_run.check_by_replay(run).verdict for run in runs] == ["pass", "fail", "fail"]
 
 
+def test_an_async_agent_that_is_down_only_in_the_replay(async_run, monkeypatch):
+    replayed = {"a": async_run.accounts["a"]}
+    monkeypatch.setattr(virtual_run, "run_async_agents_virtually", lambda *arguments: (replayed, 1))
+    check = virtual_run.check_by_replay(async_run)
+    assert (check.verdict, check.number) == ("fail", 1)
+    assert "agent b" in repr(check)
+
+
+def test_async_agents_in_processes_are_not_replayed(async_run):
+    assert virtual_run.check_by_replay(replace(async_run, mode="processes")).verdict == "not checked"
+
+
 def test_a_replay_that_raises(async_run, monkeypatch):
     def fail(*arguments):
         raise RunFailed("agent a raised")

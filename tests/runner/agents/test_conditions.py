@@ -1,0 +1,148 @@
+"""Test which conditions are accepted, what they see, and when a pass is marked as not checked."""
+
+import asyncio
+import functools
+import itertools
+import operator
+
+import pytest
+
+from vicinal.agents import Failure, Nondeterministic, Register, Simulation, Snapshot, linearizable, search
+from vicinal.node._async.condition_checker import ConditionChecker
+from vicinal.node._async.conditions import find_violation, is_misled_by_json
+
+ALONE = {"a": []}
+EMPTY = Snapshot()
+NOTES = []
+
+
+async def answer(node):
+    node.state["began"] = True
+    await asyncio.sleep(1)
+    return 42
+
+
+def nobody_disagrees(net, value=42):
+    assert all(result == value for result in net.results.values())
+
+
+def take_notes(net):
+    net.memory["time"] = net.now
+
+
+def generator(net):
+    yield
+
+
+class ReadsStates:
+    results = ()
+
+    def __call__(self, net):
+        return not net.states and not self.results
+
+
+@pytest.mark.parametrize(
+    ("condition", "gap"),
+    [
+        (nobody_disagrees, "no agent returned"),
+        (functools.partial(nobody_disagrees, value=1), "no agent returned"),
+        (ReadsStates(), "every agent was down"),
+        (lambda net: all(name not in net.states for name in "ab"), "every agent was down"),
+        (lambda net, other=None: other != net.states, "every agent was down"),
+        (lambda net: not EMPTY.results, None),
+        (lambda net: (net, "results") != (), None),
+        (take_notes, None),
+        (operator.truth, None),
+        (lambda net, key="x": net.memory.get(key), "returned None"),
+        (lambda net, value=1: nobody_disagrees(net, value), None),
+        (lambda net, check=nobody_disagrees: check(net), None),
+        (lambda net: net.memory["test"].assert_called(), None),
+    ],
+)
+def test_a_pass_on_an_empty_network_names_what_the_condition_has_missed(condition, gap):
+    class Test:
+        def assert_called(self):
+            pass
+
+    checker = ConditionChecker()
+    assert checker.find_violation(condition, Snapshot(memory={"test": Test()})) is None
+    assert [gap in found for found in checker.count_evidence(EMPTY).list_gaps()] == [True] * (gap is not None)
+
+
+@pytest.mark.vicinal_unchecked
+@pytest.mark.parametrize("when", ["always", "eventually"])
+def test_a_condition_that_was_never_evaluated_is_named(when, caplog):
+    Simulation(ALONE, answer, **{when: [nobody_disagrees]}).run()
+    assert not caplog.records
+    with Simulation(ALONE, answer, **{when: [nobody_disagrees]}):
+        pass
+    assert "nobody_disagrees was never evaluated" in caplog.text
+
+
+@pytest.mark.parametrize("condition", [True, generator])
+def test_what_cannot_fail_is_refused_as_a_condition(condition):
+    with Simulation(ALONE, answer) as sim, pytest.raises(TypeError, match="plain functions"):
+        sim.run_until(condition)
+
+
+def test_none_passes_and_one_false_item_in_a_list_is_noticed():
+    assert find_violation(nobody_disagrees, EMPTY) is None
+    with pytest.raises(TypeError, match="counts as true"):
+        find_violation(lambda net: [True, False], EMPTY)
+
+
+def test_always_sees_the_first_state_and_the_result():
+    seen = []
+
+    def note(net):
+        seen.append((round(net.now), list(net.states), dict(net.results)))
+        return not net.results
+
+    with pytest.raises(Failure, match="'a': 42"):
+        Simulation(ALONE, answer, always=[note]).run()
+    assert (seen[0], seen[-1]) == ((0, ["a"], {}), (1, ["a"], {"a": 42}))
+
+
+def test_a_condition_that_may_keep_notes_gets_no_extra_calls_to_compare_json_with_live_states():
+    notes = []
+
+    def is_set(net):
+        return net.states["a"] == {1}
+
+    conditions = [
+        lambda net: is_set(net),
+        lambda net: notes.append(net) or is_set(net),
+        lambda net: NOTES.append(net) or (answer and is_set(net)),
+    ]
+    snapshots = Snapshot(states={"a": [1]}), Snapshot(states={"a": {1}})
+    assert [is_misled_by_json(condition, *snapshots) for condition in conditions] == [True, False, False]
+
+
+def test_a_failure_of_a_later_seed_that_does_not_repeat_is_nondeterministic():
+    calls = itertools.count()
+
+    def flaky(net):
+        return next(calls) != 2
+
+    with pytest.raises(Nondeterministic, match=r"seed 1 .* fails flaky .* passes"):
+        search(ALONE, answer, eventually=[flaky])
+
+
+def test_the_line_that_repeats_a_failure_is_valid_code():
+    always = [nobody_disagrees]
+    eventually = [nobody_disagrees, lambda net: False]
+    with pytest.raises(Failure) as caught:
+        Simulation(ALONE, answer, rules={"x": 1}, always=always, eventually=eventually).run()
+    line = str(caught.value).partition("To reproduce: ")[2].splitlines()[0]
+    assert "rules={'x': 1}" in line
+    with pytest.raises(Failure) as again:
+        eval(line, {**globals(), "graph": ALONE, "eventually": eventually})
+    assert str(again.value) == str(caught.value)
+
+
+def test_linearizable_needs_a_model_and_a_history_which_may_be_empty_until_the_end():
+    with pytest.raises(TypeError, match="got a class"):
+        linearizable(Register)
+    with pytest.raises(RuntimeError, match="keep a history"):
+        linearizable(Register())(EMPTY)
+    assert find_violation(linearizable(Register()), Snapshot(history=[])) is None
