@@ -144,6 +144,8 @@ def check_contraction_claim(instance: Instance) -> Finding:
             if not all(instance.admissible(i, moved[i]) for i in instance.agents):
                 continue
             before = claim.norm({i: moved[i] - profile[i] for i in profile})
+            if not before:
+                continue  # an entry that depends on no message has no steepest direction
             moved_replies = instance.replies(moved)
             after = claim.norm({i: moved_replies[i] - replies[i] for i in profile})
             worst.see(after / before, f"a distance of {before:.3g} becomes {after:.3g}, along {description}")
