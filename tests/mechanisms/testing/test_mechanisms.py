@@ -17,6 +17,7 @@ from vicinal.mechanisms.testing.instance import Instance
 
 ONE_WAY = samples.one_way_ring(4)
 TREE = samples.binary_tree(5)
+PATH = samples.binary_tree(3)
 
 
 def instance(build, hears, goods=1, seed=0):
@@ -79,12 +80,13 @@ BROKEN = {
 
 @pytest.mark.parametrize("contract", BROKEN, ids=lambda contract: contract.__name__)
 def test_each_mutant_fails_only_its_own_check(contract):
-    assert set(check(contract).broken) == BROKEN[contract]
+    needs_strangers = contract in (mutants.ReadsNonNeighbour, mutants.SharesState)
+    assert set(check(contract, TREE if needs_strangers else PATH).broken) == BROKEN[contract]
 
 
 def test_reading_hidden_state_is_distinguished_from_nondeterminism():
-    assert check(mutants.SharesState)["deterministic"].number == 0
-    assert check(mutants.RandomResponse).unchecked == ("distributed", "contraction")
+    assert check(mutants.SharesState, PATH)["deterministic"].number == 0
+    assert check(mutants.RandomResponse, PATH).unchecked == ("distributed", "contraction")
 
 
 def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages():
@@ -172,7 +174,7 @@ def test_too_small_a_price_scale_does_not_contract():
 
 
 def test_a_bound_of_one_is_no_claim_of_contraction():
-    assert check(PrivateGoods, contraction=Contraction(1.0)).broken == ("contraction",)
+    assert check(PrivateGoods, PATH, contraction=Contraction(1.0)).broken == ("contraction",)
 
 
 def test_weights_of_the_norm_are_used():
@@ -223,18 +225,18 @@ def test_e3_missing_share_is_caught_with_and_without_the_nash_message():
 
 
 def test_flipped_signs_of_the_tax_are_caught():
-    assert set(check(mutants.RewardsWrongProxies).broken) == {
+    assert set(check(mutants.RewardsWrongProxies, PATH).broken) == {
         "concave",
         "best response is best",
         "no profitable deviation",
     }
-    broken = check(mutants.PaysForDemand).broken
+    broken = check(mutants.PaysForDemand, PATH).broken
     assert {"best response is best", "no profitable deviation"} <= set(broken)
     assert "concave" not in broken
 
 
 def test_a_price_that_contains_the_own_message_is_caught():
-    broken = set(check(mutants.PaysAnOwnPrice).broken)
+    broken = set(check(mutants.PaysAnOwnPrice, PATH).broken)
     assert {"own price", "best response is best", "no profitable deviation"} <= broken
 
 
@@ -245,7 +247,7 @@ def test_a_price_taking_market_is_not_strategy_proof():
 
 
 def test_discount_for_one_agent_breaks_efficiency_and_budget_balance():
-    assert check(mutants.DiscountsFirstAgent).broken == ("efficient", "budget balance")
+    assert check(mutants.DiscountsFirstAgent, PATH).broken == ("efficient", "budget balance")
 
 
 # Tests of check_mechanism itself -------------------------------------------------------------------------
@@ -264,12 +266,12 @@ def test_the_report_is_an_assertion_with_the_whole_table():
 
 
 def test_the_report_is_a_function_of_its_arguments():
-    reports = [str(check(mutants.PriceTaking, seed=seed)) for seed in (0, 0, 1)]
+    reports = [str(check(mutants.PriceTaking, PATH, seed=seed)) for seed in (0, 0, 1)]
     assert reports[0] == reports[1] != reports[2]
 
 
 def test_unclaimed_property_is_not_checked():
-    report = check(mutants.Fee, without=["budget balance"])
+    report = check(mutants.Fee, PATH, without=["budget balance"])
     report.raise_if_broken()
     assert set(report.unchecked) == {"budget balance", "contraction"}
     with pytest.raises(ValueError, match="kindness"):
@@ -280,7 +282,7 @@ def test_unclaimed_property_is_not_checked():
 
 @pytest.mark.parametrize("name", ["refuses other bodies", "rejects invalid messages"])
 def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
-    finding = check(mutants.AcceptsAnything, without=[name])[name]
+    finding = check(mutants.AcceptsAnything, PATH, without=[name])[name]
     assert (finding.law, finding.number) == ("refuses other bodies", None)
     assert "rejects invalid messages" in str(finding)
 
@@ -336,7 +338,7 @@ def test_incomplete_contract_error_names_what_is_missing():
     class Lacks(mutants.Mutant):
         residual = spread = None
 
-    report = check(Lacks)
+    report = check(Lacks, PATH)
     assert report.broken == ("residual", "spread")
     assert "no method residual" in report["residual"].reason
 

@@ -40,7 +40,7 @@ class NonQuadraticUtility:
     def demand(self, price, ridge=0.0):
         slope, bend, target = self.low + ridge, self.high - self.low, self.s - price
         left, right = (target - bend) / slope, (target + bend) / slope
-        for _ in range(200):
+        for _ in range(64):
             x = 0.5 * (left + right)
             off = slope * x + bend * np.tanh(x) - target
             left, right = np.where(off <= 0, x, left), np.where(off >= 0, x, right)
