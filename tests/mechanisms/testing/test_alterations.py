@@ -52,3 +52,34 @@ def test_unknown_field_and_failing_run_are_refused(tmp_path):
     tampering.accounts(directory, lambda accounts: accounts["a1"]["result"].update(satisfied=False))
     with pytest.raises(ValueError, match="the unaltered run fails"):
         undetected_alterations(directory)
+
+
+def test_each_kind_of_value_is_shifted_and_zeroed_on_its_own_scale(tmp_path):
+    extra = {
+        "count": [3, 5, 7, 0],
+        "debt": [-400.0, 9000, 0.5],
+        "noise": 1e-9,
+        "pair": [True, "x"],
+        "small": 50.0,
+        "unset": None,
+    }
+    directory = record("clarke", tmp_path)
+    tampering.accounts(directory, lambda every: every["a1"]["result"].update(extra, both=1))
+    tampering.accounts(directory, lambda every: every["a2"]["result"].update(both=0))
+    found = undetected_alterations(directory, fields=["both", *extra])
+    assert [(*one.keys, *one.values.values()) for one in found] == [
+        ("both", 2, 1),
+        ("both", 1),
+        ("both", 0),
+        ("count", 0, 4),
+        ("count", 0, 0),
+        ("count", 3, 1),
+        ("debt", 0, -396.0),
+        ("debt", 0, 0.0),
+        ("debt", 2, 4.5),  # zeroing it would be a smaller change than the shift
+        ("noise", 4 + 1e-9),  # on the scale of the largest field
+        ("pair", 0, False),
+        ("pair", 1, "x0"),
+        ("small", 50.5),
+        ("small", 0.0),
+    ]
