@@ -5,12 +5,13 @@ agent has excess permissions.
 from __future__ import annotations
 
 import dataclasses
+import re
 
 import pytest
 
 from vicinal.broker import access, topics
 from vicinal.broker.embedded import EmbeddedBroker
-from vicinal.broker.transport import Address
+from vicinal.broker.transport import Address, BrokerError
 from vicinal.runner._check import permission_probe
 from vicinal.runner._launch.start_message import build_start_message
 from vicinal.runner.errors import UserError
@@ -118,3 +119,32 @@ async def test_unresponsive_broker_is_a_usage_error(ring):
         await permission_probe.probe_running_broker(
             ring, Address("127.0.0.1", 9), told(ring, grants, ["a00"])
         )
+
+
+async def test_the_probe_counts_its_attempts(ring):
+    line = await probe_broker(ring, {i: user for i, user in users(ring).items() if i in ("a00", "a01")})
+    # Each forges the other's 4 topics. Besides 8 wildcards, only the other's telemetry is forbidden to read.
+    assert re.findall(r"\d+", line.reason) == ["2", "18", "8"]
+
+
+async def test_one_user_can_fail_the_probe_but_not_pass_it(ring):
+    def read_all(grant):
+        return dataclasses.replace(grant, subscribe=(*grant.subscribe, topics.everything_of(RUN)))
+
+    alone = {"a00": users(ring)["a00"]}
+    assert [(await probe_broker(ring, alone, leak)).verdict for leak in (None, read_all)] == [
+        "not checked",
+        "fail",
+    ]
+
+
+async def test_the_probe_does_not_pass_if_its_witness_hears_nothing(ring, monkeypatch):
+    open_connection = permission_probe._open_connection
+
+    async def open_and_lose_the_witness(stack, target, grant, user):
+        connection = await open_connection(stack, target, grant, user)
+        return connection if user else dataclasses.replace(connection, received=[], lost="witness lost")
+
+    monkeypatch.setattr(permission_probe, "_open_connection", open_and_lose_the_witness)
+    with pytest.raises(BrokerError, match="witness lost"):
+        await probe_broker(ring, {"a00": users(ring)["a00"]})
