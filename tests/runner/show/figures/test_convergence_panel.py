@@ -25,7 +25,7 @@ from tests.runner.show.built_runs import (
 )
 from vicinal.runner._judge.components import Component
 from vicinal.runner._record.costs import Costs, write_costs
-from vicinal.runner._show.figures.convergence import trace_error_line
+from vicinal.runner._show.figures.convergence import error_axis_label, trace_error_line
 
 PANELS = {
     "one": lambda runs: draw("convergence", runs[0]),
@@ -171,11 +171,13 @@ def test_estimates_that_stay_infinite_leave_only_the_error_of_the_results(record
     assert list(zip(line.x, line.y, strict=True)) == points
 
 
-def test_the_error_of_quantities_without_targets_or_without_values():
+def test_the_error_of_quantities_that_are_derived_or_lack_targets_or_values():
     for run, errors in [
         (build_run([quantity(log=True)], loaded=load("function")), [9, 6, 4]),
         (build_run([quantity(log=True, targets=TARGETS)]), [9, 6, 4]),
         (build_run([quantity(together=True)], components=[]), [9, 8, 7]),
+        (build_run([replace(X, scale=8.0)]), list(ERRORS)),
+        (build_run([replace(X, name="y", read=lambda record, *_: record.series("x"))]), list(ERRORS)),
         (build_run([quantity("y", log=True)]), []),
         (build_run([quantity(read=lambda record, game, component: None)]), []),
     ]:
@@ -207,6 +209,13 @@ def test_sent_messages_are_drawn_only_if_every_run_has_counted_them(tmp_path):
         axes = draw("messages", counted, other)
         assert_allclose(read_curves(axes), [[per_round * np.add(ROUNDS, 1), ERRORS]] * 2)
         assert word in axes.get_xlabel()
+    assert find_notes(draw("messages", counted), "bytes") == [((30, 0.25), [33, 110])]
+
+
+def test_a_run_without_quantities_has_a_label_for_its_empty_curve():
+    run = build_run([])
+    assert error_axis_label(run)
+    assert not trace_error_line(run).y.size
 
 
 def test_an_unfinished_run_does_not_take_the_tolerance_from_its_band():

@@ -50,6 +50,8 @@ def test_each_agent_is_a_node_with_its_name_value_colour_and_links():
     assert [text.get_color() for text in axes.texts if "." in text.get_text()] == ["white", "black"]
     assert (bar.get_ylim(), bar.get_ylabel()) == ((-6, -1.25), "x (kW)")
     assert all(axes.viewLim.fully_contains(*point) for point in agent_at)
+    assert np.ptp(nodes.get_offsets()[:, 0]) > 0.7 * axes.viewLim.width
+    assert np.mean(axes.get_xlim()) == pytest.approx(axes.dataLim.intervalx.mean())
     assert not axes.axison
     assert "run" not in read_texts(axes.texts)
 
@@ -97,6 +99,16 @@ def test_a_large_graph_names_only_its_extremes(monkeypatch, limit, count):
     assert len(axes.texts) == count
     extremes = find_notes(axes, "largest: b") + find_notes(axes, "smallest: c")
     assert extremes == ([(b, [7]), (c, [-9])] if limit == 2 else [])
+
+
+def test_crowded_nodes_shrink_so_as_not_to_overlap_and_lose_their_labels(monkeypatch):
+    monkeypatch.setattr(graph, "spots_of", lambda links, agents: np.array([[0, 0], [0.03, 0], [1.0, 0.5]]))
+    axes = draw("graph", with_values(2.0, 7.0, -9.0))
+    axes.apply_aspect()
+    nodes = axes.collections[1]
+    a, b, _ = axes.transData.transform(nodes.get_offsets()) * 72 / axes.figure.dpi
+    assert 0.5 < np.sqrt(nodes.get_sizes()[0]) / np.linalg.norm(a - b) < 1
+    assert len(axes.texts) == 2
 
 
 @pytest.mark.parametrize(("values", "stated"), [([2.5] * 3, 2.5), ([], 0)])

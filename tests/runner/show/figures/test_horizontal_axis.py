@@ -20,6 +20,7 @@ from tests.runner.show.built_runs import (
 )
 from vicinal.runner._record.costs import Costs, write_costs
 from vicinal.runner._show.figures import horizontal_axis
+from vicinal.runner._show.figures.convergence import trace_error_line
 from vicinal.runner._show.figures.figure import build_figure
 from vicinal.runner._show.figures.horizontal_axis import explain_missing_axis, parse_axes, place_on_axis
 from vicinal.runner.errors import UserError
@@ -64,6 +65,16 @@ def test_a_short_unfinished_run_claims_neither_a_setup_nor_a_stop():
     assert not find_notes(axes, "stop") + find_notes(axes, "setup")
 
 
+def test_closing_rounds_are_not_counted_as_setup():
+    run = build_run()
+    run.result.family._count_closing_rounds = lambda numbers: 2
+    assert run.first_round_after_setup == 11 - 7 - 2
+
+
+def test_a_setup_of_one_round_is_marked():
+    assert find_notes(draw("x", build_run(play_rounds=10)), "setup ends") == [((1, 1), [1])]
+
+
 def test_an_asynchronous_run_has_ticks_and_stops_in_a_round_of_its_stopping_rule():
     axes = draw("x", build_run(synchrony="free", stopped_in_round=3))
     assert axes.get_xlabel() == "tick"
@@ -99,12 +110,13 @@ def test_setup_ends_with_the_first_plotted_value_or_earlier_if_the_result_says_s
     [("virtual", ["run", "run"]), ("processes", ["run (virtual time)", "run (real time)"])],
 )
 def test_the_samples_of_async_agents_are_labelled_in_seconds_of_a_named_clock(mode, legend):
-    axes = draw("x", with_async_agents("virtual"), with_async_agents(mode, rounds=24))
+    drawn = build_figure([with_async_agents("virtual"), with_async_agents(mode, rounds=24)], ["x", "graph"])
+    axes = drawn.axes[0]
     assert axes.get_xlim() == (0, 23)
     assert_ticks_are_true(axes, 0.5)
     assert "seconds" in axes.get_xlabel()
     assert ("clock" in axes.get_xlabel()) == (mode == "processes")
-    assert read_texts(axes.get_legend().texts) == legend
+    assert read_texts(drawn.legends[0].texts) == legend
 
 
 def test_virtual_and_real_seconds_are_refused_only_on_a_common_axis():
@@ -119,6 +131,21 @@ def test_bands_of_async_agents_stand_at_their_seconds():
     assert read_curves(axes) == [[[0, 0.5, 1], [3, 1, 1]]]
     assert axes.get_xlabel() == "real seconds"
     assert_ticks_are_true(axes)
+
+
+def test_a_short_band_has_ticks_only_at_whole_rounds():
+    assert_ticks_are_true(draw("x", *in_band(build_run(at=[0, 1, 2]))))
+
+
+@pytest.mark.parametrize(("synchrony", "seconds"), [("rounds", [1, 3, 6]), ("free", [0, 1, 2, 3, 5, 6])])
+def test_only_common_rounds_wait_for_the_slowest_agent(synchrony, seconds):
+    run = build_run(mode="processes", synchrony=synchrony)
+    delayed = replace(run.record, time=run.record.time + (run.record.agent == 1))
+    assert trace_error_line(place_on_axis(replace(run, record=delayed), "seconds")).x.tolist() == seconds
+
+
+def test_a_run_without_a_record_has_an_empty_curve_in_seconds():
+    assert not trace_error_line(place_on_axis(build_run(recorded={}, mode="processes"), "seconds")).x.size
 
 
 def test_panels_of_bands_share_an_axis_that_covers_all_their_rounds():

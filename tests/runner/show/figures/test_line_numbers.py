@@ -135,6 +135,7 @@ def test_a_compared_run_is_its_median_agent_or_its_largest_error_or_link(axes, k
         ([[[500], [1], [0]]], nan, "linear"),  # a count that reaches 0
         ([[[500], [1.5], [0]]], nan, "log"),
         ([[[5], [1.5], [0]]], nan, "linear"),
+        ([[[nan]]], nan, "linear"),
         ([[[500, 1], [nan, 1]]], 1, "symlog"),
         ([[[500, 1], [1, 1]]], [nan, 1], "symlog"),
         ([[[500], [1]], [[-1], [1]]], nan, "symlog"),
@@ -178,6 +179,12 @@ def test_a_band_fills_the_range_of_its_curves_and_a_group_without_any_keeps_its_
     assert read_corners(*axes.collections) == {(0, 90), (1, 0.5), (1, 7)}
     assert read_numbers(axes.get_title("right")) == [1, 4]
     assert read_numbers(bands.describe_group("", ["passed"] * 4, without_curve=1)) == [1]
+
+
+@pytest.mark.parametrize(("curve", "scale"), [([8, 0], "linear"), ([1, 0.5], "log")])
+def test_the_axis_of_other_bands_ends_just_below_their_values(axes, curve, scale):
+    bands.draw_bands(axes, [[build_line(curve)]], scale)
+    assert 0 < min(curve) - axes.get_ylim()[0] < 0.2 * np.ptp(curve)
 
 
 def test_a_long_band_is_thinned_but_keeps_both_ends():

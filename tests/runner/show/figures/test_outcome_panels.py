@@ -7,7 +7,7 @@ import pytest
 from matplotlib.figure import Figure
 from numpy.testing import assert_allclose
 
-from tests.runner.show.built_runs import build_run, declare_outcome, draw, read_texts
+from tests.runner.show.built_runs import build_run, declare_outcome, draw, read_levels, read_texts
 from vicinal.interface._chart import PeriodChart
 from vicinal.runner._show.figures.outcome_panels import list_outcome_panels
 
@@ -34,6 +34,7 @@ def read_bars(axes):
     names = dict(zip(axes.get_xticks(), read_texts(axes.get_xticklabels()), strict=True))
     bars = [path.vertices[:4] for group in axes.collections for path in group.get_paths()]
     assert all(axes.viewLim.contains(*corner) for bar in bars for corner in bar)
+    assert read_levels(axes) == [0]
     return {names[round(bar[:, 0].mean())]: 2 * bar[:, 1].mean() for bar in bars}
 
 
@@ -79,6 +80,7 @@ def test_a_lottery_of_items_has_a_labelled_grid_on_a_scale_from_0_to_1():
     assert_allclose([frame.get_center() for frame in axes.patches], [[1, 0], [0, 2]])
     assert read_texts(axes.get_xticklabels() + axes.get_yticklabels()) == list("uvabc")
     assert read_texts(axes.texts) == ["25%", "75%"] * 3
+    assert [text.get_color() for text in axes.texts] == ["black", "white"] * 3  # a likely cell is dark
 
 
 def test_a_grid_of_amounts_has_a_colour_bar_over_their_range():
@@ -109,6 +111,17 @@ def test_a_crowded_lottery_labels_some_columns_and_has_a_colour_bar_instead_of_n
     draw_grid(axes, inches)
     assert 1 < len(axes.get_xticks()) < 20
     assert read_texts(axes.get_xticklabels()) == list(map(str, axes.get_xticks()))
+    assert axes.images[0].colorbar is not None
+
+
+def test_a_lottery_of_many_agents_is_taller_and_has_a_colour_bar_instead_of_numbers():
+    run = with_outcome(CHANCES)
+    [(_, usual_inches, _)] = list_outcome_panels([run], ())
+    run.result.numbers["chance"] = {str(k): [0.5, 0.5] for k in range(40)}
+    [(_, inches, draw_grid)] = list_outcome_panels([run], ())
+    axes = Figure().subplots()
+    draw_grid(axes, 1.0)
+    assert inches > usual_inches
     assert axes.images[0].colorbar is not None
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from tests.runner.records import build_record
 from tests.runner.show.built_runs import (
     TARGETS,
     VALUES,
@@ -21,6 +22,7 @@ from tests.runner.show.built_runs import (
     read_texts,
 )
 from vicinal.interface._chart import PeriodChart
+from vicinal.interface._generic.estimate_errors import ERROR_LABEL
 from vicinal.runner._show.figures import figure
 from vicinal.runner._show.figures.canvas import FigureStyle
 from vicinal.runner._show.figures.figure import build_figure, default_panel_names, require_drawable_panel
@@ -130,11 +132,14 @@ def test_a_panel_is_known_if_one_of_the_runs_has_it():
 
 def test_a_panel_that_does_not_suit_the_runs_is_refused():
     other_error = build_run([replace(X, distance="gap")], label="other")
+    function = build_run([replace(X, distance=ERROR_LABEL)])
     unrecorded = build_run([X, quantity("tax"), quantity("price")])
     for runs, name, options, cause in [
         ([build_run(), other_error], "convergence", {}, "run and other"),
         ([build_run(), other_error], "messages", {}, "run and other"),
         (in_band(build_run(), other_error), "convergence", {}, "gap"),
+        ([function, other_error, build_run()], "convergence", {}, "vicinal.averages"),
+        ([build_run(charts=CHARTS[:1])], "other", {}, "outcome, plan$"),
         ([without_target(x=1)], "convergence", {}, "no convergence data"),
         ([counting(3), other_error], TO_TOLERANCE, {}, f"other: no {TO_TOLERANCE}; expected a protocol"),
         ([with_goods(1), with_goods(2)], "x", {}, "differ"),
@@ -218,9 +223,25 @@ def test_agents_values_are_bars_if_some_run_computed_them_in_one_round(rounds, o
     assert len(read_curves(draw("x", *runs))) == (0 if has_bars else 2)
 
 
+def test_quantities_that_share_a_key_stay_curves_if_one_has_several_rounds():
+    once = np.where([[True], [False], [False]], VALUES, np.nan)
+    run = build_run(
+        [quantity(), quantity("y", key="x")], {"x": VALUES, "y": once}, **declare_outcome(("x", *SHARES[1:]))
+    )
+    assert [len(read_curves(axes)) for axes in build_figure([run], ["x"]).axes] == [3, 3]
+
+
+def test_a_run_that_recorded_a_single_agent_says_so():
+    run = replace(build_run(), record=build_record("a", [0], {"x": [[1.0]]}))
+    assert read_numbers(run.partial_recording_suffix) == [1, 3]
+
+
 def test_each_bar_of_rounds_has_its_runs_name_and_count():
-    axes = draw(TO_TOLERANCE, counting(7, label="fast"), counting(None, label="slow", stopped_unsatisfied=1))
-    assert read_texts(axes.get_yticklabels()) == ["fast", "slow"]
+    runs = [counting(7, label="quick run"), counting(None, label="slow", stopped_unsatisfied=1)]
+    curves, axes = build_figure(runs, ["x", TO_TOLERANCE]).axes
+    assert len(read_curves(curves)) == 2
+    assert axes.get_subplotspec().get_gridspec().get_height_ratios()[1] > 0
+    assert read_texts(axes.get_yticklabels()) == ["quick run", "slow"]
     assert find_notes(axes, "") == [((7, 0), [7]), (pytest.approx((0, 1)), [11])]
     assert "rounds" in axes.get_xlabel()
 
@@ -234,7 +255,7 @@ def test_the_headline_has_the_agents_the_length_and_the_final_error():
             [3, 6, 0],
             {"round", "setup"},
         ),
-        (build_run(numbers={"error": 1e-3}, play_rounds=5), [3, 11, 1e-3], {"round"}),
+        (build_run(numbers={"error": 1.0}, play_rounds=5), [3, 11, 1], {"round"}),
         (build_run(synchrony="free", play_rounds=2), [3, 2], {"tick", "setup"}),
         (build_run(play_rounds=2, **lottery), [3, 2], {"decision"}),
         (replace(build_run(), ended=False), [3, 10], {"round", "no result"}),

@@ -8,7 +8,8 @@ import pytest
 from matplotlib.figure import Figure
 
 import vicinal
-from tests.runner.show.built_runs import build_result, read_curves
+from tests.runner.show.built_runs import ERRORS, ROUNDS, build_result, build_run, declare_outcome, read_curves
+from vicinal.runner._show.figures import python_api
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -53,6 +54,12 @@ def test_one_list_among_the_labelled_runs_gives_bands(runs: dict[str, Path], axe
     vicinal.plot({"one": str(runs["counted"]), "two": [runs["counted"]] * 2}, ax=axes, headline=headline)
     assert len(read_curves(axes)) == 2
     assert ("median" in axes.get_title("right")) == headline
+
+
+def test_given_axes_get_the_curves_rather_than_the_outcome(axes, monkeypatch):
+    run = build_run(**declare_outcome(("allocation", "amounts", (), [1.0, 2.0, 4.0])))
+    monkeypatch.setattr(python_api, "open_runs", lambda directories: [run])
+    assert read_curves(vicinal.plot("run", ax=axes)) == [[list(ROUNDS), list(ERRORS)]]
 
 
 def test_a_callers_own_title_is_kept(runs: dict[str, Path], axes):

@@ -11,8 +11,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.runner.records import build_record
 from vicinal.runner._record import parquet as record
-from vicinal.runner._show.page.frames import MAX_FRAMES, ConvergenceTarget, FrameBuffer
+from vicinal.runner._show.page.frames import MAX_FRAMES, MAX_SERIES, ConvergenceTarget, FrameBuffer
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -148,3 +149,81 @@ def test_a_long_vector_does_not_displace_other_series() -> None:
         add(frames, agent, [2], residual=0.5, tax=2.0)
     assert frames.names == [*(f"allocation.{k}" for k in range(10)), "tax", "residual"]
     assert (frames.values["allocation.9"][:2] == 1.0).all()
+
+
+def test_a_first_entry_does_not_displace_an_earlier_series() -> None:
+    frames = FrameBuffer(AGENTS)
+    names = [f"m{k:02}" for k in range(MAX_SERIES + 1)]
+    add(frames, "a", [0], **dict.fromkeys(names, 1.0))
+    assert frames.names == names[:-1]
+
+
+def test_browsers_reload_after_a_new_series_resolution_or_epoch() -> None:
+    frames = FrameBuffer(AGENTS)
+    for round_, epoch, name in [(MAX_FRAMES - 1, 0, "tax"), (MAX_FRAMES, 0, "tax"), (0, 1, "diameter")]:
+        generation = frames.generation
+        add(frames, "a", [round_], epoch, **{name: 1.0})
+        assert frames.generation > generation
+    assert frames.names == []
+
+
+def test_merged_frames_keep_the_latest_round_of_each_agent() -> None:
+    frames = FrameBuffer(AGENTS)
+    add(frames, "a", [2, 3, MAX_FRAMES - 1], tax=[1.0, 2.0, 3.0])
+    add(frames, "b", [MAX_FRAMES], tax=0.0)
+    assert frames.take_changed_range() == (MAX_FRAMES // 2, MAX_FRAMES // 2 + 1)
+    add(frames, "a", [3, 4], tax=9.0)
+    assert frames.values["tax"][1:3, 0].tolist() == [2.0, 9.0]
+
+
+def test_no_frame_is_lost_when_a_late_end_merges_them() -> None:
+    frames = FrameBuffer(AGENTS)
+    add(frames, "a", range(9), tax=range(9))
+    frames.append_final_values(MAX_FRAMES, {})
+    assert frames.values["tax"][: frames.used, 0].tolist() == [1, 3, 5, 7, 8]
+
+
+def test_rows_of_unknown_agents_and_of_earlier_epochs_are_not_loaded() -> None:
+    frames = FrameBuffer(AGENTS, ConvergenceTarget("tax", {"zz": [1.0]}))
+    frames.load(build_record(["zz"], [5], {"tax": [[1.0]]}))
+    add(frames, "a", [], tax=1.0)
+    frames.append_final_values(9, {"a": {"tax": 1.0}})
+    assert frames.used == 0
+    add(frames, "a", [0], epoch=1, tax=1.0)
+    frames.load(build_record(["a"], [5], {"tax": [[1.0]]}))
+    assert frames.used == 1
+
+
+def test_only_recorded_agents_get_final_values_and_all_in_the_last_frame() -> None:
+    frames = FrameBuffer("abc")
+    add(frames, "a", [0], tax=1.0)
+    add(frames, "b", [5], tax=1.0)
+    frames.append_final_values(3, {agent: {"tax": 7.0} for agent in "zcba"})
+    np.testing.assert_array_equal(frames.values["tax"][5], [7.0, 7.0, np.nan])
+
+
+@pytest.mark.parametrize(("hides", "names"), [(True, ["x"]), (False, ["initial.x", "x"])])
+def test_initial_values_are_hidden_unless_the_name_is_the_users_own(hides: bool, names: list[str]) -> None:
+    frames = FrameBuffer(AGENTS, hides_initial=hides)
+    add(frames, "a", [0], **{"initial.x": 1.0, "x": 2.0})
+    assert frames.names == names
+
+
+def test_a_target_of_another_length_gives_no_error() -> None:
+    frames = FrameBuffer(AGENTS, ConvergenceTarget("x", {"a": [1.0, 2.0]}, waits=True))
+    frames.is_never_finite = True
+    add(frames, "a", [3], x=1.0)
+    assert (frames.names, frames.count_infinite_frames()) == (["x"], 0)
+
+
+def test_values_beyond_float32_become_gaps() -> None:
+    frames = FrameBuffer(AGENTS)
+    add(frames, "a", range(3), x=[1e39, -1e39, -(2.0**127)])
+    np.testing.assert_array_equal(frames.values["x"][:3, 0], [np.nan, np.nan, -(2.0**127)])
+
+
+def test_the_time_zero_of_async_agents_stays_that_of_the_first_row() -> None:
+    frames = FrameBuffer(AGENTS, tick=0.5)
+    add(frames, "a", [4], x=1.0)  # at 104 s
+    add(frames, "b", [8], x=1.0)
+    assert frames.began == 102.0

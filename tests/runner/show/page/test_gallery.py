@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import os
 import shutil
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.runner.show.page.followed_runs import read_event_data, write_failure
+from tests.runner.show.page.test_frames import add
 from tests.runner.show.page.test_server import ask, serving
-from vicinal.runner._show.page.gallery import RunGallery
+from vicinal.runner._record.directory import mark_run_ended, mark_run_live
+from vicinal.runner._show.page import event_stream, gallery, run_follower
+from vicinal.runner._show.page.frames import ConvergenceTarget, FrameBuffer
+from vicinal.runner._show.page.gallery import RunGallery, convergence_curve
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -64,3 +72,71 @@ async def test_runs_are_opened_by_their_names_and_nothing_else_is(folder: Path) 
         assert (status, b"format 99" in body) == (422, True)
         for name in ("no-run", "nothing", "..", "%2e%2e", "kept%2f..%2fcut"):
             assert (await ask(port, f"/runs/{name}/run"))[0] == 404, name
+
+
+def test_a_row_follows_its_run_from_start_to_end(folder: Path) -> None:
+    runs = RunGallery(folder)
+    run_dir = folder / "cut"
+
+    def read_state(modified: int) -> str:
+        os.utime(run_dir, (modified, modified))
+        return next(row["state"] for row in runs.summary_rows() if row["name"] == "cut")
+
+    mark_run_live(run_dir)
+    assert read_state(1) == "live"
+    mark_run_ended(run_dir)
+    assert read_state(1) == "cut"  # a runner that is killed does not touch its directory
+    write_failure(run_dir)
+    assert read_state(2) == "failed"
+
+
+def test_only_runs_of_async_agents_are_listed_without_rounds(recorded: Path, tmp_path: Path) -> None:
+    file = shutil.copytree(recorded, tmp_path / "run") / "result.json"
+    result = json.loads(file.read_text())
+    name, tick = {"mechanism": "async"}, {"async_tick_seconds": 0.5}
+    for changes, has_rounds in [(name | tick, False), (name, True), (tick, True)]:
+        file.write_text(json.dumps(result | changes))
+        assert ("rounds" in RunGallery(tmp_path).summary_rows()[0]) == has_rounds
+
+
+async def test_the_least_recently_used_run_is_closed_with_its_streams_and_tasks(folder, monkeypatch) -> None:
+    monkeypatch.setattr(gallery, "MAX_OPEN_RUNS", 2)
+    mark_run_live(folder / "cut")
+    runs = RunGallery(folder)
+    tasks = asyncio.all_tasks()
+    assert await runs.open_by_name("nothing") is None
+    failed = await runs.open_by_name("failed")
+    for close in (lambda: runs.open_by_name("kept"), runs.close):
+        assert await runs.open_by_name("failed") is failed
+        stream = (await runs.open_by_name("cut")).events()
+        await anext(stream)
+        assert await runs.open_by_name("failed") is failed
+        await close()
+        assert await anext(stream, "ended") == "ended"
+        assert asyncio.all_tasks() == tasks
+
+
+async def test_a_live_run_that_ends_with_a_damaged_result_is_shown_as_failed(folder, monkeypatch) -> None:
+    monkeypatch.setattr(run_follower, "POLL_SECONDS", 0)
+    monkeypatch.setattr(event_stream, "PUSH_EVERY", 1e6)
+    mark_run_live(folder / "cut")
+    runs = RunGallery(folder)
+    stream = (await runs.open_by_name("cut")).events()
+    await anext(stream)
+    (folder / "cut" / "result.json").write_text("{}")
+    status = read_event_data(await anext(stream))["run"]
+    await stream.aclose()
+    await runs.close()
+    assert not status["live"]
+    assert "result.json" in status["outcome"]["failed"]
+
+
+def test_a_runs_curve_is_its_largest_error_at_the_end_of_each_frame_or_else_its_residual() -> None:
+    frames = FrameBuffer("abc", ConvergenceTarget("x", {"a": [1.0], "b": [5.0]}, waits=True))
+    follower = SimpleNamespace(frames=frames)
+    assert convergence_curve(follower) == {"of": None, "rounds": [], "values": []}
+    add(frames, "c", [1], residual=-3.0)
+    assert convergence_curve(follower) == {"of": "residual", "rounds": [1], "values": [3]}
+    add(frames, "a", [0, 4, 1000], x=[9.0, 2.0, 1.5])  # a frame now has two rounds
+    add(frames, "b", [4, 6], x=[2.0, 3.0])  # until round 4, the error of b is infinite
+    assert convergence_curve(follower) == {"of": "error", "rounds": [5, 7, 1001], "values": [3, 2, 0.5]}
