@@ -146,3 +146,12 @@ def test_linearizable_needs_a_model_and_a_history_which_may_be_empty_until_the_e
     with pytest.raises(RuntimeError, match="keep a history"):
         linearizable(Register())(EMPTY)
     assert find_violation(linearizable(Register()), Snapshot(history=[])) is None
+
+
+def test_an_exception_is_reported_instead_of_the_broken_state_that_it_leaves():
+    async def agent(node):
+        node.state["half done"] = True
+        raise KeyError
+
+    with pytest.raises(Failure, match=r"^KeyError"):
+        Simulation(ALONE, agent, always=[lambda net: not net.states["a"]]).run()

@@ -75,6 +75,18 @@ def test_the_counts_add_up_the_runs(set_plans):
     )
 
 
+def test_the_fault_that_ends_a_run_is_counted(set_plans):
+    set_plans(plan({"event": [crash(1, "forever")]}))
+    assert explore(ALONE, pinger, steps=10 * RUN, always=[holds]).faults == {"permanent crash": 9}
+
+
+def test_an_unmet_situation_mentions_its_own_memory_and_no_seed(monkeypatch):
+    monkeypatch.setattr(SEARCH_DEFAULTS, "seed", 7)
+    with pytest.raises(Failure, match=r"own net\.memory") as caught:
+        explore(ALONE, pinger, steps=1, always=[holds], sometimes=[lambda net: False])
+    assert "seed=" not in str(caught.value)
+
+
 def test_a_pass_lists_what_its_options_and_its_agents_have_left_out():
     tried = explore(ALONE, reader, steps=500, always=[holds], without=["pause"], fifo=True, drift=0.1)
     *left_out, returned = tried.not_tried

@@ -106,6 +106,7 @@ def test_each_key_may_take_as_many_steps_as_the_limit():
     ops = [Operation("a", "write", (key, 1), k, k) for k, key in enumerate("xyyy")]
     check_linearizable(ops[:2], KeyValue(), limit=1)
     check_linearizable(ops, KeyValue(), limit=3)
+    assert list_shown([Operation("a", "read", (), 0, 1, "wrong")], Register(), limit=1)
     with pytest.raises(Undecided):
         check_linearizable(ops, KeyValue(), limit=1)
 

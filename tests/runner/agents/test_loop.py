@@ -209,6 +209,7 @@ def test_a_failed_run_unwinds_its_tasks_even_if_they_wait_while_they_clean_up():
 def test_finished_tasks_timers_and_reads_are_forgotten():
     async def agent(node):
         for _ in range(150):
+            asyncio.get_running_loop().call_later(0, int)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(3600):
                     await asyncio.create_task(asyncio.wait_for(node.receive(), 0.01))

@@ -162,12 +162,13 @@ def test_another_seed_keeps_a_rate_that_the_failure_needs_with_its_end(monkeypat
     assert shrink({**rates, "duplicate": 0.5}, is_bad) == rates
 
 
-def test_the_budget_ends_the_search_for_a_smaller_failure_that_does_not_exist():
+def test_the_budget_ends_the_search_for_a_smaller_failure_that_does_not_exist(monkeypatch):
+    monkeypatch.setattr(shrinking, "_RUN_COST", 5)  # less than the events of a run, as in a real search
     attempts = []
     cuts = [HOLD | {"kind": "cut", "at": at, "lasts": 0.001} for at in (2, 5)]
     shrunk = shrink({"event": cuts}, lambda heard: len(heard) == 6, on_run=lambda: attempts.append(1))
     assert shrunk == {"event": cuts}
-    assert 2 < len(attempts) < 30
+    assert 2 < len(attempts) < 60
 
 
 @pytest.mark.parametrize("max_events", [None, 100])

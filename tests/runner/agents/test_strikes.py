@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from tests.runner.agents.test_step_kinds import encode
 from vicinal.agents import Register, linearizable
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.links import INSTANT, LONGEST_DELAY
@@ -139,6 +140,13 @@ def test_a_rule_that_spreads_hits_neighbours_that_are_not_spared(action, spread,
     world = strike(rule(action, spread=spread), graph=STAR, sends=sends, spare=spare)
     groups = [event.groups[0] if action == "isolate" else event.agents for event in world.events]
     assert {"".join(sorted(group)) for group in groups} == set(victims.split())
+
+
+def test_a_strike_does_not_reach_back_to_a_message_that_no_step_has_sent():
+    world = create_world(rule("isolate", mute=True), strikes=1)
+    world.clock.call_first_at(1, world.transmit_between_steps, "a", "b", encode("repeated"))
+    world.run_plan(math.inf)
+    assert world.events[0].at > 1
 
 
 def test_a_cut_hits_the_outgoing_links_the_incoming_links_or_a_selection():

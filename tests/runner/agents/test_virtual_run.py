@@ -146,3 +146,8 @@ def test_samples_leave_the_bounded_buffers_of_the_agents_during_the_run(run, mon
 def test_the_warning_of_a_flood_reaches_the_user(run, monkeypatch):
     monkeypatch.setattr("vicinal.node._async.port.MAX_INBOX_MESSAGES", 0)
     assert any("a floods agent b" in notice for notice in run().notices)
+
+
+def test_the_fault_that_ends_the_run_is_logged(run, tmp_path):
+    assert run(events=[{"kind": "leave", "at": 1, "agents": ["b", "c", "d"]}]).seconds == 1
+    assert [event["kind"] for event in read_events(tmp_path)] == ["leave"]
