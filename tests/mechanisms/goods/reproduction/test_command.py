@@ -66,6 +66,7 @@ def test_all_figures_are_small_enough_for_a_web_page(tmp_path):
     assert sorted(tmp_path.iterdir()) == sorted(drawn)
 
 
+@pytest.mark.extended("renders a figure whose selection the core checks without rendering")
 def test_a_figure_without_curves_is_not_drawn(tmp_path):
     case = GoodsCase("public-goods", "tree", "cournot", 0)
     drawn = figures.plot_all_figures({case: samples.curve(case, 150)}, 0, tmp_path)

@@ -55,7 +55,7 @@ DRAWN = {
 }
 
 
-@pytest.mark.further_cases(core=["exact"])
+@pytest.mark.extended("renders panels whose contents the core checks without rendering")
 @pytest.mark.parametrize(("kind", "what"), DRAWN.items(), ids=DRAWN)
 def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind: str, what: list[str]):
     path = tmp_path / "all.svg"
