@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import hashlib
 import json
 import re
 from dataclasses import dataclass, replace
@@ -11,6 +13,8 @@ import pytest
 
 from tests.broker.conftest import RUN, WAIT
 from vicinal.broker import access, topics
+from vicinal.broker.transport import BrokerError
+from vicinal.broker.workload import Workload
 
 
 @dataclass(frozen=True)
@@ -99,6 +103,45 @@ def test_empty_permissions_do_not_grant_everything():
     text = access.nats_config([nobody], "127.0.0.1", 1883, "/tmp/js")
     user = json.loads(next(line for line in text.splitlines() if "nobody" in line))
     assert user["permissions"] == {"publish": {"deny": [">"]}, "subscribe": {"deny": [">"]}}
+
+
+def test_with_one_way_edges_direct_messages_follow_the_broadcasts():
+    grant = access.agent_grant("r", "b", hears=["a"], heard_by=["c"], one_way=True)
+    assert [topic for topic in grant.publish + grant.subscribe if "/to/" in topic] == ["r/b/to/c", "r/a/to/b"]
+
+
+def test_a_group_speaks_as_one_node_but_is_recorded_by_member():
+    grant = access.party_grant("r", "0", Place("h", ("k",), ("k",)), ["a", "b"])
+    assert set(grant.publish) == {"r/h/say", "r/h/status", "r/h/to/k", "r/a/telemetry", "r/b/telemetry"}
+
+
+def test_nats_allows_the_subjects_that_a_filter_matches():
+    text = access.nats_users([access.Grant("reader", "secret", (), ("r/#", "s/+/say"))])
+    user = json.loads(next(line for line in text.splitlines() if "reader" in line))
+    assert user["permissions"]["subscribe"] == {"allow": ["r.>", "r", "s.*.say"]}
+
+
+@pytest.mark.parametrize(
+    ("step", "deadline", "keepalive"), [(None, 60, 30), (1, 60, 30), (90.2, 91, 181), (1e5, 100_000, 65_535)]
+)
+def test_limits_grow_with_large_messages_and_long_steps(step, deadline, keepalive):
+    workload = Workload(3, step)
+    limits = {"max_payload": 3 * 4 << 20, "max_pending": 3 * 64 << 20, "write_deadline": f"{deadline}s"}
+    assert access.nats_limits(workload) == limits
+    assert workload.keepalive(30) == keepalive
+
+
+def test_a_mosquitto_password_file_verifies_the_password():
+    line = access.mosquitto_passwords([access.Grant("ann", "secret", (), ())])
+    user, version, rounds, salt, digest = line.split("$")
+    expected = hashlib.pbkdf2_hmac("sha512", b"secret", base64.b64decode(salt), int(rounds))
+    assert (user, version, base64.b64decode(digest)) == ("ann:", "7", expected)
+
+
+@pytest.mark.parametrize("path", ["a\nb", "a\rb"])
+def test_mosquitto_takes_no_path_with_a_line_break(path):
+    with pytest.raises(BrokerError):
+        access.require_mosquitto_values("a b", path)
 
 
 async def native_port(broker) -> int:

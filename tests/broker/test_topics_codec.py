@@ -282,3 +282,11 @@ def test_shallow_nesting_passes_and_sender_refuses_deep_nesting():
 def test_sender_refuses_keys_that_receivers_reject():
     with pytest.raises(TypeError, match="a dict with the key 1; expected str or bytes"):
         codec.encode(codec.Prefix("run", "a", 0), 0, 0, "kind", ({"fine": 1.0}, {1: 2.0}))
+
+
+@pytest.mark.parametrize(
+    "text", ["r", "r/a/to", "r/a/to/b/c", "r/a/say/b", "r/a/shout", "r/+/say", "r/a/to/"]
+)
+def test_an_almost_valid_topic_is_refused(text):
+    with pytest.raises(topics.BadTopic):
+        topics.Topic.parse(text)

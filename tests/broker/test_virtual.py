@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from vicinal.broker.transport import Will
@@ -98,3 +100,44 @@ def test_time_limits_are_errors_and_ranges_are_checked():
         network.run(lambda: False, 1.0)
     with pytest.raises(ValueError, match="low <= high"):
         uniform_delay(2.0, 1.0)
+
+
+@pytest.mark.parametrize("retained", [False, True])
+@pytest.mark.parametrize(
+    ("pattern", "matches"),
+    [("r/#", ["r", "r/a", "r/a/say"]), ("r/+", ["r/a"]), ("+/a/+", ["r/a/say", "s/a/say"])],
+)
+def test_filters_match_as_in_mqtt(pattern, matches, retained):
+    network = VirtualNetwork(0)
+    client, heard = listening(network, "reader", *([] if retained else [pattern, pattern]))
+    listening(network, "leaver", pattern)[0].abort()
+    for topic in ("r", "r/a", "r/a/say", "s/a/say"):
+        client.publish(topic, b"x", retain=True)
+    if retained:
+        client.subscribe([pattern])
+    drain(network)
+    assert sorted(topic for topic, _ in heard) == matches
+    assert network.delivered == len(matches)
+
+
+def test_forgotten_messages_and_closed_clients_cause_no_traffic():
+    receivers = []
+    network = VirtualNetwork(0, lambda rng, src, dst, topic, now: receivers.append(dst) or ())
+    listening(network, "closed", "t", "#")[0].close()
+    listening(network, "open", "t")[0].publish("t", b"x", retain=True)
+    network.forget()
+    listening(network, "late", "t")
+    assert receivers == ["open"]
+
+
+def test_a_delay_begins_after_the_wait_for_the_link_and_may_end_at_the_time_limit():
+    network = VirtualNetwork(0, uniform_delay(2.0, 2.0))
+    network.measure_wait = lambda src, dst, topic, payload, arrives: len(payload)
+    client, heard = listening(network, "c", "t")
+    client.publish("t", b"abc")
+    network.run(lambda: bool(heard), 5.0)
+    assert network.now == 5.0
+
+
+def test_delays_are_uniform_in_their_range():
+    assert uniform_delay(2.0, 3.0)(random.Random(1), "a", "b", "t", 0.0) == (random.Random(1).uniform(2, 3),)

@@ -1,5 +1,7 @@
 """Compare encoded arrays with their specified bytes, and try each limit of the codec from both sides."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import msgpack
 import numpy as np
 import pytest
@@ -41,6 +43,7 @@ def test_arrays_have_the_specified_bytes(value, code, digits):
         pytest.param(2, "75 01 0100 010000", id="a short typed header"),
         pytest.param(3, "75 01 0100 01000000 01", id="a scalar with a dimension"),
         pytest.param(1, "01 000000", id="a short header"),
+        pytest.param(1, "", id="no header"),
         pytest.param(1, "00 000000000000f03f 00", id="a byte too many"),
         pytest.param(1, "05" + 5 * "00000000", id="five dimensions"),
         pytest.param(4, "00 000000000000f03f", id="an unknown code"),
@@ -100,3 +103,64 @@ def test_decoding_without_checks_gives_every_message_of_a_payload():
 )
 def test_the_largest_magnitude_is_found_in_any_value(value):
     assert codec.largest_magnitude(value) == 128
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        pytest.param(("r", "a", 0, 0, 0, True, "kind", 1, None), id="a bool as the round"),
+        pytest.param(("r", "a", 0, 0.0, 0, 0, "kind", 1, None), id="a float as a counter"),
+        pytest.param(("r", "a", 0, 0, 0, 0, "kind", (1.0, float("nan")), None), id="NaN in a tuple"),
+    ],
+)
+def test_an_almost_valid_message_is_malformed(values):
+    with pytest.raises(codec.Malformed):
+        codec.decode(codec.pack(values))
+
+
+def test_a_retransmission_has_a_bool_and_only_messages():
+    message = codec.encode(codec.Prefix("r", "a", 0), 0, 0, "kind", 1)
+    assert codec.decode_all(codec.pack((False, message)))[0][0].again
+    for values in [(1, message), (True, message, 1)]:
+        with pytest.raises(codec.Malformed):
+            codec.decode_all(codec.pack(values))
+
+
+@pytest.mark.parametrize(("body", "depth"), [({}, 1), ({b"key": 1}, 2)])
+def test_a_dict_may_be_nested_up_to_the_limit(body, depth):
+    for _ in range(codec.NEST_LIMIT - depth):
+        body = (body,)
+    assert codec.unpack(codec.encode_body(body, TYPED)) == body
+    with pytest.raises(ValueError, match=str(codec.NEST_LIMIT)):
+        codec.encode_body((body,), TYPED)
+
+
+def test_header_and_bodies_add_up_to_the_message():
+    prefix = codec.Prefix("r", "a", 0)
+    assert codec.measure_empty_message(prefix, 1, 300, "k") == len(codec.encode(prefix, 1, 300, "k", None))
+    assert codec.measure_bodies(codec.decode(codec.encode(prefix, 1, 300, "k", None, "abc"))) == 4
+
+
+@pytest.mark.parametrize(("mib", "advice"), [(2, "setting = 3 "), (3, "at most 3")])
+def test_a_higher_size_limit_is_advised_only_if_there_is_one(monkeypatch, mib, advice):
+    monkeypatch.setattr(codec, "MAX_MESSAGE_MIB", 3)
+    prefix = codec.Prefix("r", "a", 0, wire=codec.WireFormat(size_setting="setting"))
+    with pytest.raises(ValueError, match=advice):
+        codec.encode(prefix, 0, 0, "kind", bytes(mib << 20))
+
+
+def test_a_large_array_of_complex_numbers_has_no_size():
+    with pytest.raises(TypeError):
+        measure_body(np.ones(LARGE_ARRAY_BYTES, complex), TYPED)
+
+
+@pytest.mark.skipif(np.lib.NumpyVersion(np.__version__) < "2.0.0", reason="NumPy 1 has no such arrays")
+def test_an_array_with_a_dimension_too_many_is_refused_by_its_sender():
+    with pytest.raises(TypeError):
+        measure_body(np.ones((LARGE_ARRAY_BYTES, *[1] * 32), "u1"), TYPED)
+
+
+@pytest.mark.parametrize("typed", [False, True])
+def test_any_thread_can_encode(typed):
+    with ThreadPoolExecutor(1) as thread:
+        assert thread.submit(codec.pack, 5, typed_arrays=typed).result() == b"\x05"

@@ -71,6 +71,7 @@ def test_bytes_that_are_no_packet_are_refused(stream):
 
 def test_the_topic_of_a_publish_is_found_whatever_its_length():
     assert read_publish_topic(packet(0x30, text("r/a/say") + b"x")) == "r/a/say"
+    assert read_publish_topic(packet(0x30, text("r/a/say") + bytes(200))) == "r/a/say"
     assert read_publish_topic(packet(0x31, text("r/a/say") + bytes(70_000))) == "r/a/say"
     with pytest.raises(MalformedPacketStream):
         read_publish_topic(packet(0x30, b"\x00\x09short"))
@@ -84,6 +85,29 @@ def test_client_is_identified_by_its_connect_packet(will, user):
     body += (text("r/a/status") + text(b"down")) if will else b""
     body += (text(user) + text("secret")) if user else b""
     assert read_client_identity(packet(0x10, body)) == ClientIdentity("agent-a-1", user)
+
+
+@pytest.mark.parametrize("size", [0, 1, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152])
+def test_a_packet_is_returned_with_its_last_byte_wherever_its_header_is_split(size):
+    first = packet(0x30, bytes(size))
+    ping = packet(0xC0, b"")
+    splitter = PacketSplitter(limit=size)
+    for cut in range(min(6, len(first))):
+        assert splitter.feed(ping + first[:cut]) == [ping]
+        assert splitter.feed(first[cut:]) == [first]
+        assert splitter.feed(ping) == [ping]
+
+
+def test_a_length_has_at_most_four_bytes_however_small_it_is():
+    with pytest.raises(MalformedPacketStream):
+        PacketSplitter().feed(b"\x30\x80\x80\x80\x80\x00")
+
+
+def test_a_connect_packet_that_ends_before_its_client_id_does_is_refused():
+    body = text("MQTT") + bytes([4, 2, 0, 30]) + text("a")
+    for size in range(len(body)):
+        with pytest.raises(MalformedPacketStream):
+            read_client_identity(packet(0x10, body[:size]))
 
 
 def test_link_faults_occur_at_their_configured_rates():
