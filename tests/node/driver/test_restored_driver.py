@@ -1,0 +1,131 @@
+"""Test what a driver knows and does after it has been restored from its store."""
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from tests.node.driver.scripted import ASYNCHRONOUS, CONFIG, ScriptedAgent
+from vicinal.broker import codec
+from vicinal.node._driver.store import DiskStore, MemoryStore, StoredState
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.errors import ComponentTooSmall
+
+
+@pytest.fixture
+def store():
+    return MemoryStore()
+
+
+@pytest.mark.parametrize(("snapshot_every", "replayed"), [(99, 5), (3, 2), (5, 0)])
+def test_a_restored_agent_has_its_round_epoch_neighbours_and_measurements(store, snapshot_every, replayed):
+    agent = ScriptedAgent(store=store, snapshot_every=snapshot_every).start()
+    agent.status_from("a", "quit")
+    agent.play(5)
+    restored = ScriptedAgent(store=store).start("c", epoch=1)
+    assert (restored.driver.epoch, restored.driver.protocol_instance.replayed) == (1, replayed)
+    assert restored.take_messages() == [("c", 4), ("c", 5)]
+    rows = [(batch.epoch, k) for batch in restored.take_batches() for k in batch.values[:, 0]]
+    assert rows == [(0, 0), *((1, k) for k in range(6))]
+
+
+def test_an_agent_that_had_finished_needs_no_neighbour_to_finish_again(store):
+    ScriptedAgent(rounds=2, store=store).start().play(2)
+    driver = ScriptedAgent(rounds=2, store=store).start("").driver
+    assert (driver.state, driver.result) == ("lingering", {"rounds": 2})
+
+
+def test_an_agent_that_was_stranded_ends_again(store):
+    def protocol(config, resume):
+        yield Say(kind="count")
+        raise ComponentTooSmall("alone")
+
+    ScriptedAgent(protocol=protocol, store=store).start().play(1)
+    assert ScriptedAgent(protocol=protocol, store=store).start("").driver.state == "lingering"
+
+
+def test_a_departure_before_a_restored_agent_has_rejoined_takes_a_new_epoch(store):
+    ScriptedAgent(store=store).start().play(2)
+    restored = ScriptedAgent(store=store)
+    restored.status_from("a", "quit")
+    assert (restored.driver.epoch, restored.driver.round) == (1, 0)
+
+
+def test_a_state_is_void_if_a_later_incarnation_has_run_elsewhere(store):
+    ScriptedAgent(rounds=2, store=store).start().play(2)
+    restored = ScriptedAgent(rounds=2, store=store)
+    restored.status_from("b", "down", incarnation=6)
+    assert restored.driver.lost_state
+    assert restored.driver.result is None
+    assert store.incarnation == 7
+    assert [batch.stream_id for batch in restored.start().take_batches()] == [(1, 7)]
+
+
+def test_a_snapshot_that_cannot_be_decoded_counts_as_lost(store):
+    store.begin(0)
+    store.reset(StoredState(0, 3, snapshot=b"\xc1"))
+    driver = ScriptedAgent(store=store).start().driver
+    assert (driver.epoch, driver.round) == (1, 0)
+
+
+def test_a_users_protocol_resumes_from_a_state_without_costs(store):
+    config = replace(CONFIG, _is_user_protocol=True)
+    ScriptedAgent(config, store=store).start().play(1)
+    log = ScriptedAgent(config, store=store).driver.protocol_instance.send_log
+    assert log.list_costs().tolist() == [[0, 2, 2], [1, 2, 2]]  # one byte for each of two neighbours
+
+
+def inner_protocol(snapshot):
+    while True:
+        yield Say(kind="count", snapshot=snapshot)
+
+
+def outer_protocol(config, resume):
+    yield from inner_protocol("lacks the outer variables")
+
+
+@pytest.mark.parametrize("protocol", [outer_protocol, lambda config, resume: inner_protocol(None)])
+def test_without_a_complete_snapshot_the_whole_log_is_kept(store, protocol):
+    ScriptedAgent(protocol=protocol, store=store, snapshot_every=1).start().play(3)
+    assert (store.saved.round, len(store.saved.log)) == (0, 3)
+
+
+def test_a_departure_reaches_an_asynchronous_protocol_once_even_across_a_crash(store):
+    agent = ScriptedAgent(ASYNCHRONOUS, say={"survives": True}, store=store).start()
+    agent.message_from("a", 0)
+    agent.message_from("c", 0)
+    agent.wait(0.25)
+    agent.message_from("a", 1)
+    agent.status_from("a", "quit")
+    agent.wait(0.25)
+    restored = ScriptedAgent(ASYNCHRONOUS, store=store, snapshot_every=1).start("c")
+    for each in (agent, restored):
+        each.wait(0.25)
+        steps = [(list(heard.said), heard.gone) for heard in each.heard]
+        assert steps == [(["a", "c"], ()), (["c"], ("a",)), (["c"], ())]
+        assert each.take_messages()[-1] == ("c", 3)
+    assert [codec.decode(payload).src for payload in store.saved.newest] == ["c"]
+
+
+@pytest.mark.parametrize(
+    ("saved", "now", "loads"), [("x", "x", True), ("x", "y", False), (None, "y", True), ("x", None, True)]
+)
+def test_a_state_is_loaded_unless_the_inputs_are_known_to_differ(tmp_path, saved, now, loads):
+    state = StoredState(2, 5, b"snapshot", b"previous", b"telemetry", (b"newest",), ("a",), sent=b"sent")
+    with closing(DiskStore(tmp_path, "b", sync=False, inputs=saved)) as disk:
+        disk.begin(3)
+        disk.reset(state)
+        disk.append([])  # a round without neighbours
+    expected = replace(state, log=[()]) if loads else None
+    assert DiskStore(tmp_path, "b", sync=False, inputs=now).load() == (3, expected)
+
+
+@pytest.mark.parametrize("state", [StoredState(newest=(b"", 1)), StoredState(absent=("a", 1))])
+def test_stored_values_of_other_types_are_not_loaded(tmp_path, state):
+    with closing(DiskStore(tmp_path, "b", sync=False)) as disk:
+        disk.begin("three")
+        disk.reset(state)
+        assert disk.load() == (-1, None)
+        disk.reset(StoredState())
+        disk.append([b"", 1])
+        assert disk.load() == (-1, StoredState())
