@@ -9,36 +9,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-import selectors
 
 import pytest
 
+from tests.node.process.virtual_time import VirtualTime
 from vicinal.node._driver.failure_detector import SILENCE_CHECK_INTERVAL
 from vicinal.node._driver.states import GONE, PLAYING
 from vicinal.node._process.ticker import TIME_SLICE_SECONDS, tick_agents_forever
-
-
-class VirtualTime(asyncio.SelectorEventLoop):
-    """An event loop whose clock jumps to the next timer whenever all tasks are asleep."""
-
-    def __init__(self):
-        super().__init__(Jumping(self))
-        self.now = 0.0
-
-    def time(self):
-        return self.now
-
-
-class Jumping(selectors.DefaultSelector):
-    def __init__(self, loop):
-        super().__init__()
-        self.loop = loop
-
-    def select(self, timeout=None):
-        found = super().select(0.0)
-        if not found and timeout is not None:
-            self.loop.now += timeout
-        return found
 
 
 @pytest.fixture
