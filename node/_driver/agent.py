@@ -516,7 +516,7 @@ class AgentDriver:
 
     def open_epoch(self) -> None:
         """Open a new epoch, which makes all connected agents restart the computation."""
-        self.enter_epoch(1 + max(self.epoch, *self.neighbours.epochs.values()))
+        self.enter_epoch(1 + max([self.epoch, *self.neighbours.epochs.values()]))
 
     def enter_epoch(self, epoch: int) -> None:
         """Abandon the current computation and restart from the inputs in a newer epoch."""

@@ -149,3 +149,8 @@ def test_a_header_names_the_round_of_this_epoch_in_which_the_incarnation_began()
     agent.status_from("a", epoch=1)
     messages = [codec.decode(payload) for topic, payload in agent.out if topic.endswith("/say")]
     assert [(x.incarnation, x.since) for x in messages] == [(0, 0), (0, 0), (0, 0), (7, 2), (7, 0)]
+
+
+def test_an_agent_without_any_neighbour_starts_over_when_it_has_lost_its_state():
+    driver = ScriptedAgent(replace(CONFIG, hears=(), heard_by=()), rounds=2, incarnation=1).start("").driver
+    assert (driver.epoch, driver.result) == (1, {"rounds": 2})
