@@ -29,6 +29,15 @@ def test_a_restored_agent_has_its_round_epoch_neighbours_and_measurements(store,
     assert rows == [(0, 0), *((1, k) for k in range(6))]
 
 
+def test_a_restored_agent_that_raises_its_incarnation_can_still_repeat_two_rounds(store):
+    ScriptedAgent(store=store, snapshot_every=2).start().play(2)
+    restored = ScriptedAgent(store=store).start()
+    restored.status_from("b", incarnation=6)
+    restored.take_messages()
+    restored.driver.handle_reconnection()
+    assert restored.take_messages() == [("say", 1), ("say", 2)]
+
+
 def test_an_agent_that_had_finished_needs_no_neighbour_to_finish_again(store):
     ScriptedAgent(rounds=2, store=store).start().play(2)
     driver = ScriptedAgent(rounds=2, store=store).start("").driver
