@@ -108,7 +108,7 @@ class RunningHost:
 
     def __init__(self, agents="abc", configs=None, protocol=count_rounds, **start):
         configs = configs or configs_of()
-        login = {"user": None, "password": None, "client_id": agents}
+        login = {"user": None, "password": None, "client_id": agents[0]}
         start = {
             "run": "test",
             "client": "gmqtt",

@@ -268,3 +268,10 @@ async def test_the_size_limit_is_not_tested_while_the_rounds_advance(broker):
     configs = configs_of(["ab"], {"bytes": 700, "rounds": 999}, record_every=0)
     assert not await RunningHost("ab", configs, external=True).ends_within(4.5)
     assert broker.probed == []
+
+
+@in_virtual_time
+async def test_an_agent_named_status_gets_its_direct_messages():
+    running = RunningHost(["b", "status"], configs_of([("b", "status")]), released=True)
+    assert await running.ends_within(1)
+    assert running.results()["status"]["rejected"] == {}
