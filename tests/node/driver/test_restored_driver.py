@@ -138,3 +138,8 @@ def test_stored_values_of_other_types_are_not_loaded(tmp_path, state):
         disk.reset(StoredState())
         disk.append([b"", 1])
         assert disk.load() == (-1, StoredState())
+
+
+def test_an_agent_that_records_nothing_saves_snapshots_too(store):
+    ScriptedAgent(replace(CONFIG, record_every=0), store=store, snapshot_every=2).start().play(3)
+    assert store.saved.round == 2

@@ -167,6 +167,21 @@ def test_a_step_that_takes_time_sends_at_its_end_and_is_measured_at_its_start(co
     assert agent.take_batches()[0].times.tolist() == [1000, 1003]
 
 
+@in_both_modes
+def test_a_departure_during_the_first_step_begins_that_step_again(config):
+    simulator = Simulator()
+    agent = ScriptedAgent(config, say={"takes": 3.0}, simulator=simulator).start()
+    agent.status_from("a", "quit")
+    assert agent.ended == 1
+    for _, end_step in simulator.pending:
+        end_step()
+    assert agent.take_messages() == [("c", 0)]
+
+
+def test_an_instant_step_is_measured_in_virtual_time_too():
+    assert ScriptedAgent(simulator=Simulator()).start().take_batches()[0].times.tolist() == [1000]
+
+
 # Retransmissions
 
 
@@ -174,14 +189,23 @@ def test_a_step_that_takes_time_sends_at_its_end_and_is_measured_at_its_start(co
     ("words", "arrives", "asked"), [(1, False, []), (2, True, []), (2, False, ["a", "c"])]
 )
 def test_messages_are_requested_only_if_one_was_sent_and_has_not_arrived(words, arrives, asked):
-    agent = ScriptedAgent().start()
-    agent.status_from("a", words=1)  # this message is only late
-    agent.play(1).take_messages()
+    agent = ScriptedAgent().start().play(1)
+    agent.take_messages()
     agent.status_from("a", words=words)
     if arrives:
         agent.message_from("a", 1)
     agent.wait(0.25)
     assert sorted({receiver for receiver, _ in agent.take_messages()}) == asked
+
+
+def test_a_message_that_was_late_once_is_not_taken_for_lost_in_the_next_round():
+    agent = ScriptedAgent().start()
+    agent.status_from("c", words=1)
+    agent.play(1)
+    agent.status_from("a", words=2)
+    agent.message_from("a", 1)
+    agent.wait(0.25)
+    assert agent.driver.traffic.resent == 0
 
 
 def test_requests_cease_after_enough_rounds_without_a_loss():
@@ -208,6 +232,13 @@ def test_a_request_is_answered_if_it_is_current_or_its_sender_has_restarted(requ
     for _ in range(2):  # the second request crosses the answer
         agent.message_from("a", asks=True, **{"epoch": 1, **request_})
     assert agent.driver.traffic.resent == answers
+
+
+def test_a_request_that_arrives_before_the_agent_has_started_is_kept_but_not_answered():
+    agent = ScriptedAgent()
+    agent.message_from("a", 0, asks=True)
+    assert agent.take_messages() == []
+    assert agent.start().driver.waiting_for() == ("c",)
 
 
 def test_no_request_is_answered_once_either_end_has_left():
