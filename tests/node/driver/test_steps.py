@@ -14,6 +14,7 @@ from vicinal.node._driver.retransmission_timer import (
     LargeRetransmissionThrottle,
 )
 from vicinal.node._driver.store import MemoryStore
+from vicinal.node._process.dispatcher import Dispatcher
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import AgentError
 
@@ -251,15 +252,17 @@ def test_no_request_is_answered_once_either_end_has_left():
     assert agent.driver.traffic.resent == 0
 
 
-@pytest.mark.parametrize(("requests", "adapts"), [(1, True), (2, False)])
-def test_the_timeout_adapts_to_the_answer_to_a_single_request(requests, adapts):
+@pytest.mark.parametrize(
+    ("requests", "asks", "adapts"), [(1, False, True), (2, False, False), (1, True, False), (1, None, False)]
+)
+def test_the_timeout_adapts_only_to_the_answer_to_a_single_request(requests, asks, adapts):
     agent = ScriptedAgent().start()
     agent.driver.handle_reconnection()
     agent.wait(0.25)  # a request of an earlier round does not count
     agent.play(1)
     agent.wait(0.25 * requests)
     agent.now += 2
-    agent.message_from("a", 1, asks=False)
+    agent.message_from("a", 1, asks=asks)
     agent.message_from("c", 1)
     assert (agent.driver.synchroniser.deadline > agent.now + 2) == adapts
 
@@ -279,3 +282,14 @@ def test_large_repeats_slow_down_within_a_round():
     size = 4 * LARGE_BYTES_PER_SECOND
     sent = [now for now in range(45) if throttle.admit("a", 1 if now < 35 else 2, size, now)]
     assert sent == [0, 4, 10, 19, 29, 39, 43]  # pauses grow by half, up to 10 s
+
+
+@pytest.mark.parametrize(
+    ("run", "sender", "reason"), [("old", "a", "foreign-run"), ("test", "c", "forged-sender")]
+)
+def test_a_retransmission_is_dropped_whole_if_one_message_has_another_origin(run, sender, reason):
+    driver = ScriptedAgent().start().driver
+    prefixes = [codec.Prefix("test", "a", 0), codec.Prefix(run, sender, 0)]
+    messages = [codec.encode(prefix, 0, k, "count", 1) for k, prefix in enumerate(prefixes)]
+    Dispatcher("test", [driver]).deliver("test/a/to/b", codec.encode_retransmission(False, messages))
+    assert (driver.rejected, driver.waiting_for()) == ({reason: 1}, ("a", "c"))

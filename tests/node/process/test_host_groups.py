@@ -112,3 +112,10 @@ async def test_a_stranded_member_has_a_reason_and_no_result():
     await asyncio.sleep(1)
     report = group.results()["b"]
     assert (report["result"], report["stranded"], report["rounds"]) == (None, "too few", 1)
+
+
+@in_virtual_time
+async def test_hosts_go_on_until_news_of_the_end_has_crossed_their_path_twice():
+    group, *_ = start_groups(configs_of(EDGES))
+    await asyncio.sleep(1)
+    assert group.progress("a")["round"] >= group.results()["a"]["rounds"] + 2 * 2
