@@ -17,6 +17,7 @@ from vicinal.node._process.agent_reports import (
     agent_counters,
     build_final_report,
     build_progress_report,
+    latest_measurements,
     plain_result_and_size,
     simulated_message_counts,
 )
@@ -207,7 +208,7 @@ class HostGroup:
             "round": driver.round,
             "kind": self._kind,
             "free": False,
-            "record": self.telemetry[agent].latest if agent in self.telemetry else {},
+            "record": latest_measurements(self.telemetry[agent]) if agent in self.telemetry else {},
             "waiting_for": [j for j in remote if self._host_of[j] in awaited][:5],
             "stalled_by": driver.protocol_instance.rejections.stall,
             "suspects": {j: suspects[host] for j in remote if (host := self._host_of[j]) in suspects},

@@ -61,6 +61,12 @@ def test_a_report_with_any_one_invalid_field_is_refused(agent, kind):
             decode_report(encode_report(*report), "b")
 
 
+def test_progress_can_be_published_whatever_type_of_number_was_measured(agent):
+    agent.telemetry["b"].add_round(1, {"k": 3, "loss": np.float32(0.5), "settled": True})
+    _, progress = decode_report(encode_report("progress", agent.progress_report("b")), "b")
+    assert progress["record"] == {"k": 3, "loss": 0.5, "settled": 1}
+
+
 def test_the_report_of_a_users_protocol_has_its_costs_and_its_stray_message(agent):
     report = agent.final_report("b")
     assert unpack_costs(report["costs"], report["rounds"]).tolist() == [[0, 2, 2]]
