@@ -164,3 +164,10 @@ def test_an_array_with_a_dimension_too_many_is_refused_by_its_sender():
 def test_any_thread_can_encode(typed):
     with ThreadPoolExecutor(1) as thread:
         assert thread.submit(codec.pack, 5, typed_arrays=typed).result() == b"\x05"
+
+
+def test_an_error_about_a_size_ends_with_the_limit_if_no_setting_can_raise_it():
+    with pytest.raises(ValueError, match=f"{codec.SIZE_LIMIT}$"):
+        codec.encode(codec.Prefix("r", "a", 0), 0, 0, "kind", bytes(codec.SIZE_LIMIT))
+    with pytest.raises(codec.Malformed, match=r" 7$"):
+        codec.unpack(bytes(8), limit=7)

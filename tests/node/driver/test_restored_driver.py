@@ -143,3 +143,36 @@ def test_stored_values_of_other_types_are_not_loaded(tmp_path, state):
 def test_an_agent_that_records_nothing_saves_snapshots_too(store):
     ScriptedAgent(replace(CONFIG, record_every=0), store=store, snapshot_every=2).start().play(3)
     assert store.saved.round == 2
+
+
+def test_the_store_of_another_agent_is_reported_and_left_as_it_is(tmp_path):
+    DiskStore(tmp_path, "a", sync=False).begin(3)
+    foreign = DiskStore(tmp_path, "b", sync=False)
+    driver = ScriptedAgent(store=foreign, incarnation_if_state_lost=50).start().play(2).driver
+    assert (driver.incarnation, driver.round) == (50, 2)
+    assert "'a'" in driver.recovery_storage.failure
+    assert DiskStore(tmp_path, "a", sync=False).load() == (3, None)
+
+
+def test_a_log_that_a_crash_left_beside_a_newer_snapshot_is_not_continued(tmp_path):
+    with closing(DiskStore(tmp_path, "b", sync=False)) as disk:
+        disk.reset(StoredState())
+        disk.append([b"old"])
+        old_log = (tmp_path / "log").read_bytes()
+        disk.reset(StoredState(0, 5))
+        disk.close()
+        (tmp_path / "log").write_bytes(old_log)
+        assert disk.load()[1].log == []
+        disk.append([b"new"])
+        assert disk.load()[1].log == [(b"new",)]
+
+
+def test_a_synchronous_store_flushes_each_entry_of_its_log(tmp_path, monkeypatch):
+    with closing(DiskStore(tmp_path, "b", sync=True)) as disk:
+        flushed = []
+        monkeypatch.setattr(
+            "vicinal.node._driver.store._datasync", lambda _: flushed.append(disk.load()[1].log)
+        )
+        disk.reset(StoredState())
+        disk.append([b"x"])
+    assert flushed == [[], [(b"x",)]]

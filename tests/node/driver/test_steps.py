@@ -55,6 +55,17 @@ def test_a_broadcast_costs_nothing_against_the_direction_of_an_edge(body, to, re
     assert agent.driver.protocol_instance.send_log.list_costs().tolist() == [[0, *costs]]
 
 
+@pytest.mark.parametrize(
+    ("config", "dropped"),
+    [(CONFIG, {"duplicate": 3, "ahead": 1}), (ASYNCHRONOUS, {"duplicate": 2, "overtaken": 1})],
+)
+def test_messages_out_of_turn_are_counted_by_reason(config, dropped):
+    agent = ScriptedAgent(config).start().play(2)
+    for round_ in (1, 1, 0, 4):
+        agent.message_from("a", round_)
+    assert agent.driver.rejected == dropped
+
+
 def test_a_message_to_a_stranger_is_noted():
     agent = ScriptedAgent(replace(CONFIG, _is_user_protocol=True), say={"to": {"z": 1}}).start()
     assert "'z'" in agent.driver.protocol_instance.send_log.stray_message[1]
@@ -177,6 +188,10 @@ def test_a_departure_during_the_first_step_begins_that_step_again(config):
     for _, end_step in simulator.pending:
         end_step()
     assert agent.take_messages() == [("c", 0)]
+
+
+def test_the_stated_time_of_a_step_is_ignored_in_real_time():
+    assert ScriptedAgent(say={"takes": 3.0}).start().play(2).driver.round == 2
 
 
 def test_an_instant_step_is_measured_in_virtual_time_too():

@@ -13,6 +13,7 @@ from vicinal.broker.transport import BrokerUnreachable
 from vicinal.node._arrays.references import load_arrays
 from vicinal.node._arrays.returned import attach_arrays, detach_arrays, to_json_with_references
 from vicinal.node._driver.status import decode_status
+from vicinal.node._driver.store import MemoryStore
 from vicinal.node._process.host import DEPARTURE_TIMEOUT, RECORDER_ACK_TIMEOUT, TELEMETRY_INTERVAL
 from vicinal.node.protocol import Say
 from vicinal.node.protocol._long_estimate import LongEstimate
@@ -253,6 +254,18 @@ async def test_a_restarted_host_without_a_store_opens_a_new_epoch(life, epoch):
     assert running.results()["a"]["epoch"] == epoch
 
 
+@in_virtual_time
+async def test_a_restarted_host_takes_its_agents_state_from_the_store(monkeypatch):
+    store = MemoryStore()
+    monkeypatch.setattr("vicinal.node._process.host.open_store", lambda config, folder, sync: store)
+    RunningHost("ab")
+    for life in range(2):
+        running = RunningHost("c", life=life, stores={"c": "in memory"}, sync=False, released=True)
+        assert await running.ends_within(1)
+    report = running.results()["c"]
+    assert (report["incarnation"], report["epoch"], report["replayed"]) == (1, 0, 3)
+
+
 @pytest.mark.parametrize(("tick", "seconds"), [(None, 4), (0.2, 1)])
 @in_virtual_time
 async def test_a_message_that_an_external_broker_drops_ends_the_run_with_the_limit(broker, tick, seconds):
@@ -268,6 +281,21 @@ async def test_the_size_limit_is_not_tested_while_the_rounds_advance(broker):
     configs = configs_of(["ab"], {"bytes": 700, "rounds": 999}, record_every=0)
     assert not await RunningHost("ab", configs, external=True).ends_within(4.5)
     assert broker.probed == []
+
+
+@pytest.mark.parametrize(("agents", "fails"), [("ab", False), ("abc", True)])
+@in_virtual_time
+async def test_oversized_telemetry_that_breaks_connections_is_fatal_only_before_the_end(
+    broker, agents, fails
+):
+    broker.size_limit = 300
+    running = RunningHost(agents, configs_of(["ab", "cd"], {"rounds": 15}), external=True, recorded=True)
+    for _ in range(3):
+        await asyncio.sleep(0.3)
+        broker.disconnect()
+    await asyncio.sleep(1)
+    assert (running.task.done() and "300" in str(running.task.exception())) == fails
+    assert ("size" in [warning["kind"] for warning in running.told("warning")]) != fails
 
 
 @in_virtual_time

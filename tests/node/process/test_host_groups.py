@@ -119,3 +119,14 @@ async def test_hosts_go_on_until_news_of_the_end_has_crossed_their_path_twice():
     group, *_ = start_groups(configs_of(EDGES))
     await asyncio.sleep(1)
     assert group.progress("a")["round"] >= group.results()["a"]["rounds"] + 2 * 2
+
+
+@in_virtual_time
+async def test_members_that_a_departure_separates_are_each_recorded_once(broker):
+    group, _, leaver = start_groups(configs_of(["ae", "be", "bc", "cd"]), recorded=True)
+    await asyncio.sleep(0.001)
+    leaver.host.remove_agents()
+    await asyncio.sleep(1)
+    assert [group.results()[name]["neighbours"] for name in "ab"] == [(), ("c",)]
+    for name, report in group.results().items():
+        assert [k for epoch, _, k in rows_of(broker, name) if epoch == report["epoch"]] == [0, 1, 2]
