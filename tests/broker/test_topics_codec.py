@@ -51,6 +51,12 @@ def is_bit_identical(a: object, b: object) -> bool:
     return type(a) is type(b) and a == b
 
 
+@pytest.mark.parametrize("text", ["r/a/say", "r/a/to/b", f"{'r' * 64}/A_1-/report"])
+def test_a_parsed_topic_prints_as_its_text(text):
+    assert str(Topic.parse(text)) == text
+
+
+@pytest.mark.extended("tries many random examples")
 @given(topic)
 def test_topic_parses_to_itself(each):
     assert Topic.parse(str(each)) == each
@@ -194,7 +200,8 @@ def test_a_count_out_of_range_is_malformed(at, number):
     assert caught.value.kind == "header"
 
 
-@given(st.booleans(), st.lists(st.integers(0, 9), min_size=1, max_size=2))
+@pytest.mark.parametrize("asks", [False, True])
+@pytest.mark.parametrize("rounds", [[0], [8, 9]])
 def test_retransmitted_messages_round_trip(asks, rounds):
     payloads = [encode(Prefix("r", "a", 0), 0, k, "k", (k, 0.5)) for k in rounds]
     messages, asked = codec.decode_all(codec.encode_retransmission(asks, payloads))

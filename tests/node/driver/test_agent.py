@@ -50,8 +50,11 @@ def lossy(loss, duplicates=0.2):
 
 @pytest.mark.parametrize("make", [mix, whisper])
 @pytest.mark.parametrize("edges", [PATH, RING, CYCLE], ids=["path", "ring", "directed"])
-def test_results_equal_lockstep_bit_for_bit_under_any_delay(virtual_network, edges, make):
-    for seed in range(5):
+@pytest.mark.parametrize(
+    "seeds", [[0], pytest.param(range(1, 5), marks=pytest.mark.extended("further seeds"))]
+)
+def test_results_equal_lockstep_bit_for_bit_under_any_delay(virtual_network, edges, make, seeds):
+    for seed in seeds:
         net = virtual_network(edges, make, seed, directed=True, durable=False, fate=uniform_delay(0.0, 0.3))
         net.run()
         net.assert_equals_lockstep()

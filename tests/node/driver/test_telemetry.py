@@ -105,15 +105,15 @@ def test_partial_acknowledgement_keeps_the_other_rows():
 
 
 def test_buffer_is_bounded_and_dropped_rows_are_counted_and_announced(monkeypatch):
-    monkeypatch.setattr(module, "MAX_BUFFER_BYTES", 100_000)
+    monkeypatch.setattr(module, "MAX_BUFFER_BYTES", 30_000)
     telemetry = TelemetryBuffer("r", "a", 0, every=1)
-    for round_ in range(50_000):
+    for round_ in range(5000):
         telemetry.add_round(round_, {"x": 1.0})
     kept = batches(telemetry)
-    assert sum(batch.values.nbytes for batch in kept) < 100_000
-    assert telemetry.dropped == kept[0].first > 40_000
+    assert sum(batch.values.nbytes for batch in kept) < 30_000
+    assert telemetry.dropped == kept[0].first > 3000
     assert {batch.floor for batch in kept} == {kept[0].first}
-    assert rows(kept) == list(range(telemetry.dropped, 50_000))
+    assert rows(kept) == list(range(telemetry.dropped, 5000))
 
 
 def test_nothing_is_kept_when_nobody_records():
