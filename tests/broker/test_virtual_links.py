@@ -41,3 +41,8 @@ def test_rates_of_zero_do_not_change_the_run_of_a_seed(delay):
     rng = random.Random(0)
     LinkFaultRates(delay=delay).sample_delays(rng)
     assert rng.random() == random.Random(0).random()
+
+
+@pytest.mark.parametrize(("rate", "delay"), [(1e-9, 2), (1.0, 2 + 5)])
+def test_a_message_is_held_back_at_the_rate_of_reordering(rate, delay):
+    assert LinkFaultRates(reorder=rate).sample_delays(random.Random(0), (2, 2), (5, 5)) == [delay]
