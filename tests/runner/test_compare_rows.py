@@ -164,10 +164,10 @@ def test_a_mechanism_that_reads_no_floors_does_not_compete_with_one_that_obeys_t
 
 def test_a_scenario_keeps_its_kind_of_problem_when_its_inputs_are_replaced(measure):
     scenario = {"topology": {"edges": STAR}, "environment": {"capacities": [1]}}
-    rows = compare(scenario, ["maxmin", EqualShares], utilities=UTILITIES, capacities=6)
+    rows = compare(scenario, ["maxmin", "summary", EqualShares], utilities=UTILITIES, capacities=6)
     assert "another kind" in rows["maxmin"]["reason"]
     compare(scenario, [EqualShares], capacities=7)
-    assert [loaded.spec.mechanism.capacity for loaded in list_posed(measure)] == [6, 7]
+    assert [loaded.spec.mechanism.capacity for loaded in list_posed(measure)[1:]] == [6, 7]
 
 
 def test_a_class_beside_the_scenarios_file_gets_its_problem(measure, tmp_path):
@@ -183,3 +183,8 @@ def test_a_class_beside_the_scenarios_file_gets_its_problem(measure, tmp_path):
 def test_a_mechanism_without_allocations_has_neither_welfare_nor_gini_index():
     (row,) = compare(STAR, [{"name": "consensus", "primitive": "minimum"}]).values()
     assert (row["passed"], row["welfare"], row["gini"]) == (True, None, None)
+
+
+def test_a_notice_about_the_problem_names_every_mechanism_that_gets_it(measure, caplog):
+    compare(STAR, ["summary", "private-goods"], capacities=6)
+    assert [text.partition(":")[0] for text in caplog.messages] == ["summary, private-goods"]

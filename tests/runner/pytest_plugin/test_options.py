@@ -49,13 +49,7 @@ def run_pytest(tmp_path, monkeypatch, capsys):
 
     def run(source, *options, plugins=()):
         (tmp_path / "test_inner.py").write_text(source)
-        plain = [
-            "-s",
-            "--assert=plain",
-            "--tb=no",
-            "--import-mode=importlib",
-            "-Werror::pytest.PytestUnknownMarkWarning",
-        ]
+        plain = ["-s", "--assert=plain", "--tb=no", "--import-mode=importlib"]
         pytest.main([*plain, *(f"-pno:{name}" for name in LEFT_OUT), *options], [pytest_plugin, *plugins])
         sys.modules.pop("test_inner", None)
         return "".join(capsys.readouterr())
@@ -107,3 +101,7 @@ def test_a_random_seed_is_printed_and_passed_to_the_workers_of_xdist(run_pytest)
 
 def test_no_time_for_a_search_is_refused(run_pytest):
     assert "seconds > 0" in run_pytest(DEFAULTS, "--vicinal-seconds=0")
+
+
+def test_the_marker_is_registered(run_pytest):
+    assert "vicinal_unchecked" in run_pytest("", "--markers")

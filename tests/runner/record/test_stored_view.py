@@ -1,6 +1,7 @@
 """Test that a run which is displayed from ``view.json`` looks as it does with its mechanism's code."""
 
 import json
+import sys
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -12,6 +13,7 @@ import vicinal
 from tests.runner.judge.altered_runs import build_scenario
 from tests.runner.results import quantity, result_showing
 from tests.runner.user_module import user_module as user_module
+from vicinal.interface import plugins
 from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
 from vicinal.runner._record import stored_view
 from vicinal.runner._record.code_consent import stored_code_policy
@@ -136,9 +138,14 @@ def test_the_users_class_is_needed_only_if_its_run_has_no_view(user_module, tmp_
     folder = tmp_path / "run"
     vicinal.run(loaded, lockstep=True, plot=False, out=folder)
     write_initial_view(folder, loaded, live=False)
+    original = loaded.family
+    # As on another machine, the class cannot be imported.
+    module = sys.modules.pop(mechanism["name"].__module__)
+    Path(module.__file__).unlink()
+    plugins.load_mechanism.cache_clear()
     with stored_code_policy(no_code=True):
         stored = load_for_display(folder)
-        assert (stored.family.name, stored.family.outcome) == (loaded.family.name, loaded.family.outcome)
+        assert (stored.family.name, stored.family.outcome) == (original.name, original.outcome)
         assert stored.spec.mechanism.amount == 2
         (folder / "view.json").unlink()
         with pytest.raises(UserError, match="no-code"):

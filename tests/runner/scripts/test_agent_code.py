@@ -9,6 +9,7 @@ from tests.runner.user_module import user_module as user_module
 from vicinal.interface import plugins
 from vicinal.runner._edited_files import list_module_digests, warn_of_edits
 from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.runner._sweep.grid_functions import NamedGrid
 from vicinal.runner._sweep.worker_code import DIFFERENCES_KEY, WorkerCode
 from vicinal.runner._user_state import (
     copy_agent_code,
@@ -134,7 +135,7 @@ def test_an_edit_during_a_run_matters_only_for_files_that_may_still_be_read(user
     [
         ("import __main__ as thing", "script itself"),
         ("import typing\nthing = typing.NewType('thing', int)", "only be imported"),
-        ("thing = [bytes([k]) * 70_000 for k in range(3)]", "exceed"),
+        ("thing = [bytes(k) for k in (70_000, 70_001, 70_002)]", "exceed"),
         ("thing = [BIDS]", "private inputs"),
     ],
 )
@@ -172,3 +173,16 @@ def test_a_parameter_that_the_agents_get_from_the_scenario_is_not_compared(user_
     )
     gift.amount = 5.0
     assert variables.list_differences() == []
+
+
+def test_a_class_that_a_notebook_has_redefined_replaces_the_old_one_in_a_grid(script):
+    for _ in range(2):
+        gift = script(GIFT).Gift
+        (path,) = NamedGrid({"mechanism.name": [gift]}).values["mechanism.name"]
+        assert type(plugins.load_mechanism(path)) is gift
+
+
+def test_the_agents_code_includes_the_classes_that_a_mechanism_declares(user_module):
+    module = user_module(HOME + GIFT + "    def classes(self, spec): return {'home': __name__ + ':Home'}")
+    loaded = scenario_from_arguments(PAIR, mechanism=module.Gift, private={"a": 1.0, "b": 2.0})
+    assert list_scenario_agent_code(loaded) == [f"{module.__name__}:{name}" for name in ("Gift", "Home")]

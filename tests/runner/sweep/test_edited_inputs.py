@@ -281,7 +281,7 @@ def test_rows_without_digests_count_as_verified_only_once_all_were_compared():
     path.write_text(json.dumps(json.loads(path.read_text()) | {"data": {}}))
     sweep({"topology.file": ["first.csv"]}, seeds=1, out="out")
     assert "has_unverified_rows" in path.read_text()
-    sweep(seeds=1, out="out")
+    sweep(seeds=2, out="out")
     assert "has_unverified_rows" not in path.read_text()
 
 

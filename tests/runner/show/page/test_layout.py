@@ -90,6 +90,14 @@ def test_a_crowded_centre_is_spread_out() -> None:
     assert places.max(axis=0) == pytest.approx(-places.min(axis=0))
 
 
+def test_no_edges_of_a_lopsided_tree_cross_and_its_leaves_surround_the_centre() -> None:
+    tree = nx.Graph(["ab", "ac", "ad", "be", "cf", "cg", "ch", "ci", "dj", "dk"])
+    at = dict(zip(tree, lay_out_graph(tree.to_directed(), list(tree)), strict=True))
+    edges = [(at[a], at[b]) for a, b in tree.edges]
+    assert not any(_cross(*one, *two) for k, one in enumerate(edges) for two in edges[:k])
+    assert np.mean([at[leaf] for leaf in "efghijk"], axis=0) == pytest.approx(at["a"])
+
+
 def _cross(a: np.ndarray, b: np.ndarray, c: np.ndarray, d: np.ndarray) -> bool:
     if any(np.allclose(p, q) for p in (a, b) for q in (c, d)):
         return False  # edges that share an endpoint do not count as crossing
