@@ -59,9 +59,10 @@ def test_the_agents_code_includes_utilities_but_not_the_expected_answer(user_mod
     assert list_scenario_agent_code(homes) == [f"{name}:Home"]
 
 
-def test_a_change_that_is_undone_is_still_noticed(user_module):
+@pytest.mark.parametrize("graph", [PAIR, [*PAIR, ("b", "c")]])
+def test_a_change_that_is_undone_is_still_noticed(user_module, graph):
     module = user_module(MIX)
-    loaded = scenario_from_arguments(PAIR, protocol=module.mix)
+    loaded = scenario_from_arguments(graph, protocol=module.mix)
     notices = []
     with watch_shared_state(loaded, lambda: False, notices.append) as stopped:
         module.SCALE.append(2)

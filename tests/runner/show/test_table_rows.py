@@ -175,6 +175,7 @@ def test_a_row_on_the_network_has_only_numbers_that_mean_something(stated, name,
 
 def test_the_rounds_of_a_lottery_are_not_confused_with_its_decisions():
     assert "305 decisions" in rows(column("tokens", {}), column("chance", {}, "lottery"))["rounds"]
+    assert "decisions" not in rows(column("tokens", {}))["rounds"]
 
 
 def async_rows(returned=(), ended_at=4.0, **stated):

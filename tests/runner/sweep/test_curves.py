@@ -161,7 +161,10 @@ def test_async_agents_have_curves_against_seconds(tmp_path):
     assert (curve[1.0], curve[1.5], runs["seconds_to_tolerance"][0]) == (1.0, 0.5, 1.5)
 
 
-def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folder, capsys):
+def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folder, capsys, monkeypatch):
+    monkeypatch.setattr(
+        "vicinal.runner._show.figures.canvas.save_figure", lambda _, path, *__: Path(path).touch()
+    )
     assert main([*COMMAND, BOTH, "--out=out"]) == 0
     entries = read_log()
     for entry in entries:
