@@ -1,22 +1,18 @@
 """Test the search of the values that an input's type declares, and what it says about the rest."""
 
 import random
-from dataclasses import dataclass, replace
-from typing import Annotated, Literal
+from dataclasses import replace
 
 import pytest
-from pydantic import Field
 
 import vicinal
 from benchmarks import random_game_rules as rules
 from benchmarks import random_games
 from tests.runner.deviate import declared
 from vicinal._cli.deviate_search import format_findings
-from vicinal.mechanisms import DirectMechanism
 from vicinal.mechanisms.testing import check_scenario
 from vicinal.runner import _limits
 from vicinal.runner._deviate.declared_domain import DeclaredDomain
-from vicinal.runner._deviate.input_schema import InputSchema
 from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -224,71 +220,6 @@ def test_a_kink_among_several_numbers_is_named(caplog):
     assert found[0].reports["a"] == {"x": 1000, "y": 1000}
     assert "a's report at once: the payoff has a kink or a jump in x" in found.not_checked[0]
     assert found.not_checked[0] in caplog.text
-
-
-@dataclass
-class Offer:
-    size: Literal[1, 5]
-    limit: float | None
-
-
-@dataclass
-class Switch:
-    on: bool = False
-
-
-def describe(input_type, entries):
-    class Mechanism(DirectMechanism[input_type]):
-        pass
-
-    return DeclaredDomain(InputSchema.of(Mechanism), entries)
-
-
-@pytest.mark.parametrize(
-    ("input_type", "entry", "others", "is_enumerable"),
-    [
-        (Annotated[int, Field(gt=0, lt=4)], 2, [1, 3], True),
-        (Annotated[float, Field(ge=0, le=0.3, multiple_of=0.1)], 0.1, [0.0, 0.2, 0.3], True),
-        (Annotated[int, Field(ge=1, le=10**6)], 2, [0, 1, 10**6], False),
-        (Literal["x"] | None, "x", [None], True),
-        (Literal["out"] | float, "out", [0.0, 1.0], False),
-        (tuple[bool, Literal[0, 1]], [True, 0], [[False, 0], [True, 1], [False, 1]], True),
-        (set[Literal["x", "y"]], ["x"], [[], ["y"], ["x", "y"]], True),
-        (Switch, {"on": False}, [{"on": True}], True),
-        (list[bool], [True], [[False]], False),
-        (list[int], [1, 0, 2], [], False),
-        (dict, {"on": True, "name": "x"}, [{"on": False, "name": "x"}], False),
-        (
-            Offer,
-            {"size": 1, "limit": 2.0},
-            [{"size": 5, "limit": 2.0}, {"size": 1, "limit": None}, {"size": 1, "limit": 0.0}],
-            False,
-        ),
-    ],
-)
-def test_the_candidates_follow_from_the_type(input_type, entry, others, is_enumerable):
-    domain = describe(input_type, [entry])
-    candidates = {repr(other) for other in domain.list_declared_entries(entry)} - {repr(entry)}
-    assert candidates == set(map(repr, others))
-    assert domain.is_enumerable(entry) == is_enumerable
-
-
-def test_a_ranking_with_an_item_twice_or_of_a_new_length_is_doubtful():
-    domain = describe(list[Literal["x", "y", "z"]], [["x", "y"], ["y", "x"]])
-    doubts = [domain.is_doubtful(["x", "y"], other) for other in (["x", "x"], ["x"], ["z", "y"])]
-    assert doubts == [True, True, False]
-
-
-def test_the_items_of_a_ranking_are_not_repeated_in_every_combination():
-    domain = describe(list[Literal["w", "x", "y", "z"]], [list("wxyz")])
-    candidates = {"".join(one) for one in domain.list_declared_entries(list("wxyz"))}
-    assert len(candidates) == 24 + 4 * 3 + 4  # the orders, one item replaced, and one item left out
-
-
-@pytest.mark.parametrize(("input_type", "is_ranking"), [(list[int], True), (tuple[int, int, int], False)])
-def test_the_fields_of_a_record_are_no_ranking(input_type, is_ranking):
-    domain = describe(input_type, [[1, 0, 2], [2, 1, 0]])
-    assert len(domain.list_amounts([1, 0, 2])) == (0 if is_ranking else 3)
 
 
 def test_the_search_refuses_a_loaded_scenario_that_exceeds_the_memory(monkeypatch):

@@ -8,6 +8,7 @@ import pytest
 from matplotlib.figure import Figure
 from numpy.testing import assert_equal
 
+from tests.runner.deviate.formulas import solitaire
 from tests.runner.deviate.test_search_numbers import Menu
 from vicinal.runner._deviate import experiment, figure, trial
 from vicinal.runner._deviate.play_figure import plot_plays
@@ -103,11 +104,31 @@ def test_the_figure_sums_the_gains_and_marks_unconverged_runs(saved, tmp_path):
     )
     assert_equal(below, [[sizes, [2, -70, nan]], [[2, 3], [-70, nan]]])
     assert [axes.get_yscale() for axes in saved[0].axes] == ["linear", "symlog"]
+    assert "did not converge" in saved[0].axes[1].texts[0].get_text()
+
+
+@pytest.mark.parametrize(("learnt", "naive"), [(-90, {}), (-99, {"a": 1.0})], ids=["learning", "naive"])
+def test_the_figure_names_its_lines_its_deviators_and_the_honest_size(learnt, naive, saved, tmp_path):
+    points = build_point(0.5, [1, 0], [1, 0], [1, 0]), build_point(2.0, [-99, 0], [learnt, 0], [1, 0])
+    report = replace(build_report(*points), naive=naive)
+    figure.plot_deviation_gains(report, tmp_path / "gains.png", canvas.FigureStyle(width=3.0))
+    above, below = saved[0].axes
+    assert (len(above.get_legend().texts), above.get_yscale(), saved[0].get_figwidth()) == (2, "symlog", 3)
+    assert ([mark.xy[0] for mark in above.texts], list(below.texts)) == ([1], [])
+    assert "a, b" in saved[0].get_suptitle()
+    assert "a, b" in above.get_ylabel()
+    assert "others" in below.get_ylabel()
+    assert "scale" in below.get_xlabel()
+
+
+def test_a_title_counts_the_deviators_that_it_does_not_name():
+    assert experiment.abbreviate_agent_ids("abcd") == "a, b, c, d"
+    assert "d and 2 " in experiment.abbreviate_agent_ids("abcdef")
 
 
 @pytest.mark.parametrize(
     ("gains", "linear_range"),
-    [([0.1, 2, -60], None), ([0.1, 2, -61, nan], 10), ([0, -0.02, -5], 0.1), ([0, nan], None)],
+    [([0.1, 2, -60], None), ([nan, 0.1, 2, -61], 10), ([0, -0.02, -5], 0.1), ([0, nan], None)],
 )
 def test_large_losses_bend_the_axis_beyond_the_gains(gains, linear_range):
     axes = Figure().subplots()
@@ -124,9 +145,30 @@ def test_the_figure_of_plays_has_the_changed_parts_and_the_gains(saved, tmp_path
         {"ending": "cycles", "reports": [truth, profile(-3, "sell"), truth], "gains": [None, 0.5]},
         {"ending": "settled", "reports": [profile(4, "buy"), truth], "gains": [6.0]},
     ]
-    plot_plays({"plays": plays, "names": {}, "scenario": "test"}, tmp_path / "plays.png")
+    plot_plays({"plays": plays, "names": {"b": "Ben"}, "scenario": "test"}, tmp_path / "plays.png")
     bids, sides, gains = saved[0].axes
     assert [list(line.get_ydata()) for line in bids.lines] == [[5, -3, 5], [7, 7, 7], [4, 5], [7, 7]]
     assert [sides.get_yticklabels()[k].get_text() for k in sides.lines[2].get_ydata()] == ["buy", "sell"]
     assert_equal([line.get_xydata().tolist() for line in gains.lines], [[[1, nan], [2, 0.5]], [[1, 6]]])
     assert gains.get_yscale() == "log"
+    assert (bids.get_ylabel(), sides.get_ylabel()) == ("bids[1]", "side")
+    assert [text.get_text() for text in saved[0].legends[0].texts] == ["a", "Ben"]
+    assert [line.get_alpha() is None for line in gains.lines] == [True, False]
+    assert "cycles" in saved[0].get_suptitle()
+
+
+def test_the_figure_of_a_play_without_a_change_shows_all_parts_and_no_gain(saved, tmp_path):
+    plays = [{"ending": "settled", "reports": [{"a": {"bid": [2], "order": ["x", 3]}}], "gains": []}]
+    style = canvas.FigureStyle(width=3.0)
+    plot_plays({"plays": plays, "names": {}, "scenario": "test"}, tmp_path / "plays.png", style)
+    bid, order, gains = saved[0].axes
+    assert (bid.get_ylabel(), order.get_yticklabels()[0].get_text()) == ("bid", "[x, 3]")
+    assert (len(gains.texts), len(gains.get_yticks()), saved[0].get_figwidth()) == (1, 0, 3)
+
+
+def test_a_list_of_equilibria_draws_its_plays(saved, tmp_path):
+    solitaire({4: 1, 8: 2}.get, 4).find_equilibria("a").plot(tmp_path / "plays.png")
+    reports, gains = saved[0].axes
+    assert list(reports.lines[0].get_ydata()) == [4, 8]
+    assert "iteration" in gains.get_xlabel()
+    assert "gain" in gains.get_ylabel()

@@ -1,9 +1,11 @@
 """The numbers and verdicts of the searches for lies and equilibria, in games that can be solved by hand."""
 
+import itertools
 from dataclasses import replace
 
 import pytest
 
+from tests.runner.deviate.formulas import finish
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
 from vicinal.runner._deviate import best_replies, equilibria, input_search
 from vicinal.runner._deviate.climb import Climb
@@ -139,6 +141,8 @@ FALLING = [8, 7, 6, 5, 4, 3, 2, 1]
         ([9, 8, 7, 10, 20, 30, 40, -51], FALLING, "runs away", 1),
         ([9, 8, 7, 10, 20, 30, 40, 50], FALLING, "out of iterations", 1),
         ([9, 8, 7, 10, 30, 20, 40, 51], FALLING, "out of iterations", 1),
+        ([9, 8, 7, 10, 20, -20, 40, 51], FALLING, "out of iterations", 1),
+        ([9, 8, 11, 10, 20, 30, 40, 51], FALLING, "runs away", 1),
         ([6, 7, 6, 8, 9, 10, 11, 12], FALLING, "cycles", 1 / 2),
         ([6, 2, 6, 2, 6, 2, 6, 2], FALLING, "cycles", 1 / 8),
         ([6, 7, 6 + 1e-12], [3, 2, 1], None, 1 / 2),
@@ -164,6 +168,20 @@ def test_a_shortened_step_moves_only_floats_part_of_the_way():
     first = {"bids": [2.0, -1.0], "count": 1, "tail": [1.0]}
     last = {"bids": [10.0, -5.0], "count": 5, "tail": [3.0, 4.0]}
     assert best_replies._interpolate(first, last, 0.25) == last | {"bids": [4.0, -2.0]}
+
+
+FORMS = [None, 1.0, [2.0], [2.0, 3.0], {"bid": 2.0}, {"ask": 3.0}]
+
+
+def test_a_shortened_step_goes_all_the_way_to_a_report_of_another_form():
+    for first, last in itertools.permutations(FORMS, 2):
+        assert best_replies._interpolate(first, last, 0.25) == last
+
+
+def test_reports_repeat_only_if_all_their_parts_agree_up_to_rounding():
+    for first, second in itertools.product([*FORMS, [2.0, 4.0], {"bid": 2.0, "ask": 3.0}], repeat=2):
+        assert best_replies._are_close(first, second) == (first is second)
+    assert best_replies._are_close({"bids": [0.1 + 0.2]}, {"bids": [0.3]})
 
 
 def require(is_allowed):
@@ -195,15 +213,6 @@ class Surface(DirectMechanism[list[float]]):
 
     def utility(self, value, allocation):
         return allocation[0]
-
-
-def finish(steps):
-    """Return the value of a generator."""
-
-    def with_value():
-        yield (yield from steps)
-
-    return list(with_value())[-1]
 
 
 @pytest.mark.parametrize("surface", SURFACES)
