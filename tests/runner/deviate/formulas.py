@@ -90,6 +90,9 @@ class FormulaGame(InputTrials):
         self._fixed_payments = dict(zip(self.base.agents, payments, strict=False))
         self._validator = TypeAdapter(backport_typed_dicts(input_type))
 
+    def _load(self, sections):
+        return self._loaded
+
     def _replace_values(self, entries):
         for entry in entries.values():
             self._validator.validate_json(json.dumps(entry, allow_nan=False), strict=True)

@@ -45,7 +45,7 @@ def test_scipy_refutes_no_equilibrium_of_a_random_game(kind):
     assert (counts["equilibria"], counts["refuted"], counts["not checked"]) == (1, 0, 0)
 
 
-@pytest.mark.further_cases(core=["budget with prices"])
+@pytest.mark.extended("hundreds of runs; the core follows budgets whose payoffs are formulas")
 @pytest.mark.parametrize("kind", ["budget with prices", "quadratic budget", "budget with fees"])
 def test_the_search_follows_the_edge_of_a_budget_to_the_reply_that_scipy_finds(kind):
     game = random_games.KINDS[kind](random.Random(0))

@@ -45,13 +45,13 @@ def spend(weights, prices, budget):
         ([0.3, 0.7], [1, 3], [9.0, 1.0]),
         ([0.3, 0.7], [-1, -3], [-9.0, -1.0]),
         ([0.3, 0.7], [2, -1], [1.0, -2.0]),
-        ([0.99, 0.01], [1, 1], [6.0, 6.0]),
+        ([0.98, 0.02], [1, 1], [6.0, 6.0]),
     ],
     ids=["prices", "negative amounts", "from inside", "a small share"],
 )
 def test_amounts_follow_the_edge_of_a_budget(weights, prices, truth):
     best = find_best(spend(weights, prices, 12), truth)
-    assert best == pytest.approx(12 * np.divide(weights, prices), rel=5e-3)
+    assert best == pytest.approx(12 * np.divide(weights, prices), rel=2e-3)
     assert np.dot(prices, best) == pytest.approx(12, rel=1e-7)
 
 
@@ -63,6 +63,14 @@ def test_amounts_are_exchanged_where_their_sum_must_stay(truth, peak):
     best = find_best(lambda x: -math.dist(x, peak) - 9 * abs(sum(x) - sum(truth)), truth)
     assert best == pytest.approx(peak, rel=1e-3)
     assert type(best[0]) is type(truth[0])
+
+
+def test_a_whole_amount_moves_to_another_number():
+    assert find_best(lambda x: x == [0, 8], [3.0, 5.0]) == [0, 8]
+
+
+def test_a_whole_number_stays_whole_next_to_an_edge():
+    assert find_best(lambda x: x if x < 1000.5 else None, 1000) == 1000
 
 
 @pytest.mark.parametrize("peak", [0.7, 43.0])
@@ -140,7 +148,7 @@ def test_declared_values_are_combined_while_they_help_and_then_climbed_from():
 )
 def test_an_agent_enters_although_a_fee_makes_all_but_a_narrow_range_worse(input_type, rival, peak):
     def utility(x):
-        return 100 + (0.001 - (x / peak - 1) ** 2 if x else 0)
+        return 100 + (0.001 - min((x / peak - 1) ** 2, 0.5) if x else 0)
 
     assert find_best(utility, type(rival)(0), input_type, [rival]) == pytest.approx(peak, rel=1e-3)
 
@@ -158,7 +166,7 @@ def test_entry_starts_from_the_highest_hill_and_not_from_the_slope_next_to_zero(
         ([8.0, 0.0], [0, 2.7], math.inf),
         ([8.0, 4.0], [0, 2.7], 3),
         ([0.0, 0.0], [1.3, 2.7], math.inf),
-        ([-8e3, 8e3, 0.0], [3e3, 0, 11e3], math.inf),
+        ([-9e3, 8e3, 0.0], [3e3, 0, 11e3], math.inf),
         ([8.0, 0.0, 0.0, 0.0], [0, 1.3, 0, 2.7], math.inf),
         ([8, 0, 0], [0, 3, 5], math.inf),
     ],
@@ -170,7 +178,8 @@ def test_with_fixed_costs_each_set_of_amounts_gets_a_climb_of_its_own(truth, pea
         distance = math.dist(x, peak) / max(peak)
         return 100.001 - distance**2 if max(peak) / 9 < sum(x) <= largest_sum else None
 
-    assert find_best(utility, truth) == pytest.approx(peak, rel=1e-3)
+    best = find_best(utility, truth, list[type(truth[0])], rivals=[[10**6 * x for x in truth]])
+    assert best == pytest.approx(peak, rel=1e-3)
 
 
 @pytest.mark.parametrize(("step", "jumps"), [(1, True), (-1, True), (1e-6, False), (-math.inf, False)])
@@ -180,13 +189,18 @@ def test_a_jump_at_zero_may_have_either_sign(step, jumps):
     assert search.jumps_at_zero == jumps
 
 
-def test_a_detour_keeps_its_amounts_although_zero_is_better_at_first():
+@pytest.mark.parametrize(
+    ("peak", "ridge"),
+    [([1.3, 2.7], lambda x: 0), ([2.3, 5.7], lambda x: sum(x) - 8), ([4, 2.7], lambda x: x[0] - 4)],
+    ids=["any move", "only exchanges", "only one amount"],
+)
+def test_a_detour_keeps_its_amounts_although_zero_is_better_at_first(peak, ridge):
     def utility(x):
         if not all(x):
             return 100 - math.dist(x, [8, 0]) / 100
-        return 100.001 - math.dist(x, [1.3, 2.7]) ** 2 / 10
+        return 100.001 - math.dist(x, peak) ** 2 / 10 - 9 * (abs(ridge(x)) > 1e-9)
 
-    assert find_best(utility, [8.0, 0.0]) == pytest.approx([1.3, 2.7], rel=1e-3)
+    assert find_best(utility, [8.0, 0.0]) == pytest.approx(peak, rel=1e-3)
 
 
 def test_a_detour_ends_at_the_edge_of_what_is_accepted():
@@ -236,7 +250,7 @@ def test_another_role_is_tried_with_the_true_amount_and_with_the_best(amount):
         (lambda x: -abs(x - 2.3) if x <= 5 else None, 5.0, 2.3),
         (lambda x: -abs(x[0] - 2.3) - 9 * abs(x[1] - 4), [5.0, 4.0], [2.3, 4]),
         (lambda x: -abs(x[0] - 23) - 9 * abs(x[1] - 40) if x[0] <= 50 else None, [50, 40], [23, 40]),
-        (spend([0.3, 0.7], [1, 1], 10), [5.0, 5.0], [3, 7]),
+        (spend([0.4, 0.6], [1, 3], 10), [10.0, 0.0], [4, 2]),
     ],
     ids=["one amount", "no budget", "whole numbers", "full budget"],
 )

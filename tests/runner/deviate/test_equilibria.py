@@ -63,13 +63,18 @@ def test_the_truth_stays_in_a_second_price_auction_but_worse_equilibria_exist(ca
     assert "not checked: the last search of a, b ended at the limit of 20 runs" in caplog.text
 
 
-def test_only_the_named_agents_lie():
-    (found,) = find(games.Kelly, [9.0, 1.0], agents=["a"])
+@pytest.fixture(scope="module")
+def one_liar():
+    return find(games.Kelly, [9.0, 1.0], agents=["a"])
+
+
+def test_only_the_named_agents_lie(one_liar):
+    (found,) = one_liar
     assert found.reports == pytest.approx({"a": 2, "b": 1}, rel=0.01)
 
 
-def test_a_play_lists_the_gain_of_each_iteration():
-    (play,) = find(games.Kelly, [9.0, 1.0], agents=["a"]).plays
+def test_a_play_lists_the_gain_of_each_iteration(one_liar):
+    (play,) = one_liar.plays
     # A bid of b pays 9 b / (b + 1) - b, which is -0.9 for the truth and 4 at best.
     assert sum(play.gains) == pytest.approx(4.9, abs=1e-3)
 

@@ -35,6 +35,7 @@ def search(mechanism, private, runs=None):
     return vicinal.search_false_inputs(load(mechanism, private), ["a"], runs)[0]
 
 
+@pytest.mark.extended("a whole search; the core reduces demand in a game whose payoffs are formulas")
 def test_the_search_finds_demand_reduction():
     found = search(textbook.FallingBids, BIDS)
     assert (found.gain, found.relative_gain, found.input) == (3, 0.5, {"value": [10, 0, 0]})

@@ -9,6 +9,7 @@ import pytest
 from pydantic import Field
 
 import vicinal
+from tests.runner.deviate.formulas import FormulaGame
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
 
@@ -46,7 +47,8 @@ def search(payoffs, **options):
 
 def compare_with_brute_force(payoffs):
     is_stable = np.all([own == own.max(axis=k, keepdims=True) for k, own in enumerate(payoffs)], axis=0)
-    found = search(payoffs)
+    game = FormulaGame(lambda *moves: payoffs[:, *map(MOVES.index, moves)], ["x"] * 3, Literal[*MOVES])
+    found = game.find_equilibria()
     assert bool(found) == is_stable.any()
     assert found or found.exact
     for equilibrium in found:
@@ -115,6 +117,7 @@ class Gift(DirectMechanism[float | None]):
         return value * allocation[0]
 
 
+@pytest.mark.further_cases(core=["False-find_equilibria"])
 @pytest.mark.parametrize("find", [vicinal.find_equilibria, vicinal.search_false_inputs])
 @pytest.mark.parametrize("refuses_none", [False, True])
 def test_a_declared_value_is_named_if_only_the_utility_raises_on_it(find, refuses_none, caplog):

@@ -2,6 +2,7 @@
 
 import math
 import sys
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Literal
 
@@ -55,6 +56,7 @@ def test_an_environment_that_chooses_the_lies_adds_only_those_next_to_the_rivals
     assert trials.list_rival_candidates("a") == pytest.approx([6, 6], rel=1e-3)
     assert trials.list_distant_candidates("a") == trials.list_reshaped_candidates([3, 2]) == []
     assert trials.domain is None
+    assert not input_trials.states_its_lies(trials.base.family)
 
 
 def test_payoffs_and_welfare_count_only_what_agents_use(listed):
@@ -67,6 +69,12 @@ def test_payoffs_and_welfare_count_only_what_agents_use(listed):
 def test_an_equilibrium_lists_the_reports_of_the_agents_in_the_table(listed):
     (found,) = vicinal.find_equilibria(listed.base, "a")
     assert (found.reports, found.exact) == ({"a": 2, "b": -3}, False)
+
+
+def test_an_environment_may_define_the_welfare(monkeypatch):
+    monkeypatch.setattr(shop.Customers, "welfare", lambda _, game, amounts: min(amounts.values())[0])
+    trials = InputTrials(shop.load_shop())
+    assert trials.measure_welfare(trials.run_honestly()) == -3
 
 
 def test_a_utility_may_depend_on_all_agents_that_get_something(listed, monkeypatch):
@@ -92,8 +100,14 @@ def test_the_faults_of_a_scenario_are_left_out():
     assert InputTrials(load(Prize, [1, 2], **{"faults.loss": 0.1})).run_honestly().has_passed()
 
 
-def test_a_single_number_also_becomes_the_nearest_numbers_of_its_type():
-    trials = InputTrials(load(Prize, [50, 1, 99, 50.5, 46, 47, 48, 49, 51, 52, 53, 54]))
+class PrizeWithReserve(Prize):
+    reserve: int = 0
+
+
+def test_a_single_number_also_becomes_the_nearest_numbers_of_its_type_in_the_scenario():
+    trials = InputTrials(
+        load({"name": PrizeWithReserve, "reserve": 46}, [50, 1, 99, 50.5, 47, 48, 49, 51, 52, 53, 54])
+    )
     assert sorted(trials.list_candidates("a", 50, 2.0)) == [25, 46, 47, 48, 49, 51, 52, 53, 54, 100]
 
 
@@ -142,6 +156,17 @@ def test_the_type_and_the_check_of_the_mechanism_refuse_reports(moody, report):
 def test_an_allocation_outside_the_true_utility_has_no_payoff(moody):
     result = try_entry(moody, "none")
     assert (moody.payoff(result, "a"), moody.read_allocation(result)) == (-math.inf, {"a": [], "b": [1]})
+
+
+def test_a_single_number_is_an_allocation_of_one_good(moody):
+    honest = moody.run_honestly()
+    assert moody.payoff(replace(honest, numbers=honest.numbers | {"allocation": {"a": 3.0}}), "a") == 3
+
+
+def test_a_stated_lie_on_which_the_utility_raises_is_unusable(monkeypatch):
+    monkeypatch.setattr(Moody, "misreport", lambda _, private, factor: "odd" if factor < 1 else "dear")
+    (finding,) = vicinal.search_false_inputs(load(Moody, ["fine", "fine"]), "a")
+    assert (finding.runs, finding.skipped) == (2, 1)
 
 
 def test_only_the_report_on_which_the_utility_raises_is_named(moody):
@@ -213,6 +238,14 @@ def test_stated_lies_are_what_an_overridden_misreport_changes(mechanism, states_
     assert (trials.states_its_lies, trials.list_stated_lies("a")) == (states_its_lies, lies)
 
 
+def test_a_bundled_one_class_mechanism_tries_the_rivals_but_nothing_further(monkeypatch):
+    monkeypatch.setattr(input_trials, "is_bundled", lambda _: True)
+    trials = InputTrials(load(Understates, [20, 30]))
+    assert trials.list_rival_candidates("a") == [29, 31]
+    assert trials.list_distant_candidates("a") == trials.list_stated_lies("a") == []
+    assert vicinal.search_false_inputs(trials.base, "a", runs=1)[0].notices == []
+
+
 def test_an_interrupt_in_misreport_ends_the_search():
     with pytest.raises(Interrupted):
         InputTrials(load(Understates, ["stop", "go"])).list_stated_lies("a")
@@ -233,6 +266,14 @@ def test_the_market_tax_minus_the_vcg_tax_bounds_the_gain():
     (finding,) = vicinal.search_false_inputs(load_market(), "a", runs=1)
     assert finding.bound == pytest.approx(9 - 6.75, abs=1e-4)
     assert InputTrials(load_market("vcg")).compare_with_vcg() == {}
+
+
+class PrizeWithPayments(Prize):
+    payments: str = "market"
+
+
+def test_a_users_own_key_named_payments_gives_no_bound():
+    assert InputTrials(load(PrizeWithPayments, [1, 2])).compare_with_vcg() == {}
 
 
 def test_a_bundled_market_tries_only_scaled_numbers():

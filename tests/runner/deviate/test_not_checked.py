@@ -140,9 +140,11 @@ def test_a_finding_says_what_its_limit_of_runs_left_out(input_type, utility, gap
 
 
 @pytest.mark.vicinal_unchecked
-@pytest.mark.parametrize(("utility", "is_named"), [(len, True), (sum, False)])
-def test_a_list_that_was_never_reshaped_is_named_unless_somebody_gains(utility, is_named, caplog):
-    solitaire(utility, [3.0, 2.0]).search_false_inputs(runs=4)
+@pytest.mark.parametrize(
+    ("utility", "runs", "is_named"), [(len, 4, True), (sum, 4, False), (len, None, False)]
+)
+def test_a_list_that_was_never_reshaped_is_named_unless_somebody_gains(utility, runs, is_named, caplog):
+    solitaire(utility, [3.0, 2.0]).search_false_inputs(runs=runs)
     assert ("reorder" in caplog.text) == is_named
 
 
@@ -153,6 +155,7 @@ def test_a_list_that_was_never_reshaped_is_named_unless_somebody_gains(utility, 
         (lambda x: 9 - (x[0] - 2) ** 2 - (x[1] - 3) ** 2, [2.0, 3.0], None),
         (lambda x: 9 - (x[0] - 2) ** 2 - abs(x[1] - 3), [2.0, 3.0], "kink"),
         (lambda x: 9 + 4 * x[0], [False, 3.0], "a gains 4"),
+        (lambda _: 0, [0.0, 1.0], "no effect"),
         (len, list("vwxyz"), "5 items"),
     ],
 )

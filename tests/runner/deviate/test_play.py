@@ -85,6 +85,12 @@ def test_the_limit_of_runs_covers_the_declared_values_too(runs):
     assert f"limit of {runs} runs" in found.not_checked[0]
 
 
+@pytest.mark.vicinal_unchecked
+def test_the_limit_of_runs_ends_a_climb():
+    found = solitaire(lambda _: 1, 8.0).find_equilibria("a", runs=5)
+    assert (found.plays[0].runs, len(found.not_checked)) == (5, 1)
+
+
 def test_a_reply_gets_more_than_200_runs_with_the_declared_values():
     found = solitaire(lambda _: 1, 3, limited(int, ge=0, le=210)).find_equilibria("a")
     assert (found.plays[0].runs, found[0].exact, found.not_checked) == (210, True, [])
@@ -110,13 +116,19 @@ def test_a_shorter_step_is_taken_only_if_it_gains():
     game = FormulaGame(utilities, [1.0, 2.0], Literal[1.0, 2.0])
     (play,) = game.find_equilibria().plays
     assert play.ending == "cycles"
+    assert len(play.gains) < equilibria.DEFAULT_ITERATIONS
     assert all(before != after for before, after in itertools.pairwise(play.reports))
 
 
+def test_a_long_cycle_of_whole_numbers_is_recognised():
+    game = FormulaGame(lambda a, b: [a == (b + 1) % 6, b == a], [0, 0], Literal[*range(6)])
+    assert game.find_equilibria(iterations=14).plays[0].ending == "cycles"
+
+
 def test_a_declared_value_leads_out_of_a_cycle_if_iterations_are_left():
-    game = table_game(PENNIES | {"zx": (5, 5), "zy": (5, 5)}, "yx")
+    game = table_game(PENNIES | {"zx": (5, 5)}, "yx")
     (play,) = game.find_equilibria().plays
-    assert (play.ending, list_course(play)) == ("settled", ["yx", "yy", "xx", "yy", "zy"])
+    assert (play.ending, list_course(play)) == ("settled", ["yx", "yy", "xx", "yy", "xx", "zx"])
     (play,) = game.find_equilibria(iterations=3).plays
     assert (play.ending, len(play.gains)) == ("cycles", 3)
 
@@ -218,6 +230,21 @@ def test_profiles_without_the_doubtful_changes_are_not_exact(has_equilibrium, ca
     )
     assert ("not exact" in caplog.text) == has_equilibrium
     assert "all 9 profiles" not in caplog.text
+
+
+def test_the_profiles_are_run_if_play_cycles_from_some_start():
+    game = table_game(PENNIES | dict.fromkeys(["zz", "xz", "yz"], (-math.inf, 0)), "zz")
+    found = game.find_equilibria(starts=3)
+    assert ({play.ending for play in found.plays}, found.profiles) == ({"undefined", "cycles"}, 9)
+
+
+def test_progress_is_shown_after_each_run_and_each_profile(monkeypatch):
+    game = table_game(PENNIES | {"zz": None}, "xy")
+    monkeypatch.setattr(equilibria, "InputTrials", lambda _: game)
+    lines = []
+    found = equilibria.search_equilibria(game.base, equilibria.EquilibriumOptions(), lines.append)
+    assert len(lines) == found.plays[0].runs + 9
+    assert "iteration 1" in lines[0]
 
 
 def test_a_profile_that_fails_validation_is_no_equilibrium():

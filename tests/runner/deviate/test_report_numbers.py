@@ -71,8 +71,9 @@ def test_gains_are_measured_against_the_deviators_or_the_mean_agent(unilateral, 
         (lambda x: -x, [0.64, 2], [0.16, 0.04, 0.01]),
         (lambda x: 0.9e-3, [-0.64], [-0.16, -0.04, -0.01]),
         (lambda x: 1.1e-3 * x, [-0.5, 1], []),
+        (lambda x: 0, [-0.64, 1.28], [-0.16, 0.32, -0.04, 0.08, -0.01, 0.02]),
     ],
-    ids=["parabola", "one side", "negligible gain", "gain"],
+    ids=["parabola", "one side", "negligible gain", "gain", "flat"],
 )
 def test_finer_sizes_start_at_the_peak_of_a_parabola(gain, steps, finer):
     points = [build_point(1 + step, gains=[gain(step) + 2, -2, 50]) for step in steps]
@@ -170,5 +171,6 @@ def test_a_list_of_equilibria_draws_its_plays(saved, tmp_path):
     solitaire({4: 1, 8: 2}.get, 4).find_equilibria("a").plot(tmp_path / "plays.png")
     reports, gains = saved[0].axes
     assert list(reports.lines[0].get_ydata()) == [4, 8]
+    assert saved[0].get_figheight() > 0
     assert "iteration" in gains.get_xlabel()
     assert "gain" in gains.get_ylabel()

@@ -106,6 +106,7 @@ def test_a_household_spends_no_run_on_its_fixed_load():
     assert (found.pays, found.skipped, list(found.input)) == (True, 0, ["1.quadratic"])
 
 
+@pytest.mark.extended("takes almost a second; the core lists such candidates without a run")
 def test_types_that_only_the_mechanism_lists_are_tried():
     (found,) = search_false_inputs(load_scenario("fair-unequal-3"), ["a01"])
     assert found.runs == 2  # its true type is 5, and it may also claim 2 or 8

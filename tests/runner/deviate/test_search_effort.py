@@ -39,8 +39,24 @@ def test_other_mechanisms_than_one_class_ones_try_only_three_agents(payments, ma
     assert count_runs(game.search_false_inputs(runs=1)) == dict.fromkeys(agents, 1)
 
 
+def test_a_one_class_mechanism_without_money_still_goes_by_the_stakes():
+    runs = count_runs(FormulaGame(lambda *_: [-1, 2, 3, 4], [5.0] * 4).search_false_inputs(runs=12))
+    assert runs["a"] < runs["b"] == runs["c"] == runs["d"]
+
+
+def test_an_agent_without_a_valid_lie_does_not_stop_the_search():
+    game = solitaire(lambda _: 1, 2, Literal[2] | list[int], rivals=[[1]], mechanism=StatedLies)
+    game.domain = None
+    assert count_runs(game.search_false_inputs(runs=1)) == {"b": 1, "a": 0}
+
+
+def test_every_named_agent_gets_all_runs():
+    findings = FormulaGame(lambda *_: range(5), [5.0] * 5).search_false_inputs(list("abde"), runs=12)
+    assert count_runs(findings) == dict.fromkeys("abde", 12)
+
+
 def test_the_three_most_successful_agents_of_the_short_try_continue():
-    gains = [0, 0, 0, 1, 4, 2, 3, 0]
+    gains = [0, 0, 0, 4, 2, 1, 3, 0]
 
     game = FormulaGame(
         lambda *reports: [90 - k + gains[k] * (x != 8) for k, x in enumerate(reports)],
@@ -48,8 +64,8 @@ def test_the_three_most_successful_agents_of_the_short_try_continue():
         mechanism=StatedLies,
     )
     runs = count_runs(game.search_false_inputs(runs=14))
-    assert list(runs)[:4] == list("egfd")
-    assert {i for i in runs if runs[i] == 14} == set("abcefg")
+    assert list(runs)[:4] == list("dgef")
+    assert {i for i in runs if runs[i] == 14} == set("abcdeg")
     assert max(runs.values()) == 14
     assert set(count_runs(game.search_false_inputs(runs=1)).values()) == {1}
 
@@ -65,8 +81,9 @@ def test_after_a_short_try_amounts_are_moved_only_for_an_agent_that_gains():
     assert gains == {"a": 5, "b": 5, "c": 5, "d": 0, "e": 6}
 
 
-def test_agents_with_numbers_rankings_and_choices_do_not_compete_for_places():
-    inputs = [2.0] * 13 + [["x", "y"], {"on": True}, None]
+@pytest.mark.parametrize("kinds", list(itertools.permutations([2.0, ["x", "y"], {"on": True}]))[::2])
+def test_agents_with_numbers_rankings_and_choices_do_not_compete_for_places(kinds):
+    inputs = [kinds[0]] * 12 + [*kinds, None]
     findings = FormulaGame(lambda *_: range(20, 4, -1), inputs).search_false_inputs(runs=1)
     assert len(findings) == 14
     assert {"n", "o"} <= count_runs(findings).keys()
@@ -131,7 +148,7 @@ def test_a_profitable_foreign_sign_is_logged_with_the_best_lie_without(payoffs, 
 
 def test_progress_is_shown_after_each_run():
     lines = []
-    (finding,) = search_scenario(load(Prize, [[1, 1], [1, 1]]), ["a"], progress=lines.append)
+    (finding,) = search_scenario(load(Prize, [[2, 2, 2], [2, 2, 2]]), ["a"], progress=lines.append)
     assert len(lines) == finding.runs > 0
 
 

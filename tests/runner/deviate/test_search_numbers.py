@@ -1,18 +1,18 @@
 """The numbers and verdicts of the searches for lies and equilibria, in games that can be solved by hand."""
 
 import itertools
+import math
 from dataclasses import replace
 
 import pytest
 
-from tests.runner.deviate.formulas import finish
+from tests.runner.deviate.formulas import finish, load, solitaire
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
 from vicinal.runner._deviate import best_replies, equilibria, input_search
 from vicinal.runner._deviate.climb import Climb
 from vicinal.runner._deviate.coverage import find_rough_spot
 from vicinal.runner._deviate.domain_search import DomainSearch
 from vicinal.runner._deviate.input_trials import InputTrials
-from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 TOLERANCE = 1e-3
 VALUES = {"a": 2.0, "b": 5.0, "c": 3.0}
@@ -40,18 +40,10 @@ class Menu(DirectMechanism[float]):
         return value * allocation[0]
 
 
-def start(mechanism, private, **overrides):
-    edges = [("a", other) for other in private if other != "a"]
-    overrides = {f"mechanism.{key}": x for key, x in overrides.items()} | {"stopping.tolerance": TOLERANCE}
-    trials = InputTrials(
-        scenario_from_arguments(edges, mechanism=mechanism, private=private, overrides=overrides)
-    )
-    return trials, trials.run_honestly()
-
-
 @pytest.fixture(scope="module")
 def game():
-    return start(Menu, VALUES)
+    trials = InputTrials(load(Menu, VALUES.values(), **{"stopping.tolerance": TOLERANCE}))
+    return trials, trials.run_honestly()
 
 
 def try_reports(game, reports, agent="a", **options):
@@ -185,9 +177,7 @@ def test_reports_repeat_only_if_all_their_parts_agree_up_to_rounding():
 
 
 def require(is_allowed):
-    if not is_allowed:
-        raise ValueError("over the limit")
-    return 0.0
+    return 0.0 if is_allowed else -math.inf
 
 
 # Payoffs by the distances from the true report, each with whether it is smooth there.
@@ -203,21 +193,17 @@ SURFACES = {
 }
 
 
-class Surface(DirectMechanism[list[float]]):
-    claims = Claims()
-    surface: str
+def start_on(surface, truth):
+    def utility(report):
+        return 10 + SURFACES[surface][0](report[0] - 2, report[1] + 3)
 
-    def protocol(self, agent, report, routes):
-        yield Say(report)
-        return Allocation([10 + SURFACES[self.surface][0](report[0] - 2, report[1] + 3)])
-
-    def utility(self, value, allocation):
-        return allocation[0]
+    trials = solitaire(utility, truth)
+    return trials, trials.run_honestly()
 
 
 @pytest.mark.parametrize("surface", SURFACES)
 def test_joint_changes_count_as_covered_only_where_the_payoff_is_smooth(surface):
-    trials, honest = start(Surface, {"a": [2.0, -3.0], "b": [1.0, -1.0]}, surface=surface)
+    trials, honest = start_on(surface, [2.0, -3.0])
     search = DomainSearch(trials, Climb(trials, "a", honest))
     reason = finish(find_rough_spot(search, trials.domain.list_amounts([2.0, -3.0])))
     assert (reason is None) == SURFACES[surface][1]
@@ -228,13 +214,13 @@ def test_joint_changes_count_as_covered_only_where_the_payoff_is_smooth(surface)
     [(0, False, [1.5, -2.5]), (0, True, [1.5, -3.25]), (1, True, [3.5, -2.25])],
 )
 def test_a_transfer_keeps_the_sum_or_follows_the_prices_of_a_budget(source, to_edge, expected):
-    trials, honest = start(Surface, {"a": [2.0, -3.0], "b": [1.0, -1.0]}, surface="budget")
+    trials, honest = start_on("budget", [2.0, -3.0])
     search = DomainSearch(trials, Climb(trials, "a", honest))
     moved = finish(search.transfer((source,), (1 - source,), 0.25, [2.0, -3.0], to_edge=to_edge))
     assert moved == pytest.approx(expected, abs=0.01)
 
 
 def test_an_amount_moves_up_to_a_nearby_limit():
-    trials, honest = start(Surface, {"a": [1.998, -3.0], "b": [1.0, -1.0]}, surface="limit on one")
+    trials, honest = start_on("limit on one", [1.998, -3.0])
     search = DomainSearch(trials, Climb(trials, "a", honest))
     assert finish(search._approach_edges([1.998, -3.0])) == pytest.approx([2, -3])
