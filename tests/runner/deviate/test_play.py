@@ -71,6 +71,13 @@ def test_reports_keep_their_sign_unless_asked_or_declared(input_type, any_sign, 
     assert found.reports["a"] == pytest.approx(best, abs=0.02)
 
 
+@pytest.mark.parametrize("rival", [{"ask": 0.0}, {"bid": 5.0}], ids=["all zero", "another key"])
+def test_an_agent_lies_even_if_its_number_is_zero_and_no_rival_has_another(rival):
+    game = solitaire(lambda report: 9 - abs(report["ask"] - 4), {"ask": 0.0}, rivals=[rival])
+    assert game.find_equilibria()[0].reports["a"] == {"ask": 4}
+    assert game.search_false_inputs()[0].gain == 4
+
+
 def test_play_adopts_a_stated_lie(caplog):
     (found,) = solitaire(lambda x: 1 + (x == 1234), 5, mechanism=StatedLies).find_equilibria("a")
     assert (found.reports["a"], found.exact) == (1234, False)
