@@ -2,7 +2,8 @@
 
 import re
 import signal
-from typing import Literal
+from typing import Literal, TypedDict
+from unittest import mock
 
 import pytest
 
@@ -41,6 +42,27 @@ class Gift(DirectMechanism[Literal["red", "green", "blue"]]):
 
     def utility(self, value, allocation):
         return 0.0
+
+
+class Order(TypedDict):
+    price: float
+    size: float
+    owner: str
+
+
+class GiftForAnOrder(DirectMechanism[Order]):
+    protocol = Gift.protocol
+    utility = Gift.utility
+
+
+class Subsidy(DirectMechanism[float]):
+    """Charges nothing for a bid that is lower than any of the default sizes."""
+
+    def protocol(self, agent, bid, routes):
+        yield Say()
+        return Allocation([1.0], payment=float(bid > 3.0))
+
+    utility = Shop.utility
 
 
 def check_shop(**rules):
@@ -108,3 +130,24 @@ def test_every_false_size_counts_if_it_changes_the_payoff():
     strategies = loaded.family.plugin_hooks.deviations.strategies.values()
     lies = sum(size != strategy.honest for strategy in strategies for size in strategy.sizes)
     assert f" {lies} " in check_no_lie_pays(loaded).reason
+
+
+def test_a_record_without_a_gain_passes_with_a_notice_of_what_was_not_varied(caplog):
+    finding = check_no_lie_pays(load(GiftForAnOrder, [Order(price=1.0, size=2.0, owner="x")] * 2))
+    assert "holds" in str(finding)
+    assert "owner" in caplog.text
+
+
+def test_an_environment_that_varies_inputs_in_its_own_way_is_searched(monkeypatch):
+    loaded = load(Subsidy, [10.0, 10.0])
+    environment = type(loaded.environment)
+    vary_entry = environment.vary_entry
+    monkeypatch.setattr(environment, "vary_entry", lambda *arguments: vary_entry(*arguments))
+    assert check_no_lie_pays(loaded).number == pytest.approx(1 / 9)
+
+
+def test_an_error_in_a_deviation_model_is_not_taken_for_a_refused_lie(monkeypatch):
+    measure = mock.Mock(side_effect=[ZeroDivisionError])
+    monkeypatch.setattr("vicinal.runner._deviate.experiment.measure_deviation_gains", measure)
+    with pytest.raises(ZeroDivisionError):
+        check_no_lie_pays(scenario_from_arguments(build_scenario("clarke")))

@@ -13,7 +13,8 @@ import vicinal
 from tests.runner.check.test_replay_conditions import record
 from tests.runner.judge.altered_runs import build_scenario
 from vicinal.interface.checks import measured
-from vicinal.runner._check import consistency
+from vicinal.mechanisms.testing import undetected_alterations
+from vicinal.runner._check import consistency, replay
 from vicinal.runner._check.consistency import check_final_reports, check_stored_result
 from vicinal.runner._check.replay import can_replay_exactly
 from vicinal.runner._check.run_checks import (
@@ -105,6 +106,12 @@ def test_a_users_code_is_replayed_once_and_only_if_it_may_be_run(name, function)
 def test_a_mechanisms_own_replay_is_not_repeated(run, monkeypatch):
     monkeypatch.setattr(type(run.loaded.family), "verify", lambda *_: [measured("replay", 0.0, 0.0, "")])
     assert verdicts(run_all_checks(run), "replay") == ["pass"]
+
+
+def test_a_replay_skips_a_count_that_the_protocol_leaves_to_the_runner(run, monkeypatch):
+    convert = replay.to_plain_data
+    monkeypatch.setattr(replay, "to_plain_data", lambda result: convert(result) | {"diameter": None})
+    assert replay.check_exact_replay(run).verdict == "pass"
 
 
 def test_a_run_that_has_failed_is_not_replayed(run):
@@ -203,6 +210,7 @@ def test_the_stored_result_of_a_split_run_is_compared_except_for_the_verdict_aft
     run = load_recorded_run(Path(vicinal.run(scenario, virtual=True, plot=False).run_dir))
     edit(run, "result.json", lambda result: result.update(kept_promise=not result["kept_promise"]))
     assert verdicts(verify_run_directory(run.directory).lines, "stored-result") == ["pass"]
+    assert undetected_alterations(run.directory, fields=["satisfied"]) == []
     pair = run.components[0]
     for result in pair.results.values():
         result["agents"] = 5  # although they know that c is absent
