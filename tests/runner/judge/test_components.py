@@ -5,7 +5,12 @@ from __future__ import annotations
 import pytest
 
 from vicinal.runner import run
-from vicinal.runner._judge.components import components_from_reports, describe_report_conflict, valid_reports
+from vicinal.runner._judge.components import (
+    components_from_reports,
+    describe_report_conflict,
+    describe_whole_network,
+    valid_reports,
+)
 from vicinal.runner.errors import RunFailed
 
 RING = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")]
@@ -144,3 +149,31 @@ def test_late_departure_discards_results_behind_it_if_the_others_restart():
     assert set(result.allocation) == {"a", "b", "f"}
     assert result.allocation_error <= result.tolerance
     assert not result.passed
+
+
+def test_agents_that_only_an_unheard_agent_joins_form_one_component():
+    (part,) = components_from_reports({"a": report("b", agents=3), "c": report("b", agents=3)}, RING[:2])
+    assert (part.agents, part.unheard) == (tuple("abc"), ("b",))
+
+
+@pytest.mark.parametrize("link", [("b", "c"), ("c", "b")])
+@pytest.mark.parametrize("members", ["ab", "abc"])
+def test_an_agent_behind_an_unheard_one_took_part_only_if_it_was_counted(link, members):
+    (part,) = components_from_reports({"a": report("b", agents=len(members))}, [("a", "b"), link])
+    assert part.agents == tuple(members)
+
+
+def test_a_later_epoch_elsewhere_leaves_a_complete_result_valid():
+    parts = components_from_reports({**ANEW, "d": report("e", 1, 2)}, LINE)
+    assert [part.stranded for part in parts] == [None, None]
+
+
+@pytest.mark.parametrize("gone", ["ad", "bc"])
+def test_only_a_remaining_neighbour_outdates_the_report_of_a_departed_agent(gone):
+    assert valid_reports(HALVES, gone) == HALVES
+
+
+def test_async_agents_form_one_component_that_lasts_as_long_as_its_last_agent():
+    whole = describe_whole_network({"a": report("", rounds=7), "c": report("")}, "abc")
+    assert (whole.unheard, whole.diameter, whole.rounds, whole.stranded) == (("b",), 2, 9, None)
+    assert describe_whole_network({}, "abc").stranded

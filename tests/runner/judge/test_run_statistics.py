@@ -1,15 +1,19 @@
 """Test a run's statistics against reports whose totals are known, and the checks of a simulated run."""
 
+import math
 from dataclasses import replace
 
 import pytest
 
 from tests.runner.judge.altered_runs import build_scenario
+from tests.runner.judge.made_up_runs import load, make_up_run, report
+from tests.runner.judge.verdict_subjects import Auction
 from vicinal.interface.registry import protocol_of
-from vicinal.node.protocol import lockstep
+from vicinal.mechanisms import Allocation
+from vicinal.node.protocol import AgentConfig, lockstep
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports, compute_run_statistics, run_length_in_rounds
-from vicinal.runner._judge.simulated_run import find_result_errors
+from vicinal.runner._judge.simulated_run import find_result_errors, find_tax_sum_errors, graph_diameter
 from vicinal.runner.errors import RunFailed
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -123,3 +127,34 @@ def test_each_wrong_field_alone_fails_a_simulated_run(change, errors):
     ).results
     results = {**results, "a1": replace(results["a1"], **change)}
     assert len(list(find_result_errors(configs, results, []))) == errors
+
+
+def test_a_run_without_any_result_fails_with_an_agent_s_reason():
+    ended = RunReports("run", "virtual", {agent: report("", stranded="too few") for agent in "abc"}, 1.0)
+    with pytest.raises(RunFailed, match="too few"):
+        compute_run_statistics(load(), ended)
+
+
+def test_a_run_that_completed_no_round_has_no_time_for_the_first():
+    run = make_up_run(agents=3, diameter=2)
+    statistics, _, _ = compute_run_statistics(
+        run.loaded, RunReports("run", "processes", run.reports, 1.0, 100.0)
+    )
+    assert statistics["first_round_seconds"] is None
+
+
+@pytest.mark.parametrize(("taxes", "errors"), [([1e16, 1.0, -1e16], 0), ([1.0, math.inf], 1)])
+def test_the_taxes_of_a_simulated_run_must_have_a_finite_sum(taxes, errors):
+    assert len(list(find_tax_sum_errors(taxes))) == errors
+
+
+def test_a_simulated_run_is_checked_against_the_optimum_of_its_environment():
+    values = {"a": 100.0, "b": 40.0}
+    configs = scenario_from_arguments([("a", "b")], mechanism=Auction, private=values).parts("run")
+    results = {"a": Allocation([0.0]), "b": Allocation([1.0])}
+    (error,) = find_result_errors(configs, results, [])
+    assert error.startswith("efficiency")
+
+
+def test_an_agent_without_neighbours_has_diameter_zero():
+    assert graph_diameter({"a": AgentConfig("a", "run", (), (), {}, {})}) == 0

@@ -1,0 +1,98 @@
+"""Test what is read from the directory of a finished run."""
+
+import json
+import shutil
+from dataclasses import replace
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.runner.judge.made_up_runs import Echo, make_up_run
+from tests.runner.judge.verdict_subjects import answer, greet
+from tests.runner.records import build_record
+from vicinal.runner._judge.recorded_run import load_recorded_run
+from vicinal.runner._record.final_reports import write_final_reports
+from vicinal.runner.errors import UserError
+
+PATH = [("a", "b"), ("b", "c")]
+
+
+@pytest.mark.parametrize(
+    ("mode", "version", "exact", "expected"),
+    [
+        ("workers", "0.5.0", False, False),
+        ("workers", "0.6.0", False, True),
+        ("processes", "0.5.0", False, True),
+        ("virtual", "0.6.0", False, False),
+        ("lockstep", "0.6.0", True, True),
+    ],
+)
+def test_which_runs_had_one_blas_thread(mode, version, exact, expected, directory):
+    meta = json.loads((directory / "meta.json").read_text()) | {"versions": {"vicinal": version}}
+    (directory / "meta.json").write_text(json.dumps(meta))
+    recorded = make_up_run(Echo, f"synchrony.exact={json.dumps(exact)}").as_recorded()
+    assert replace(recorded, mode=mode, directory=directory).had_one_thread == expected
+
+
+@pytest.mark.parametrize(("agents", "is_complete"), [(2, False), (3, True)])
+def test_a_record_of_some_agents_lacks_rounds(agents, is_complete):
+    recorded = make_up_run(Echo, f"record.agents={agents}").as_recorded()
+    assert (recorded.missing_rounds() is None) == is_complete
+
+
+def test_a_round_is_complete_if_every_agent_with_a_report_recorded_it():
+    values = [[1, 2, 3, np.nan], [4, np.nan, 6, 7]]
+    recorded = make_up_run().as_recorded(build_record("abcx", [4, 5], {"x": values}))
+    rounds, complete = recorded.complete("x")
+    assert (rounds.tolist(), complete.ravel().tolist()) == ([4], [1, 2, 3])
+
+
+@pytest.fixture(scope="module")
+def stored_run(tmp_path_factory):
+    """A run that recorded nothing, and whose agents may go on without each other."""
+    out = tmp_path_factory.mktemp("stored") / "run"
+    vicinal.run(
+        PATH, protocol=greet, overrides=["recovery.on_down=continue"], lockstep=True, plot=False, out=out
+    )
+    return out
+
+
+@pytest.fixture
+def directory(stored_run, tmp_path):
+    return shutil.copytree(stored_run, tmp_path / "run")
+
+
+def rewrite_reports(directory, **changes):
+    reports = load_recorded_run(directory).accounts
+    write_final_reports(directory, {agent: reports[agent] | change for agent, change in changes.items()})
+
+
+ALONE = {"neighbours": [], "absent": {"b": "left"}}
+STRANDED = ALONE | {"result": None, "stranded": "too few"}
+
+
+@pytest.mark.parametrize(
+    ("c", "components", "stranded"), [(ALONE, [("a",), ("c",)], {}), (STRANDED, [], {"c": "too few"})]
+)
+def test_a_run_has_components_only_if_several_have_a_result(directory, c, components, stranded):
+    rewrite_reports(directory, a=ALONE, c=c)
+    recorded = load_recorded_run(directory)
+    assert ([each.agents for each in recorded.components], recorded.stranded) == (components, stranded)
+
+
+def test_a_run_without_any_result_is_refused(directory):
+    rewrite_reports(directory, a=STRANDED)
+    with pytest.raises(UserError, match="no agent has a result"):
+        load_recorded_run(directory)
+
+
+def test_async_agents_stay_one_network_when_one_is_down_at_the_end(tmp_path):
+    scenario = {
+        "topology": {"edges": PATH},
+        "mechanism": {"name": "async", "function": f"{answer.__module__}:answer", "rules": {"wait": 0.5}},
+        "faults": {"event": [{"kind": "leave", "at": 0.25, "agents": ["b"]}]},
+    }
+    vicinal.run(scenario, virtual=True, plot=False, out=tmp_path / "run")
+    (component,) = load_recorded_run(tmp_path / "run").judged().components
+    assert (component.agents, component.unheard) == (("a", "b", "c"), ("b",))
