@@ -124,8 +124,7 @@ def find_run_problems(
 ) -> Iterator[str]:
     """Check a simulated run, and describe each problem found.
 
-    The allocation must be accurate, and no agent may stop early. The sum of taxes must be finite and
-    independent of the order of addition.
+    The allocation must be accurate, and no agent may stop early. The sum of taxes must be finite.
     """
     rules, first = goods_rules(next(iter(parts.values())).contract), next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), graph_diameter(parts)):
