@@ -3,13 +3,17 @@
 The tests in ``oracles`` show that the judges compute these numbers correctly.
 """
 
+import math
 from dataclasses import replace
 from functools import cache
 
 import pytest
 
 from tests.runner.judge.altered_runs import build_scenario, play, play_whole
+from tests.runner.judge.oracles.comparing import find_check
 from vicinal.mechanisms.apex._evaluation.judge import ALARM_FALSE
+from vicinal.mechanisms.apex._protocol.pipelined_aggregation import ALARM_ALTERED, ALARM_APART
+from vicinal.mechanisms.convex._protocol.smallest_prices import UNDECIDED
 
 ALARM = [3, ALARM_FALSE, "a1", "a2"]
 VARIANTS = {
@@ -154,3 +158,89 @@ def test_a_condition_fails_its_own_check(name, numbers, failed):
     result = replace(judge(name), numbers=judge(name).numbers | numbers)
     assert [check.name for check in result.list_run_checks() if check.verdict == "fail"] == failed
     assert result.has_passed() == (not failed)
+
+
+def find_line(name, numbers, check):
+    return find_check(replace(judge(name), numbers=judge(name).numbers | numbers), check)
+
+
+SELLERS = {"a1": [1.0, -2.0], "a2": [-3.0, 1.0]}
+VEHICLES = {"min_power_gaps": {"a1": 0.0}}
+BATTERIES = {"battery_overruns": {"a1": 0.0}}
+
+
+@pytest.mark.parametrize(
+    ("name", "numbers", "check", "expected"),
+    [
+        ("apex-voting", {"inversion": None}, "tally", ("not checked", None)),
+        ("apex-voting", {"delta": 0.5, "price_scale": 1.0, "support": 0.25}, "delta", ("shown", 0.5)),
+        ("clearing", VEHICLES | {"rounding_cost": 0.5}, "rounding-cost", ("shown", 0.5)),
+        ("clearing", VEHICLES | {"rounding_cost": 1e-9}, "rounding-cost", ("shown", 0.0)),
+        ("clearing", BATTERIES | {"repair_cost": 0.5}, "repair-cost", ("shown", 0.5)),
+        ("clearing", BATTERIES | {"repair_cost": 1e-9}, "repair-cost", None),
+        ("clearing", {"simultaneous_charging": {"a1": [0, 3]}}, "batteries", ("shown", 1)),
+        ("clearing", {"price_choice": UNDECIDED}, "prices", ("shown", None)),
+        (
+            "clearing",
+            {
+                "outside_cost": 0.0,
+                "bills": {
+                    "a1": {"total": 1.0, "tariff_cost": -500.0},
+                    "a2": {"total": 0.0, "tariff_cost": 500.0},
+                },
+            },
+            "bills",
+            ("fail", 0.001),
+        ),
+        ("consensus", {"error": None}, "efficiency", ("fail", math.inf)),
+        ("consensus", {"exact": True, "identical": True, "error": 0.0}, "efficiency", ("pass", 0.0)),
+        ("clarke", {"benchmark_welfare": None}, "efficiency", ("does not apply", None)),
+        ("clarke", {"benchmark_welfare": 0.0, "efficient": False}, "efficiency", ("does not apply", None)),
+        ("private-goods", {"allocation": SELLERS}, "negative share", ("shown", -3.0)),
+        ("private-goods", {"allocation": SELLERS, "multiplier": []}, "negative share", None),
+        ("private-goods", {"allocation": {"a1": [0.0]}}, "negative share", None),
+        (
+            "private-goods",
+            {"allocation": {"a1": [-1e-7], "a2": [-3.0]}, "floors": {"a2": [-3.0]}},
+            "negative share",
+            None,
+        ),
+        ("private-goods", {"beyond_bounds": 0.0, "contraction_bound": 1.5}, "contraction", ("shown", 1.5)),
+        ("proportional", {"price_taking": True}, "welfare ratio", None),
+        ("trading-post", {"declared_coefficients": True}, "truthful-coefficients", ("does not apply", None)),
+        ("trading-post", {"regret": 1e-6}, "best-deviation", ("pass", 1e-6)),
+    ],
+)
+def test_the_verdict_and_number_of_a_line_that_depends_on_the_outcome(name, numbers, check, expected):
+    line = find_line(name, numbers, check)
+    assert (line and (line.verdict, line.number)) == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "numbers", "check", "detail"),
+    [
+        ("apex-voting", {"optimal_welfare": 7.25}, "welfare", "7.25"),
+        ("apex-voting", {"max_gain": 0.2, "bound": 0.3, "bounds": {"a1": 0, "a2": 0.3}}, "certificate", "a2"),
+        ("apex-voting", {"inversion": 0.1, "inverted": "b leads a"}, "tally", "b leads a"),
+        ("apex-voting", {"inequality": 0.1, "unequal": ["a1", "a2"]}, "equal-treatment", "a2"),
+        ("apex-voting", {"differing": ["a4"]}, "agreement", "a4"),
+        ("apex-voting", {"differing": ["a4"], "alarm": ALARM}, "agreement", "a1 altered"),
+        ("total", {"alarm": [3, ALARM_ALTERED, "a1", "a2"]}, "agreement", "in round 3"),
+        ("total", {"alarm": [3, ALARM_APART, "a1", "a2"]}, "agreement", "since round 3"),
+        ("total", {"infeasible": ["a4"]}, "feasibility", "a4"),
+        ("clearing", {"min_power_gaps": {"a1": 0.0, "a2": 0.1}, "rounding_cost": 0.0}, "min-power", "a2"),
+        ("clearing", {"battery_overruns": {"a1": 0.0, "a2": 0.1}}, "batteries", "a2"),
+        ("consensus", {"error": 2.0, "values": {"a1": [6.5], "a2": [3.5]}}, "efficiency", "a2"),
+        ("dynamic-game", {"gain": 0.1, "approximate": 0.1}, "best-deviation", "--unguaranteed"),
+        ("clarke", {"welfare": 3.0, "benchmark_welfare": 4.0}, "efficiency", "75"),
+        ("private-goods", {"welfare": -5.0, "optimal_welfare": -4.0}, "welfare", "2.5e-01 below"),
+        ("private-goods", {"allocation": SELLERS}, "negative share", "1 more"),
+        ("private-goods", {"multiplier": [], "optimal_prices": {"a1": [1.0, -7.25]}}, "price", " 7.25"),
+        ("private-goods", {"beyond_bounds": 0.0, "guaranteed": False}, "contraction", "no guarantee"),
+        ("proportional-network", {"least_ratio": 0.625}, "welfare ratio", "0.625"),
+        ("proportional-network", {"closed": ["road"]}, "feasibility", "road"),
+    ],
+)
+def test_a_line_names_the_agent_or_number_behind_it(name, numbers, check, detail):
+    line = find_line(name, numbers, check)
+    assert detail in f"{line.reason} {line.flaw}"

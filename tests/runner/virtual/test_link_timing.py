@@ -91,10 +91,13 @@ def test_a_long_message_hides_no_failure(fault):
     assert network.run()["a"] == []
 
 
-def test_an_observer_can_listen_on_limited_links():
+def test_an_extra_client_can_listen_and_send_on_limited_links():
     network = Network(parts_of(PAIR), list_senders, faults={"bandwidth": 100})
     heard = []
-    observer = network.client("observer", lambda topic, payload: heard.append(network.now))
+    observer = network.client("observer", lambda topic, payload: heard.append((network.now, topic, payload)))
     observer.subscribe([topics.say(network.parts["a"].run, "a")])
     network.advance(2.0)
-    assert heard[0] == pytest.approx(1.0, abs=0.2)
+    time, topic, payload = heard[0]
+    observer.publish(topic, payload)
+    network.advance(2.0)
+    assert (time, network.trace.deliveries[-1].time) == pytest.approx((1.0, 3.0), abs=0.2)

@@ -17,6 +17,7 @@ from vicinal.runner._record.parquet import ChunkWriter, RecordError, read_record
 from vicinal.runner._virtual import lockstep, virtual_time
 from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.runner.testing import parts_of
+from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies.faults import FaultsSection
 
@@ -197,3 +198,26 @@ def test_lockstep_counts_direct_messages_as_a_network_does():
             (3, 4),
             (2, 2),
         ]
+
+
+@pytest.mark.parametrize("inspects", [False, True])
+def test_lockstep_records_always_but_counts_costs_only_if_it_inspects_messages(inspects, tmp_path):
+    lockstep.run_scenario_in_lockstep(configure(rounds=3), tmp_path, inspects_messages=inspects)
+    assert (len(read_record(tmp_path)), read_costs(tmp_path) is not None) == (6, inspects)
+
+
+def test_the_progress_of_a_vectorised_run_has_the_first_agent_s_measurements(monkeypatch):
+    rounds, latest = [], {}
+    set_real_clock(monkeypatch, lockstep, lambda: 60.0 * len(rounds))
+    configs = load_scenario("summary-tree-31", {"stopping.max_rounds": 3}).parts("run")
+    lockstep.run_scenario_in_lockstep(configs, on_round=rounds.append, watch=latest.__setitem__)
+    assert "tax" in latest["a00"]["record"]
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_an_agent_keeps_no_measurement_that_was_collected(is_recorded, tmp_path):
+    buffer = telemetry.TelemetryBuffer("run", "a", 0, every=1)
+    buffer.add_round(0, {"x": 1.0})
+    recorder = virtual_time.DirectRecorder(tmp_path if is_recorded else None, "run", "a", pytest.fail)
+    recorder.collect_telemetry({"a": SimpleNamespace(telemetry=buffer)}, 0.0)
+    assert buffer.all_acknowledged

@@ -1,5 +1,6 @@
 """Test how the simulated world keeps track of its members, and when it counts a run as finished."""
 
+import itertools
 import math
 
 import pytest
@@ -86,16 +87,16 @@ def finish(world, names):
         world.agents[name].state = GONE
 
 
-@pytest.mark.parametrize("last", "abc")
-def test_a_run_waits_for_an_agent_that_had_finished_and_began_again(last):
-    world = ScriptedWorld()
-    others = set("abc") - {last}
-    finish(world, others)
-    assert not world.all_finished()
-    finish(world, last)
-    assert world.all_finished()
-    world.agents[last].state = PLAYING
-    assert not world.all_finished()
+def test_a_run_waits_for_an_agent_that_had_finished_and_began_again():
+    for restarting, last in itertools.permutations("abc", 2):
+        world = ScriptedWorld()
+        finish(world, set("abc") - {last})
+        assert not world.all_finished()
+        world.agents[restarting].state = PLAYING
+        finish(world, last)
+        assert not world.all_finished()
+        finish(world, restarting)
+        assert world.all_finished()
 
 
 @pytest.mark.parametrize(("down", "is_finished"), [(1.0, False), (math.inf, True)])

@@ -41,6 +41,11 @@ def assert_check_numbers(result, expected):
     assert_close({name: numbers[name] for name in expected}, expected)
 
 
+def find_check(result, name):
+    """Return the first check of this name, or None."""
+    return next((check for check in result.list_run_checks() if check.name == name), None)
+
+
 def maximise(objective, slack, size=4):
     """Return the x >= 0 that maximises a concave function subject to ``slack(x) >= 0``."""
     return minimize(

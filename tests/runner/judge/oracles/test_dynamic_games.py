@@ -4,11 +4,14 @@ In each of two stages, a player earns its stake if its action equals its type, a
 action 1. The stakes are 8 and 6, both types are 1, and the discount is 0.9. So actions reveal types.
 """
 
+from types import SimpleNamespace
+
 import numpy as np
 import pytest
 
-from tests.runner.judge.altered_runs import play_whole
-from tests.runner.judge.oracles.comparing import AGENTS, assert_check_numbers, assert_numbers
+from tests.runner.judge.altered_runs import play, play_whole
+from tests.runner.judge.oracles.comparing import AGENTS, assert_check_numbers, assert_numbers, find_check
+from vicinal.mechanisms.dynamic._evaluation import judge
 
 
 def test_the_equilibrium():
@@ -53,3 +56,37 @@ def test_a_wrong_belief_in_any_stage(stage, errors):
 
 def test_another_table_fails_the_equilibrium():
     assert "equilibrium" in play_whole("dynamic-game").with_fields(AGENTS, table="0" * 16).list_failures()
+
+
+def replace_for_judge(monkeypatch, module, **functions):
+    """Replace functions of a module for the judge alone, because the solver caches what it finds."""
+    monkeypatch.setattr(judge, module, SimpleNamespace(**vars(getattr(judge, module)) | functions))
+
+
+def test_a_biased_update_of_beliefs_drifts(monkeypatch):
+    update = judge.public.posterior_by_action
+    bias = np.array([[0.1], [-0.3]])
+    replace_for_judge(monkeypatch, "public", posterior_by_action=lambda *terms: update(*terms) + bias)
+    assert_numbers(play_whole("dynamic-game").judge(), drift=0.3)
+
+
+def test_deviations_are_not_checked_among_too_many_beliefs(monkeypatch):
+    replace_for_judge(monkeypatch, "reachable_beliefs", enumerate_reachable_beliefs=lambda policy: None)
+    assert find_check(play_whole("dynamic-game").judge(), "best-deviation").verdict == "not checked"
+
+
+@pytest.mark.parametrize(("distance", "explained"), [(0.0, 0.0), (0.05, 0.5)])
+def test_interpolation_explains_a_gain_only_between_grid_points(distance, explained, monkeypatch):
+    reachable = SimpleNamespace(max_distance_from_grid=distance, deviation_gain_bound=lambda: 0.5)
+    replace_for_judge(
+        monkeypatch,
+        "reachable_beliefs",
+        enumerate_reachable_beliefs=lambda policy: reachable,
+        largest_deviation_gain=lambda reachable: 0.25,
+    )
+    assert_numbers(play_whole("dynamic-game").judge(), gain=0.25, approximate=explained)
+
+
+def test_types_that_change_have_no_optimal_welfare():
+    overrides = {"environment.stages": 1, "environment.endless": False, "mechanism.grid": 2}
+    assert play("run-or-rest-path-4", overrides).judge().optimal_welfare is None

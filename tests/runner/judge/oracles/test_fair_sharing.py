@@ -5,7 +5,7 @@ from functools import cache
 import numpy as np
 import pytest
 
-from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play, play_apart, play_whole
 from tests.runner.judge.oracles.comparing import (
     AGENTS,
     EVERYBODY,
@@ -14,6 +14,7 @@ from tests.runner.judge.oracles.comparing import (
     by_agent,
     each_seed,
 )
+from vicinal.mechanisms.fair._evaluation import judge
 
 TYPES = np.array([[5.0, 6.0, 5.0, 5.0], [6.0, 6.0, 5.0, 6.0]])  # one row per component
 COST = 0.1
@@ -44,7 +45,7 @@ def play_sharing(mechanism):
         "types": [5.0, 6.0],
         "values": by_agent(TYPES),
     }
-    return play(scenario)
+    return play_apart(scenario)
 
 
 @each_seed
@@ -113,3 +114,61 @@ def test_the_largest_truthful_eps(low, high, capacity):
 @pytest.mark.parametrize("mechanism", ["fair-bayesian", "clarke", "peak-price"])
 def test_other_mechanisms_have_no_largest_eps(mechanism):
     assert play_sharing(mechanism).judge().eps_max is None
+
+
+@pytest.mark.parametrize(
+    ("mechanism", "rules", "is_rational", "is_balanced"),
+    [
+        ("fair", {}, True, False),
+        ("clarke", {}, False, False),
+        ("clarke", {"minimum": 0.0}, True, False),
+        ("fair-bayesian", {}, False, True),
+        ("fair-bayesian", {"taxes": "least"}, False, False),
+        ("fair-bayesian", {"taxes": "most"}, True, False),
+        ("fair-bayesian", {"taxes": "most", "rationality": "interim"}, False, False),
+    ],
+)
+def test_which_taxes_guarantee_participation_or_balance(mechanism, rules, is_rational, is_balanced):
+    numbers = play_sharing(mechanism).measure(**rules)
+    assert (not numbers["compulsory"], numbers["balanced"]) == (is_rational, is_balanced)
+
+
+def test_a_peak_price_is_compared_with_the_optimum_without_a_minimum():
+    slack, binding = (play_sharing("peak-price").measure(minimum=minimum) for minimum in (0.0, 4.0))
+    assert (
+        binding["optimal_welfare"] < binding["benchmark_welfare"] == pytest.approx(slack["optimal_welfare"])
+    )
+
+
+def test_a_type_that_nobody_has_sets_no_scale():
+    # All four households have the type 5, and their taxes leave them nothing.
+    best = 2 * 5.0 / (1 + 16 * COST)
+    assert_numbers(play_whole("fair").add("a1", "tax", 1.0).judge(), loss=1.0 / (5.0 * best - best**2 / 4))
+
+
+@cache
+def play_auction():
+    """With linear valuations, Clarke's taxes sell the three units at the second price."""
+    environment = {"kind": "types", "valuation": "linear", "capacity": 3.0, "types": [1.0, 2.0, 7.0]}
+    environment["values"] = by_agent([7.0, 1.0, 1.0, 1.0], AGENTS)
+    return play(build_scenario("clarke") | {"environment": environment})
+
+
+def test_a_payoff_is_that_against_the_others_reports():
+    run = play_auction().with_fields(["a2"], kind=1).as_finished()
+    payoff = judge.payoff_function(run.game, run.results, "a1")
+    assert [payoff(kind, 0) for kind in range(3)] == pytest.approx([0.0, 1.5 * (7 - 2), 3 * (7 - 2)])
+
+
+@pytest.mark.parametrize(("error", "excess"), [(0.5, 0.5), (-0.5, 0.0)])
+def test_the_excess_over_a_capacity(error, excess):
+    assert_numbers(play_auction().add("a1", "allocation", error).judge(), excess=excess)
+
+
+def test_taxes_by_name_are_checked_for_each_agent_of_a_type(monkeypatch):
+    def tempt_first_agent(problem, prior, agents, table, position, true_type, reported):
+        return float(position == 0 and reported != true_type)
+
+    run = play("fair-unique-6", {"topology.agents": 4})
+    monkeypatch.setattr(judge.unique_taxes, "expected_report_payoff", tempt_first_agent)
+    assert "best-deviation" in run.list_failures()

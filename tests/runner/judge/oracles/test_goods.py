@@ -1,21 +1,23 @@
 """The numbers of private and public goods, from the closed form for quadratic utilities."""
 
-from dataclasses import replace
 from functools import cache
 
 import numpy as np
 import pytest
 
-from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play, play_apart, play_whole
 from tests.runner.judge.oracles.comparing import (
     AGENTS,
     EVERYBODY,
+    TWINS,
     assert_check_numbers,
     assert_numbers,
     by_agent,
     each_seed,
 )
-from vicinal.runner._judge.components import MembershipLog
+from tests.runner.records import build_record
+from vicinal.mechanisms.goods._evaluation import judge
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 # An amount x is worth THETA x^2 + SIGMA x. Each row is a component. The last agent sells.
 THETA = np.array([[-1.5, -1.0, -0.8, -1.2], [-0.7, -1.1, -1.4, -0.9]])
@@ -33,7 +35,7 @@ def with_utilities(scenario, agents):
 
 @cache
 def play_goods(mechanism):
-    return play(with_utilities(build_split_scenario(mechanism), EVERYBODY))
+    return play_apart(with_utilities(build_split_scenario(mechanism), EVERYBODY))
 
 
 def share_efficiently(theta, sigma):
@@ -110,9 +112,88 @@ def test_the_error_of_a_vcg_tax(error):
 
 
 def test_an_agent_that_died_before_its_report_counts_for_the_optimum_but_not_for_the_welfare():
-    run = play_goods("summary")
-    reports = {agent: report for agent, report in run.reports.items() if agent != "a1"}
-    result = replace(run, reports=reports, roll=MembershipLog(died={"a1": 9.0})).judge()
+    result = play_goods("summary").without("a1").judge()
     best = np.array(list(map(share_efficiently, THETA, SIGMA)))
     welfare = (THETA * best**2 + SIGMA * best).ravel()[1:].sum()
     assert_numbers(result, welfare=welfare, optimal_welfare=welfare, allocation_error=0.0)
+
+
+def test_the_component_with_the_weakest_guarantee_counts():
+    result = play_goods("summary").with_fields(TWINS, bound=1.5, guaranteed=False).judge()
+    assert_numbers(result, contraction_bound=1.5, guaranteed=False)
+
+
+def restate_goods(**overrides):
+    return play_goods("summary").under(with_utilities(build_split_scenario("summary"), EVERYBODY), overrides)
+
+
+def test_a_ceiling_is_compared_with_the_largest_share_of_any_component():
+    run = restate_goods(**{"environment.ceiling": 20.0}).without("a1").with_fields(["a2"], allocation=[21.0])
+    largest = np.abs(list(map(share_efficiently, THETA, SIGMA))).max()
+    assert_numbers(run.judge(), floors={}, beyond_bounds=1.0 / largest)
+
+
+def test_a_price_search_must_be_optimal_in_every_component_that_reported():
+    run = restate_goods(**{"mechanism.solver": "price-search"}).without("a4")
+    assert run.list_failures() == []
+    assert run.add("a2-twin", "price", 1.0).list_failures() == ["optimality"]
+
+
+def test_a_price_search_in_the_second_component_alone_is_reported():
+    run = restate_goods(**{"environment.floors.a4-twin": 0.0})
+    assert "optimality" in run.list_failures()
+
+
+@pytest.mark.parametrize(
+    ("options", "rate"), [({}, 0.75), ({"free": True}, None), ({"solver": "price-search"}, None)]
+)
+def test_only_best_responses_in_rounds_have_an_observed_rate(options, rate):
+    run = play_whole("summary")
+    shares = run.read("allocation", AGENTS) + 0.75 ** np.arange(40)[:, None]
+    record = build_record(AGENTS, range(40), {"allocation": shares})
+    assert run.measure(record, **options)["observed_rate"] == pytest.approx(rate)
+
+
+@pytest.mark.parametrize(
+    ("largest", "expected"), [(8.0, (8.0, 0.125)), (1.0, (1.0, 0.5)), (0.0, (4.0, 0.125))]
+)
+def test_the_tolerance_allows_at_least_the_error_that_the_agents_promise(largest, expected):
+    rules = {"stopping": {"tolerance": 0.125, "scale": 4.0}}
+    assert judge.error_scale_and_tolerance(rules, 3, largest) == expected
+
+
+def test_the_imbalance_of_an_older_result_counts_sales_as_payments():
+    result = play_whole("summary").judge()
+    del result.numbers["imbalance"]
+    prices = {"a1": [2.0], "a2": [2.0]}
+    result.numbers.update(prices=prices, allocation={"a1": [3.0], "a2": [-1.0]}, tax_sum=-2.0, tax_scale=3.0)
+    assert_check_numbers(result, {"taxes": 2.0 / 8.0})
+
+
+def build_two_goods(capacities):
+    """Return a scenario with shares from 0 to 1. Each agent values them far above the one before."""
+    scenario = build_scenario("summary") | {
+        "environment": {"capacities": capacities, "floor": 0.0, "ceiling": 1.0}
+    }
+    for k, agent in enumerate(AGENTS):
+        scenario["utilities"]["agents"][agent] = {"theta": [-1.0, -1.0], "sigma": [10.0 * k] * 2}
+    return scenario
+
+
+@pytest.mark.parametrize(("capacity", "warns"), [(2.0, True), (2.5, False)])
+def test_one_good_whose_shares_are_all_at_a_bound_gets_a_warning(capacity, warns):
+    game = scenario_from_arguments(build_two_goods([1.5, capacity])).game()
+    assert ("good 1" in str(judge.bounds_convergence_warning(game))) == warns
+
+
+def test_a_share_within_rounding_of_its_floor_is_not_interior():
+    private = scenario_from_arguments(build_two_goods([1.5, 2.0])).game().private
+    shares = np.array([[0.0, 1e-14], [1e-10, 0.0], [0.5, 1.0], [1.0, 1.0]])
+    assert judge.count_interior_shares(private, dict(zip(AGENTS, shares, strict=True))) == [2, 0]
+
+
+def test_a_bound_is_violated_if_it_is_for_one_good():
+    run = play_whole("summary").under(build_two_goods([1.5, 2.5]))
+    assert_numbers(
+        run.with_fields(AGENTS, allocation=(0.5, 1.25), price=(9.0, 9.0)).judge(), beyond_bounds=0.25
+    )

@@ -7,17 +7,19 @@ import numpy as np
 import pytest
 from scipy.optimize import brentq, minimize_scalar
 
-from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play, play_apart, play_whole
 from tests.runner.judge.oracles.comparing import (
     AGENTS,
     EVERYBODY,
     TWINS,
     assert_check_numbers,
+    assert_close,
     assert_numbers,
     by_agent,
     each_seed,
     maximise,
 )
+from vicinal.mechanisms.proportional._protocol import curves
 
 SELLS = np.array([True, True, False, False])
 SIGNS = np.where(SELLS, -1.0, 1.0)
@@ -102,7 +104,7 @@ def play_markets(mechanism):
     markets = MARKETS[:1] if is_single else MARKETS
     for market in markets:
         market.write_into(scenario["environment"]["players"])
-    return play(scenario), markets
+    return play(scenario) if is_single else play_apart(scenario), markets
 
 
 def stack(measures):
@@ -194,3 +196,72 @@ def test_a_network_market(seed):
         tax_scale=(true.supply * true.price).sum(),
         amount_scale=true.smallest.min(),
     )
+
+
+TWO_SUPPLIERS = 0.588727  # the least welfare ratio, from Corollary 1 of Kuleshov and Vetta
+
+
+@pytest.mark.parametrize("mechanism", ["proportional-gossip", "proportional-network"])
+@pytest.mark.parametrize(("form", "least_ratio"), [("quadratic", TWO_SUPPLIERS), ("linear", None)])
+def test_the_component_with_the_weakest_welfare_guarantee_counts(mechanism, form, least_ratio):
+    scenario = build_split_scenario(mechanism)
+    players = scenario["environment"]["players"]
+    players["a4-twin"] = players["a1-twin"] | {"cost": {"form": form, "slope": 1.0}}  # a third supplier
+    run = play_markets(mechanism)[0].under(scenario)
+    result = run.judge()
+    assert_numbers(result, least_ratio=least_ratio)
+    if mechanism == "proportional-gossip":
+        assert (result.suppliers, "a4-twin" in str(result.unproved)) == (2, form == "linear")
+    else:
+        assert_numbers(run.without("a2-twin").judge(), least_ratio=TWO_SUPPLIERS)
+
+
+def test_the_worst_edge_of_a_network_counts():
+    scenario = build_scenario("proportional-network")
+    environment = scenario["environment"]
+    environment["edges"] = {"road": ["here", "between"], "lane": ["between", "there"]}
+    environment["players"] |= dict.fromkeys(
+        ("s1", "s2", "s3"), environment["players"]["a1"] | {"edge": "lane"}
+    )
+    run = play(scenario, {"stopping.tolerance": 0.01})
+    total = run.reports["lane"]["result"]["totals"]["lane"]
+    assert_numbers(run.add("lane", "totals", total).judge(), imbalance=0.5, least_ratio=TWO_SUPPLIERS)
+
+
+def test_a_consumer_s_gain_is_relative_to_its_marginal_value_at_the_equilibrium():
+    run, (market, _) = play_markets("proportional-network")
+    run = run.add("a4", "bids", -1.0)
+    bids = np.array([run.reports[agent]["result"]["bids"]["road"] for agent in AGENTS])
+    true = market.measure(bids, bids.sum() + 1.0)
+    assert_numbers(run.judge(), gain=true["regrets"][3] / (market.smallest * true["slope"][3]))
+
+
+@pytest.mark.parametrize("mechanism", ["proportional", "proportional-network"])
+def test_a_market_without_a_player_s_report_has_no_balance_or_ratio(mechanism):
+    assert_numbers(play_whole(mechanism).without("a2").judge(), imbalance=None, ratio=None)
+
+
+def test_the_players_copies_replace_the_total_of_an_edge_without_a_report():
+    run = play_whole("proportional-network")
+    assert_numbers(run.without("road").judge(), prices=run.judge().prices, imbalance=0.0)
+
+
+def test_any_amount_is_optimal_for_a_price_taker_whose_marginal_cost_is_the_price():
+    overrides = {
+        f"environment.players.{agent}.cost": {"form": "linear", "slope": 4.0} for agent in ("a1", "a2")
+    }
+    run = play_whole("proportional").under(build_scenario("proportional"), overrides)
+    target = run.measure(answers="price-taking")["target"]
+    assert_close(target, by_agent([*run.read("allocation", AGENTS[:2]), 0.0, 8 / 4 - 1], AGENTS))
+
+
+@pytest.mark.parametrize("mechanism", ["proportional", "proportional-network"])
+def test_what_a_consumer_has_without_trade_is_no_payoff(mechanism, monkeypatch):
+    run = play_whole(mechanism)
+    usual = run.judge()
+    value = curves.LogCurve.value
+    monkeypatch.setattr(curves.LogCurve, "value", lambda curve, x: value(curve, x) + 50.0)
+    assert_numbers(run.judge(), payoffs=usual.payoffs, welfare=usual.welfare + 100.0)
+    if mechanism == "proportional-network":
+        dear = {f"environment.players.{i}.cost": {"form": "linear", "slope": 9.0} for i in ("a1", "a2")}
+        assert run.under(build_scenario(mechanism), dear).measure()["ratio"] is None

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from scipy.optimize import brentq, minimize_scalar
 
-from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play, play_apart, play_whole
 from tests.runner.judge.oracles.comparing import (
     AGENTS,
     EVERYBODY,
@@ -48,7 +48,7 @@ def play_and_solve(mechanism, **settings):
     for agent, weight in zip(EVERYBODY, WEIGHTS.tolist(), strict=True):
         environment["valuations"]["agents"][agent] = {"family": "log", "w": weight, "s": 1.0}
     best = maximise(lambda x: value(x).sum(), lambda x: (CAPACITIES - list_loads(mechanism, x)).ravel(), 8)
-    return play(scenario), best
+    return play_apart(scenario), best
 
 
 def largest_relative_error(actual, expected):
@@ -165,7 +165,7 @@ def test_temptation_and_loss_discount_incomplete_convergence(seed):
 def play_bandwidth(mechanism):
     scenario = build_split_scenario(mechanism)
     scenario["environment"]["links"] = dict(zip(LINKS, CAPACITIES.tolist(), strict=True))
-    return play(scenario)
+    return play_apart(scenario)
 
 
 @each_seed
@@ -229,10 +229,51 @@ def test_trading_post(seed):
     assert_check_numbers(result, expected)
 
 
-@pytest.mark.parametrize("moves", [1, 3])
-def test_each_further_round_of_the_agents_counts_as_a_round_of_play(moves):
-    short, long = (
+def test_each_further_round_of_the_agents_counts_as_a_round_of_play():
+    results = [
         play(build_scenario("unicast"), {"mechanism.moves": moves, "stopping.tolerance": tolerance}).judge()
-        for tolerance in (1e-2, 1e-5)
+        for moves, tolerance in [(1, 1e-2), (3, 1e-2), (3, 1e-5)]
+    ]
+    assert len({result.rounds for result in results}) == 3
+    assert len({result.rounds - result.play_rounds for result in results}) == 1
+
+
+def test_each_step_takes_the_largest_diameter_of_any_component():
+    run, _ = play_and_solve("unicast")
+    usual = run.judge()
+    wider = run.with_fields(TWINS, diameter=usual.diameter + 3).measure()
+    assert wider["play_rounds"] - usual.play_rounds == 3 * usual.steps
+
+
+def test_a_stated_scale_widens_the_tolerance():
+    run = play_whole("unicast")
+    result = run.under(
+        build_scenario("unicast"), {"stopping.scale": 100.0, "stopping.tolerance": 0.01}
+    ).judge()
+    assert_numbers(result, tolerance=1.0 / run.read("allocation", AGENTS).max())
+
+
+def test_agents_at_a_bound_have_no_price_error():
+    # Agent a4 fills l2, so a1 gets nothing. On l1, 5 / p - 1 and 3 / p - 1 add up to 8.
+    run = play_whole("unicast").under(build_scenario("unicast"), {"environment.valuations.agents.a4.w": 99.0})
+    assert_numbers(run.with_fields(AGENTS, price=0.8).judge(), price_error=0.0)
+
+
+@pytest.mark.parametrize(
+    ("mechanism", "overrides", "tax", "imbalance"),
+    [
+        ("multicast", {}, 1.0, 0.0),
+        ("multicast", {}, -1.0, 1.0),
+        ("linear", {}, -1.0, 1.0),
+        ("linear", {"environment.groups": {"g": ["a2", "a3"]}}, -1.0, 0.0),
+    ],
+)
+def test_weak_balance_forbids_a_deficit_except_with_a_public_good(mechanism, overrides, tax, imbalance):
+    run = play(
+        build_scenario(mechanism), {"mechanism.balance": "weak", "stopping.tolerance": 0.1, **overrides}
     )
-    assert long.play_rounds - short.play_rounds == long.rounds - short.rounds > 0
+    assert run.with_fields(AGENTS, tax=tax).measure()["imbalance"] == imbalance
+
+
+def test_no_deviation_is_searched_in_a_component_that_lacks_a_report():
+    assert play_and_solve("unicast")[0].without("a2").judge().regret_agents == 4
