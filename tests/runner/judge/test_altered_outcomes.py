@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.runner.judge.altered_runs import build_scenario, play, play_split, play_whole
+from tests.runner.judge.altered_runs import build_scenario, build_split_scenario, play, play_split, play_whole
 from vicinal.interface import plugins
 
 MECHANISMS = plugins.mechanism_names()
@@ -85,6 +85,41 @@ def test_one_wrong_component_fails_the_run(mechanism):
     assert len(result.components) == 2
     for component in result.components:
         assert_errors_fail(run, mechanism, component.agents)
+
+
+# The checks that need the reports of all agents of all components.
+NEED_ALL_REPORTS = {
+    **{name: {"agreement", "reports"} for name in ("apex-voting", "apex-allocation", "apex-matching")},
+    **{name: {"taxes"} for name in ("private-goods", "public-goods", "summary", "fair-bayesian")},
+    **{name: {"proved gap"} for name in ("unicast", "multicast", "linear")},
+    "clarke": {"efficiency"},
+    "maxmin": {"best-deviation"},
+}
+
+
+@pytest.mark.parametrize("mechanism", SPLITTING)
+def test_a_missing_report_fails_no_check_and_passes_none_that_needs_it(mechanism):
+    whole = play_split(mechanism).judge()
+    partial = play_split(mechanism).without("a2").judge()
+    before, after = (
+        {check.name for check in each.checks if check.verdict == "pass"} for each in (whole, partial)
+    )
+    assert partial.passed
+    assert before - after == NEED_ALL_REPORTS.get(mechanism, set())
+
+
+@pytest.mark.parametrize("mechanism", ["proportional-gossip", "proportional-network"])
+def test_the_taxes_of_a_complete_market_must_balance_beside_one_that_lacks_a_report(mechanism):
+    run = play_split(mechanism)
+    assert "complete_tax_sum" not in run.measure()
+    assert "taxes" in run.without("a2").alter(SENSITIVITY[mechanism].field, 0.1, ["a3-twin"]).list_failures()
+
+
+@pytest.mark.further_cases(core=["apex-matching", "unicast"])
+@pytest.mark.parametrize("mechanism", SPLITTING)
+def test_a_split_network_gives_the_results_of_its_components_alone(mechanism):
+    over_network = play(build_split_scenario(mechanism))
+    assert over_network.as_finished().results == play_split(mechanism).as_finished().results
 
 
 VARIANTS = {

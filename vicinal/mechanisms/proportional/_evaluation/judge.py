@@ -20,7 +20,11 @@ from vicinal.interface.checks import (
 )
 from vicinal.mechanisms._components import as_vectors, merge_dicts, omit_none
 from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
-from vicinal.mechanisms.proportional._evaluation.measures import MarketIncentives, MarketWelfare
+from vicinal.mechanisms.proportional._evaluation.measures import (
+    MarketIncentives,
+    MarketWelfare,
+    sum_taxes_of_complete_markets,
+)
 from vicinal.mechanisms.proportional._evaluation.planner import smallest_capacity
 from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import (
     why_guarantee_does_not_apply,
@@ -62,6 +66,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         optimal_allocation: the amounts that maximise welfare.
         price, target_price: one per connected component.
         taxes, tax_sum: each player's payment, and their sum.
+        complete_tax_sum: see ``sum_taxes_of_complete_markets``; usually absent.
         regrets: each player's gain from a best response, divided by the price.
         payoffs: each player's payoff minus its payoff without trade, divided by the price.
         gain, loss: the largest regret and the largest loss, relative to the value of the smallest capacity at
@@ -105,6 +110,9 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "unproved": next((market.unproved for market in markets if market.unproved), None),
         "imbalance": max(omit_none(market.imbalance for market in markets), default=None),
         "tax_sum": math.fsum(taxes.values()),
+        **sum_taxes_of_complete_markets(
+            [market.taxes if market.all_reported else None for market in markets]
+        ),
         "buyers": [i for market in markets for i in market.find_buying_suppliers()],
         "ratio": min(omit_none(welfare.ratio for welfare in welfares), default=None),
         "least_ratio": min(omit_none(least_ratios)) if all(least_ratios) else None,
@@ -248,8 +256,9 @@ def market_checks(found: Result) -> Iterator[Check]:
         text = "consumption minus supply, relative to total capacity"
         bound = CLEARING_ROUNDING if found.exact else tolerance
         yield measured(FEASIBILITY, found.imbalance, bound, text, flaw, group=group)
+        tax_sum = found.numbers.get("complete_tax_sum", found.tax_sum)
         text = "sum of taxes, relative to the value of total capacity"
-        yield measured(TAXES, relative_error(found.tax_sum, found.tax_scale), bound, text, group=group)
+        yield measured(TAXES, relative_error(tax_sum, found.tax_scale), bound, text, group=group)
     text = "largest loss from taking part, relative to the value of the smallest capacity"
     yield measured(RATIONALITY, found.loss, tolerance, text, group=group)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
 
 from vicinal.interface._comparison import relative_error
@@ -46,3 +47,16 @@ class MarketWelfare:
     optimal: float
     ratio: float | None
     least_ratio: float | None
+
+
+def sum_taxes_of_complete_markets(taxes_by_market: list[dict[str, float] | None]) -> dict[str, float]:
+    """Return the number ``complete_tax_sum`` if some markets of a split network lack a player's report, and
+    others do not. Only the known taxes of a complete market must add up to 0.
+
+    Args:
+        taxes_by_market: each market's taxes by player, or None if a report is missing.
+    """
+    complete = [taxes for taxes in taxes_by_market if taxes is not None]
+    if len(complete) in (0, len(taxes_by_market)):
+        return {}
+    return {"complete_tax_sum": math.fsum(tax for taxes in complete for tax in taxes.values())}
