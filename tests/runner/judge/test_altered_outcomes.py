@@ -106,6 +106,9 @@ def test_a_missing_report_fails_no_check_and_passes_none_that_needs_it(mechanism
     )
     assert partial.passed
     assert before - after == NEED_ALL_REPORTS.get(mechanism, set())
+    assert {check.name for check in partial.checks if check.verdict == "not checked"} <= before | {
+        "certificate"
+    }
 
 
 @pytest.mark.parametrize("mechanism", ["proportional-gossip", "proportional-network"])

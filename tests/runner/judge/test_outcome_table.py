@@ -6,8 +6,9 @@ from dataclasses import replace
 import pytest
 
 from tests.runner.judge.altered_runs import build_scenario, play_whole
+from tests.runner.judge.made_up_runs import Echo, make_up_run
 from vicinal.interface.legend import Quantity
-from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.interface.outcome import Column, ColumnLayout, OutcomeSpec
 from vicinal.runner._judge.outcome_table import (
     UNMATCHED,
     build_outcome_table,
@@ -139,3 +140,22 @@ def test_each_column_and_quantity_has_the_unit_of_its_kind():
         Quantity("quote", "prices", "", "money", of="link"),
     ]
     assert [units.label(quantity).unit for quantity in quantities] == ["EUR; paid", "fraction", "ct"]
+
+
+def lay_out(game, components):
+    return [
+        ColumnLayout("day", "day", "choice", ["Monday"]),
+        ColumnLayout("use", "use", names=["gas", "oil"]),
+    ]
+
+
+class LaidOut(Echo):
+    outcome = OutcomeSpec(allocation=Column("use"), payment=None, table_layout=f"{__name__}:lay_out")
+
+
+def test_the_goods_are_named_by_the_scenario_or_else_by_the_layout_of_amounts(monkeypatch):
+    run = make_up_run(LaidOut, use=[1.0, 2.0])
+    assert run.judge().presentation["names"] == {"good": ["gas", "oil"]}
+    assert "good" not in play_whole("apex-matching").judge().presentation["names"]
+    monkeypatch.setattr(type(run.loaded.environment), "name_outcome_entries", lambda *_: {"hour": ["8", "9"]})
+    assert run.judge().presentation["names"] == {"hour": ["8", "9"]}

@@ -94,5 +94,30 @@ def test_async_agents_stay_one_network_when_one_is_down_at_the_end(tmp_path):
         "faults": {"event": [{"kind": "leave", "at": 0.25, "agents": ["b"]}]},
     }
     vicinal.run(scenario, virtual=True, plot=False, out=tmp_path / "run")
-    (component,) = load_recorded_run(tmp_path / "run").judged().components
+    recorded = load_recorded_run(tmp_path / "run")
+    recorded.accounts["a"]["rounds"] += 1  # such agents need not stop together
+    recorded.accounts["a"]["neighbours"] = []
+    (component,) = recorded.judged().components
     assert (component.agents, component.unheard) == (("a", "b", "c"), ("b",))
+
+
+@pytest.mark.parametrize("mode", ["rounds", "free"])
+def test_a_run_knows_whether_it_was_asynchronous(mode):
+    assert make_up_run(Echo, f"synchrony.mode={mode}").as_recorded().free == (mode == "free")
+
+
+def test_a_run_that_measured_nothing_needs_no_record(stored_run, tmp_path):
+    copy = shutil.copytree(stored_run, tmp_path / "run", ignore=shutil.ignore_patterns("telemetry*"))
+    assert len(load_recorded_run(copy).record) == 0
+
+
+def test_the_output_of_a_deviation_is_no_run(directory):
+    (directory / "deviation.json").write_text("{}")
+    with pytest.raises(UserError, match="deviate"):
+        load_recorded_run(directory)
+
+
+def test_reports_cannot_split_a_run_whose_scenario_loses_nobody(tmp_path):
+    vicinal.run(PATH, protocol=greet, lockstep=True, plot=False, out=tmp_path / "run")
+    rewrite_reports(tmp_path / "run", a=ALONE, b={"neighbours": ["c"], "absent": {"a": "left"}}, c={})
+    assert load_recorded_run(tmp_path / "run").components == ()

@@ -85,13 +85,17 @@ def test_a_check_has_its_worst_result_over_the_components(better, worse):
 
 
 def check_uses(first, second, **stopping):
-    """Check two components that use these amounts of three goods, whose capacities are 4, 8 and 0."""
+    """Check an idle component and two that use these amounts of goods with the capacities 4, 8 and 0."""
     scenario = {
         "topology": {"generator": "path", "agents": 4},
         "environment": {"capacities": [4.0, 8.0, 0.0]},
         "stopping": {"tolerance": 0.125, **stopping},
     }
-    components = [{"a00": {"allocation": first}}, {"a03": {"allocation": second}}]
+    components = [
+        {"a00": {"allocation": first}},
+        {"a02": {"allocation": second}},
+        {"a03": {"allocation": [0.0] * 3}},
+    ]
     shared = measure_shared_capacity(scenario_from_arguments(scenario), components)
     return shared and check_shared_capacity(shared)
 
@@ -127,3 +131,13 @@ def test_the_remedy_for_an_overuse_is_one_that_the_scenario_lacks(mechanism, rec
     loaded = scenario_from_arguments(build_scenario(mechanism) | {"recovery": recovery})
     shared = measure_shared_capacity(loaded, [{agent: {"allocation": [9.0]}} for agent in ("a2", "a3")])
     assert advice in str(shared["remedy"])
+
+
+def test_a_discarded_result_is_found_although_asynchronous_agents_count_different_ticks():
+    anew = {"agents": 2, "diameter": 1}
+    reports = {
+        "a": report("b", agents=4),
+        "c": report("d", 1, "b", **anew),
+        "d": report("c", 1, rounds=7, **anew),
+    }
+    assert list(find_agents_without_result(load(PATH, Echo, "synchrony.mode=free"), reports)) == ["a"]

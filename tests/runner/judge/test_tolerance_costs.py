@@ -96,3 +96,16 @@ def test_if_only_the_return_values_are_right_the_run_s_end_on_the_record_s_clock
 def test_without_recorded_estimates_there_are_no_seconds(directory):
     for record in (None, record_errors("oooo", "oooo", "residual")):
         assert measure(record, directory) == (None, None)
+
+
+def test_estimates_of_agents_that_are_not_judged_do_not_count(directory):
+    assert measure(record_errors("oooo", "...."), directory, expected={"b": 0.0}) == (END, None)
+
+
+@pytest.mark.parametrize(("answer", "numbers"), [(None, {"expected": [1.0]}), (0.0, {})])
+def test_a_run_without_an_answer_or_its_comparison_gets_no_costs(answer, numbers, directory):
+    result = SimpleNamespace(numbers=dict(numbers))
+    add_costs_to_tolerance(
+        result, SimpleNamespace(_expected=answer), record_errors("oooo", "oooo"), directory
+    )
+    assert result.numbers == numbers

@@ -193,6 +193,7 @@ def test_lockstep_counts_direct_messages_as_a_network_does():
 
     stepped, _ = lockstep.run_scenario_in_lockstep(parts_of(PATH), protocol=whisper)
     for reports in (stepped, play(parts_of(PATH), protocol=whisper)):
+        assert reports["a"]["rounds"] == 2
         assert [(report["sent"], report["received"]) for report in reports.values()] == [
             (2, 2),
             (3, 4),
@@ -221,3 +222,14 @@ def test_an_agent_keeps_no_measurement_that_was_collected(is_recorded, tmp_path)
     recorder = virtual_time.DirectRecorder(tmp_path if is_recorded else None, "run", "a", pytest.fail)
     recorder.collect_telemetry({"a": SimpleNamespace(telemetry=buffer)}, 0.0)
     assert buffer.all_acknowledged
+
+
+def test_a_new_epoch_in_any_component_voids_the_costs_of_a_departed_agent(tmp_path):
+    # All restart without c. Only d restarts again without e.
+    configs = {
+        i: replace(config, on_down="continue", grace=0.5)
+        for i, config in configure([*PATH, ("c", "d"), ("d", "e")], rounds=8).items()
+    }
+    reports = play(configs, tmp_path, [event("leave", 0.0, "c"), event("leave", 0.9, "e")])
+    assert [report["epoch"] for report in reports.values()] == [1, 1, 2]
+    assert list(read_costs(tmp_path).agents) == ["a", "b", "d"]

@@ -192,9 +192,18 @@ def test_outcomes_that_the_scenario_rules_out(mechanism, environment, drawn, inf
     assert run.measure()["infeasible"] == infeasible
 
 
-def test_the_highest_total_of_a_matching_counts_both_sides():
-    result = play_totals("apex-matching", [[2.1, 1.3], [1.7, 3.1], [0.3, 9.7], [7.1, 1.9]]).judge()
-    assert result.optimal_welfare == pytest.approx(1.3 + 1.7 + 9.7 + 7.1, abs=1e-13)
+@pytest.mark.parametrize("seed", range(6))
+def test_the_highest_total_of_a_matching_counts_both_sides(seed):
+    scores = np.random.default_rng(seed).uniform(0.0, 9.0, (4, 2))
+    best = find_best_total("apex-matching", scores[:2] + scores[2:].T)
+    assert play_totals("apex-matching", scores.tolist()).judge().optimal_welfare == pytest.approx(
+        best, abs=1e-13
+    )
+
+
+def test_a_partner_must_be_mutual_but_anybody_may_stay_alone():
+    run = play_totals("apex-matching", [[1, 0], [0, 1]] * 2)
+    assert run.with_fields(["a4"], drawn=2).measure()["infeasible"] == ["a2"]
 
 
 def test_a_solver_that_misses_the_highest_total_is_not_believed(monkeypatch):

@@ -172,3 +172,15 @@ def test_one_missing_best_response_leaves_the_regret_unknown(monkeypatch):
         ConvexPlanner, "best_response_expense", lambda _, i, price: np.nan if i == "a3" else 0.0
     )
     assert run.judge().regret is None
+
+
+def test_a_device_that_makes_room_for_a_rounding_has_no_regret():
+    # The car moves 3 units to period 1, and so pushes 2 units of the van to period 2.
+    agents = {
+        "car": {"device": "vehicle", "energy": 12.0, "power": 11.0, "depart": 2, "min_power": 4.0},
+        "van": {"device": "vehicle", "energy": 3.0, "power": 5.0, "arrive": 1},
+    }
+    result = play_devices(
+        agents, {"cable": {"upper": [20.0, 5.0, 20.0]}}, periods=3, tariff=[1.0, 2.0, 4.0]
+    ).judge()
+    assert (result.rounding_cost, result.regret) == pytest.approx((3 * 1 + 2 * 2, 0.0), abs=1e-4)

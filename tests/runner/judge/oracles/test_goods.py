@@ -140,7 +140,8 @@ def test_a_price_search_must_be_optimal_in_every_component_that_reported():
 
 
 def test_a_price_search_in_the_second_component_alone_is_reported():
-    run = restate_goods(**{"environment.floors.a4-twin": 0.0})
+    scenario = with_utilities(build_split_scenario("private-goods"), EVERYBODY)
+    run = play_goods("private-goods").under(scenario, {"utilities.agents.a4-twin.theta": -1e-7})
     assert "optimality" in run.list_failures()
 
 
@@ -197,3 +198,11 @@ def test_a_bound_is_violated_if_it_is_for_one_good():
     assert_numbers(
         run.with_fields(AGENTS, allocation=(0.5, 1.25), price=(9.0, 9.0)).judge(), beyond_bounds=0.25
     )
+
+
+def test_the_error_of_a_price_of_zero_is_relative_to_the_steepest_good():
+    # Everybody is sated by one unit of each good. Over that unit, the marginal values fall by 2 and by 20.
+    scenario = build_scenario("summary") | {"environment": {"capacities": [4.0, 4.0]}}
+    scenario["utilities"]["agents"] = {i: {"theta": [-1.0, -10.0], "sigma": [2.0, 20.0]} for i in AGENTS}
+    run = play_whole("summary").under(scenario).with_fields(AGENTS, allocation=(1.0, 1.0), price=(0.0, 1.0))
+    assert run.measure()["price_error"] == pytest.approx(1 / 20)
