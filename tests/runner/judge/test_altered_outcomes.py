@@ -111,6 +111,14 @@ def test_a_missing_report_fails_no_check_and_passes_none_that_needs_it(mechanism
     }
 
 
+@pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
+def test_a_network_that_lacks_a_report_passes_neither_balance_nor_participation(mechanism):
+    run = play_whole(mechanism)
+    for each, verdict in ((run, "pass"), (run.without("a2"), "shown")):
+        verdicts = {check.name: check.verdict for check in each.judge().checks}
+        assert verdicts["taxes"] == verdicts["individual-rationality"] == verdict
+
+
 @pytest.mark.parametrize("mechanism", ["proportional-gossip", "proportional-network"])
 def test_the_taxes_of_a_complete_market_must_balance_beside_one_that_lacks_a_report(mechanism):
     run = play_split(mechanism)

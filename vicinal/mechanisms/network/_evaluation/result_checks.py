@@ -82,16 +82,21 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
     text = f"largest relative overload at the end or in a recorded round; fullest link: {busiest}"
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
-    text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
-    yield measured(
-        TAXES,
-        found.imbalance,
-        outcome_measures.BALANCE_TOLERANCE,
-        text,
-        value=f"{found.tax_sum:.1e}",
-        group=group,
-        statement="the payments leave no deficit" if found.balance == "weak" else "",
-    )
+    # Balance and participation are measured only in components whose agents all reported.
+    is_measured = any(component.stranded is None and not component.unheard for component in found.components)
+    if is_measured:
+        text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
+        yield measured(
+            TAXES,
+            found.imbalance,
+            outcome_measures.BALANCE_TOLERANCE,
+            text,
+            value=f"{found.tax_sum:.1e}",
+            group=group,
+            statement="the payments leave no deficit" if found.balance == "weak" else "",
+        )
+    else:
+        yield shown(TAXES, found.tax_sum, "sum of the reported taxes", group=group)
     # If taxes must also balance away from equilibrium (balance = "everywhere"), allow each agent a loss as
     # large as the run's tolerance. Refunds then depend on all demands and prices, which are only that
     # accurate.
@@ -103,7 +108,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         yield replace(
             inapplicable(RATIONALITY, "the utility of not participating is minus infinity"), group=group
         )
-    elif found.loss is None:
+    elif found.loss is None or not is_measured:
         yield shown(RATIONALITY, found.worst_payoff, text, value=value, group=group)
     else:
         yield measured(RATIONALITY, found.loss, max_loss, text, value=value, group=group)
