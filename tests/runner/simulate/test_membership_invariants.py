@@ -3,11 +3,9 @@
 The checker is shown the drivers of a finished run on the path a - b - c, with some attributes changed.
 """
 
-from contextlib import suppress
 from functools import cache
 from types import SimpleNamespace
 
-import networkx as nx
 import pytest
 
 from tests.runner.simulate.made_cases import PATH, ROUNDS, count_members, make_case
@@ -113,8 +111,7 @@ def test_all_agents_of_a_result_took_part_and_counted_each_other():
     assert count(running("c"), running("b"), ended("a", size=3)) == 0
     for steps_of_c in ([], [running("c", "")]):
         checker = MembershipInvariantChecker(make_case(protocol=count_members))
-        with suppress(nx.NetworkXError):  # such agents have no lockstep run to compare with
-            show(checker, [*steps_of_c, running("b"), ended("a", size=3)])
+        show(checker, [*steps_of_c, running("b"), ended("a", size=3)])
         assert " c " in checker.violations[0]
 
 

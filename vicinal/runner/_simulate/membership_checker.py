@@ -84,7 +84,10 @@ class MembershipInvariantChecker(InvariantChecker):
         self._final_reports[agent.id] = dict(build_final_report(agent))
         if self._is_asynchronous:
             return  # check_final_state checks the results of asynchronous runs
-        reference = self._of(self._component_configs(agent, where)).reference_run()
+        configs = self._component_configs(agent, where)
+        if any(i not in configs[j].hears for i, config in configs.items() for j in config.hears):
+            return  # the one-sided link is recorded as a violation, and has no lockstep run
+        reference = self._of(configs).reference_run()
         if not reference.results:
             reason, stranded = reference.broken[0], agent.protocol_instance.stranded
             if (
