@@ -95,5 +95,5 @@ class MessageSizeMonitor:
             raise AgentError(text)
         if connection.losses and not finished:
             raise AgentError(f"{text}; the message is telemetry, which record.every = 0 turns off")
-        self._unrecorded.update(name for _, name in sent if name.endswith(f"/{topics.TELEMETRY}"))
+        self._unrecorded.update(name for _, name in sent if name.split("/")[2] == topics.TELEMETRY)
         self._warn(f"the record will be incomplete: {text}")
