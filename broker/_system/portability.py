@@ -88,7 +88,9 @@ def lock_file(path: Path) -> Iterator[None]:
 
     with contextlib.ExitStack() as stack:
         try:
-            database = sqlite3.connect(path.with_name(f".{path.name}.lock"), 0, check_same_thread=False)
+            database = sqlite3.connect(
+                path.with_name(f".{path.name}.lock"), timeout=0, check_same_thread=False
+            )
             stack.callback(database.close)
             database.execute("BEGIN EXCLUSIVE")
         except sqlite3.Error as error:
