@@ -1,4 +1,4 @@
-"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.7.0."""
+"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.8.0."""
 
 import json
 import sys
@@ -16,6 +16,13 @@ from tests.released.pinned_results_0_5 import (
 )
 from tests.released.pinned_results_0_6 import compute_array_run, compute_array_sweep, compute_interception
 from tests.released.pinned_results_0_7 import compute_convergence, compute_tcp_search, compute_verdicts
+from tests.released.pinned_results_0_8 import (
+    MODES_WITH_PROCESSES,
+    compute_ordinary_run,
+    compute_ordinary_sweep,
+    compute_placement,
+    compute_tcp_digests,
+)
 from vicinal.topologies import load_scenario
 
 PINNED = json.loads((Path(__file__).parent / "134be277/results.json").read_text())
@@ -23,6 +30,7 @@ PINNED |= json.loads((Path(__file__).parent / "5b867e62/results.json").read_text
 PINNED |= json.loads((Path(__file__).parent / "d58e437a/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "10f8de35/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "7dbc8e6f/results.json").read_text())
+PINNED |= json.loads((Path(__file__).parent / "ccaf6640/results.json").read_text())
 
 # The last bits depend on the processor's BLAS kernels.
 ROUNDING = 1e-9
@@ -186,3 +194,42 @@ def test_a_complete_run_keeps_its_verdicts(scenario):
 @pytest.mark.parametrize("search", PINNED["tcp searches"])
 def test_agents_over_tcp_keep_their_digests(search):
     assert compute_tcp_search(search) == PINNED["tcp searches"][search]
+
+
+def allow_rounding(value):
+    """Return nested data that equals ``value`` if only the last bits of its floats differ."""
+    if isinstance(value, dict):
+        return {key: allow_rounding(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return list(map(allow_rounding, value))
+    return pytest.approx(value, rel=ROUNDING, abs=1e-12, nan_ok=True) if isinstance(value, float) else value
+
+
+@pytest.mark.further_cases(core=["average lockstep", "average virtual", "poll exact", "average shared"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(case, marks=[pytest.mark.processes] if case.endswith(MODES_WITH_PROCESSES) else [])
+        for case in PINNED["ordinary runs"]
+    ],
+)
+def test_a_run_keeps_the_numbers_notices_and_bytes_of_0_8(case):
+    assert compute_ordinary_run(*case.split()) == allow_rounding(PINNED["ordinary runs"][case])
+
+
+@pytest.mark.further_cases(core=["lockstep"])
+@pytest.mark.parametrize("mode", PINNED["ordinary sweeps"])
+def test_a_sweep_keeps_the_folder_columns_and_notices_of_0_8(mode, caplog):
+    assert compute_ordinary_sweep(mode) == allow_rounding(PINNED["ordinary sweeps"][mode])
+    assert caplog.messages == []
+
+
+@pytest.mark.parametrize("graph", PINNED["placements"])
+def test_agents_keep_their_hosts_of_0_8(graph):
+    assert compute_placement(graph) == PINNED["placements"][graph]
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="asyncio's streams take other steps than in 3.11")
+@pytest.mark.parametrize("faults", PINNED["tcp digests"])
+def test_a_reused_connection_keeps_the_digests_of_0_8(faults):
+    assert compute_tcp_digests(faults) == PINNED["tcp digests"][faults]
