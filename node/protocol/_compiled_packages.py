@@ -1,6 +1,7 @@
 """Recognise packages with compiled parts outside ``site-packages``, as ``pip install --target`` leaves them.
 
-A copy of their Python files alone would not work, so they do not count as the user's code.
+They do not count as the user's code, because their Python files alone may not work. Since they often do, a
+small package is copied to the folder ``PACKAGE_COPIES``, which stands last on the import path.
 """
 
 from __future__ import annotations
@@ -12,27 +13,37 @@ import sys
 from pathlib import Path
 
 _EXTENSION_SUFFIXES = (".so", ".pyd", ".dll", ".dylib")
+PACKAGE_COPIES = "vicinal-packages"
 
 
 def is_in_compiled_package(path: Path) -> bool:
     """Return whether a file was installed with compiled code, in a folder of the import path."""
+    return count_compiled_package_modules(path) > 0
+
+
+def count_compiled_package_modules(path: Path) -> int:
+    """Return how many modules were installed with a file, or 0 if no compiled code was."""
     path = path.parent.resolve() / path.name  # an installer may link each file to its cache
     roots = [Path(entry).resolve() for entry in sys.path if isinstance(entry, str) and os.path.isdir(entry)]
-    return any(
-        path.relative_to(root).as_posix() in _list_compiled_packages_files(root)
+    counts = (
+        _index_compiled_packages(root).get(path.relative_to(root).as_posix(), 0)
         for root in roots
         if path.is_relative_to(root)
     )
+    return max(counts, default=0)
 
 
 @functools.cache
-def _list_compiled_packages_files(root: Path) -> frozenset[str]:
-    files = set[str]()
+def _index_compiled_packages(root: Path) -> dict[str, int]:
+    """Map each file of a folder's compiled packages to its package's number of modules."""
+    counts: dict[str, int] = {}
     for record in root.glob("*.dist-info/RECORD"):
         names = _read_record(record)
         if any(name.endswith(_EXTENSION_SUFFIXES) for name in names):
-            files.update(names)
-    return frozenset(files)
+            counts |= dict.fromkeys(
+                names, sum(name.endswith((".py", *_EXTENSION_SUFFIXES)) for name in names)
+            )
+    return counts
 
 
 def _read_record(record: Path) -> list[str]:

@@ -42,6 +42,18 @@ def find_tuples(value: object) -> Iterator[list[Any]]:
         yield []
 
 
+def find_stated_tuples(settings: dict[str, Any], defaults: object) -> list[list[Any]]:
+    """Do as ``find_tuples``, but skip each setting that equals the attribute of ``defaults`` of its name."""
+
+    def is_default(name: str) -> bool:
+        try:
+            return bool(settings[name] == getattr(defaults, name, None))
+        except ValueError:  # the default holds an array, which is no tuple
+            return False
+
+    return [place for place in find_tuples(settings) if not is_default(place[0])]
+
+
 def with_tuple_at(value: Any, place: list[Any]) -> Any:
     """Return a copy of JSON data that has a tuple at a place that ``find_tuples`` has given."""
     if not place:

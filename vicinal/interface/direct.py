@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, TypeVarTuple,
 from vicinal.interface._input_changes import collect_numbers
 from vicinal.interface._message_copies import copy_if_mutable, copy_received
 from vicinal.interface._stored_protocols import current_protocol_path, stored_protocol_name
-from vicinal.interface._tuple_settings import find_tuples, with_tuple_at
+from vicinal.interface._tuple_settings import find_stated_tuples, with_tuple_at
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
@@ -181,10 +181,8 @@ class DirectMechanism(Mechanism, Generic[T]):
             "parameters": spec.mechanism.model_dump(mode="json", exclude={"name"}),
         }
         # Released programs get lists for defaults, and for the fields of a model of their own.
-        if not hasattr(type(self), "section"):
-            changed = {name: value for name, value in spec.mechanism if value != getattr(self, name, None)}
-            if places := list(find_tuples(changed)):
-                rules["_tuples"] = places
+        if not hasattr(type(self), "section") and (places := find_stated_tuples(dict(spec.mechanism), self)):
+            rules["_tuples"] = places
         return rules
 
 

@@ -1,6 +1,7 @@
 """Test packages that ``pip install --target`` has put on the import path."""
 
 import json
+import shutil
 import sys
 from pathlib import Path
 from unittest.mock import patch
@@ -43,9 +44,38 @@ def sweep_with_hashed_package(**options):
 def test_only_a_pure_package_counts_as_the_users_code(tmp_path):
     vicinal.run("study.toml", lockstep=True, out="run")
     modules = {name for name in json.loads(Path("run/meta.json").read_text())["code"] if name.endswith(".py")}
-    assert modules == {"edited_mean.py", "edited_helper.py", "pure_tool/__init__.py"}
+    copies = {"vicinal-packages/fast_solver/__init__.py", "vicinal-packages/its_tool.py"}
+    assert modules == {"edited_mean.py", "edited_helper.py", "pure_tool/__init__.py", *copies}
     assert is_user_file(str(tmp_path / "target/pure_tool/__init__.py"))
     assert not is_user_file(str(tmp_path / "target/fast_solver/__init__.py"))
+
+
+def test_a_large_compiled_package_is_not_copied(monkeypatch):
+    monkeypatch.setattr(bundle, "_MAX_COPIED_PACKAGE_MODULES", 1)  # it has two
+    vicinal.run("study.toml", lockstep=True, out="run")
+    assert not Path("run/vicinal-packages").exists()
+
+
+@pytest.mark.parametrize("is_installed", [True, False])
+def test_a_stored_run_uses_its_copy_only_where_the_package_is_not_installed(is_installed, tmp_path):
+    values = vicinal.run("study.toml", lockstep=True, out="run").values
+    sys.path.remove(str(tmp_path))
+    for module in (*PACKAGES, "edited_mean", "edited_helper"):
+        del sys.modules[module]
+    if not is_installed:
+        shutil.rmtree("target")
+    assert vicinal.run("run/resolved.json", lockstep=True, out="again").values == values
+    folder = "target" if is_installed else "run/vicinal-packages"
+    assert Path(sys.modules["fast_solver"].__file__) == tmp_path / folder / "fast_solver/__init__.py"
+    assert Path("again/vicinal-packages/fast_solver/__init__.py").is_file()
+    assert not Path("again/fast_solver").exists()
+
+
+def test_a_sweep_of_version_0_8_without_copies_resumes(capsys):
+    with patch.object(bundle, "_copy_small_packages"):
+        sweep({}, seeds=1)
+    sweep({}, seeds=1)
+    assert "1 of 1 runs are already done" in capsys.readouterr().err
 
 
 @pytest.mark.processes

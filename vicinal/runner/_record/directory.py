@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import platform
+import re
 import secrets
 import shutil
 import sys
@@ -25,6 +26,7 @@ from vicinal.runner._record.files import encode_json_fast, replace_atomically, w
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._record.stored_arrays import save_input_arrays
 from vicinal.runner.errors import UserError
+from vicinal.topologies._user_code.bundle import digest_files
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -101,7 +103,8 @@ def _write_scenario_files(
     save_input_arrays(loaded, directory)
     write_estimate_targets(directory, loaded)
     # Copy the user's files that the scenario needs, so that resolved.json can be run again.
-    for name, content in loaded._bundle.contents.items():
+    files = loaded._bundle.copied_files
+    for name, content in files.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
     if loaded._user_code_paths():
@@ -115,7 +118,7 @@ def _write_scenario_files(
             "run": run,
             "scenario": loaded.spec.name,
             "hash": loaded.hash,
-            **({"code": loaded._bundle.digests} if loaded._bundle.contents else {}),
+            **({"code": digest_files(files)} if files else {}),
             **({"data": loaded._data_digests} if loaded._data_digests else {}),
             "seed": loaded.spec.seed,
             "started": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
@@ -269,3 +272,10 @@ def _suggest_sibling(directory: Path) -> str:
     except OSError:
         return ""
     return f" (did you mean {directory.parent / closest}?)" if closest is not None else ""
+
+
+def is_written_before(meta: Mapping[str, Any], release: tuple[int, int]) -> bool:
+    """Return whether a run's ``meta.json`` names a version of vicinal before one such as ``(0, 8)``."""
+    versions = meta.get("versions")
+    found = re.match(r"(\d+)\.(\d+)", str(versions.get("vicinal") if isinstance(versions, dict) else None))
+    return found is not None and (int(found[1]), int(found[2])) < release

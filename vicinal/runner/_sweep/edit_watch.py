@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_name_list
@@ -17,11 +18,16 @@ if TYPE_CHECKING:
     from vicinal.topologies._files.snapshot import InputSnapshot
 
 
+def _mask_digits(path: Path) -> Path:
+    return path.with_name(re.sub(r"\d+", "0", path.name))
+
+
 class EditWatch:
     """The check of a sweep's files after each run.
 
-    An included file that is written during the first run is the code's output, and may change again.
-    Likewise, an included folder that gains a file then may gain more. Modules must never change.
+    An included file that is written during the first run is the code's output, and may change again. So may
+    the files whose names differ from it only in digits, such as a checkpoint for each seed. Likewise, an
+    included folder that gains a file then may gain more. Modules must never change.
     """
 
     def __init__(
@@ -62,12 +68,17 @@ class EditWatch:
     def _exempt_outputs(self) -> None:
         self._fixed_folders = [folder for folder in self._fixed_folders if not self._list_added_files(folder)]
         if written := self._inputs.find_written_files() - self._outputs:
-            self._outputs |= written
-            names = sorted(name_in_folder(path, self._scenario_folder) for path in written)
+            series = set(map(_mask_digits, written))
+            alike = {path for path in self._inputs.write_times if _mask_digits(path) in series} - written
+            self._outputs |= written | alike
             self._warn(
-                f"{format_name_list(names)} changed during the first run; such a file counts as your code's "
-                "output and is no longer watched, so if you edited it yourself, start a new sweep"
+                f"{self._name_files(written)} changed during the first run; such a file counts as your "
+                "code's output and is no longer watched, so if you edited it yourself, start a new sweep"
+                + (f". The same holds for {self._name_files(alike)}, named alike" if alike else "")
             )
+
+    def _name_files(self, paths: set[Path]) -> str:
+        return format_name_list(sorted(name_in_folder(path, self._scenario_folder) for path in paths))
 
     def _list_added_files(self, folder: Path) -> list[Path]:
         """Return the new files in an included folder, without the sweep's own."""

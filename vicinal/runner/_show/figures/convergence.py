@@ -32,7 +32,7 @@ from vicinal.runner._show.figures.error_measures import (
     relative_budget_imbalance,
 )
 from vicinal.runner._show.figures.lines import LOG_AXIS_RATIO, draw_styled_run_line
-from vicinal.runner._show.figures.plotted_run import runs_users_function
+from vicinal.runner._show.figures.plotted_run import lacks_return_rounds, runs_users_function
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -110,7 +110,8 @@ def _quantity_errors(run: PlottedRun, quantity: Quantity) -> ErrorSeries:
 def _estimate_errors(run: PlottedRun, quantity: Quantity) -> ErrorSeries:
     """Return the error of a user's estimates. It has no value while some estimate is not yet finite."""
     never_finite = run.result.numbers.get(NEVER_FINITE, ())
-    comparison = EstimateComparison.of_result(run.result.numbers)
+    is_old = lacks_return_rounds(run.directory, run.result)
+    comparison = EstimateComparison.of_result(run.result.numbers, ends_with_rows=is_old)
     if comparison is None:  # the run has no result
         comparison = EstimateComparison(quantity.name, quantity.targets, quantity.scale, never_finite)
     table = comparison.measure(run.record, sampled=True)

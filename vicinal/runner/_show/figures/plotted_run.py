@@ -17,7 +17,12 @@ from vicinal.runner._judge.components import Component
 from vicinal.runner._judge.result import Result
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.columns import align_final_epochs
-from vicinal.runner._record.directory import read_json_object, read_meta, refuse_deviation_output
+from vicinal.runner._record.directory import (
+    is_written_before,
+    read_json_object,
+    read_meta,
+    refuse_deviation_output,
+)
 from vicinal.runner._record.stored_code import load_for_display
 from vicinal.runner._record.timeline import find_record_clock
 from vicinal.runner.errors import UserError
@@ -151,6 +156,13 @@ class PlottedRun:
         """A title suffix stating how many agents were recorded, or "" if all were."""
         recorded, agents = len(self.record.agents), self.result.agents
         return f" ({recorded:,} of {agents:,} agents are recorded)" if 0 < recorded < agents else ""
+
+
+def lacks_return_rounds(directory: Path | None, result: Result) -> bool:
+    """Return whether a run in rounds is too old to say after how many rounds each agent returned."""
+    if directory is None or result.synchrony == "free" or not (directory / "meta.json").is_file():
+        return False
+    return is_written_before(read_meta(directory), (0, 8))
 
 
 def runs_users_function(loaded: LoadedScenario) -> bool:

@@ -30,7 +30,7 @@ from vicinal.runner._record.columns import align_final_epochs
 from vicinal.runner._record.costs import count_sent_messages
 from vicinal.runner._record.estimate_targets import EstimateTargets, read_estimate_targets
 from vicinal.runner._record.message_diagram import DiagramEvent, read_diagram
-from vicinal.runner._show.figures.plotted_run import runs_users_function
+from vicinal.runner._show.figures.plotted_run import lacks_return_rounds, runs_users_function
 from vicinal.runner._show.page import result_summary
 from vicinal.runner._show.page import scene as scenes
 from vicinal.runner._show.page.frames import FrameBuffer
@@ -268,8 +268,9 @@ class RunFollower:
             numbers = self.result.numbers
             frames.is_never_finite = NEVER_FINITE in numbers
             frames.append_final_values(self.result.rounds - 1, _final_values(self.result))
+            is_old = lacks_return_rounds(self.directory, self.result)
             if runs_users_function(self.scene.loaded) and (
-                comparison := EstimateComparison.of_result(numbers)
+                comparison := EstimateComparison.of_result(numbers, ends_with_rows=is_old)
             ):
                 frames.replace_errors(comparison.measure(run_record), numbers.get(FINAL_ERRORS, {}))
 

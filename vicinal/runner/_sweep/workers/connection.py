@@ -107,7 +107,7 @@ class WorkerConnection:
     async def _execute(self, worker: str, request: RunRequest, digest: str, loaded: LoadedScenario) -> object:
         if (worker, digest) not in self._uploads:
             # A task, unlike scattered data, is repeated if its worker restarts at the same address.
-            self._uploads[worker, digest] = self._submit_task(worker, dict, loaded._bundle.contents)
+            self._uploads[worker, digest] = self._submit_task(worker, dict, loaded._bundle.copied_files)
         if (worker, "code") not in self._uploads:
             self._uploads[worker, "code"] = self._submit_task(worker, bytes, self._worker_code)
         code = self._uploads[worker, "code"]
