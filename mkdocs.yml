@@ -1,6 +1,6 @@
 # The documentation site: `make docs` builds it into site/, with warnings as errors and without the network.
 site_name: vicinal
-site_description: Launch, check and test networks of agents that work without a coordinator
+site_description: Run agents as async processes that message only their graph neighbours over an MQTT broker
 docs_dir: docs
 site_dir: site
 # Link to .html files, so the site can be read from a folder as well as from a server.
@@ -111,6 +111,7 @@ nav:
       - Run your own algorithm: guides/your-algorithm.md
       - Run in containers: operation/docker.md
       - Test an async protocol: guides/async-agents.md
+  - Examples: examples/index.md
   - Recipes: recipes.md
   - Guides:
       - Algorithms in rounds:
