@@ -99,7 +99,7 @@ def sweep(
             ``mechanism.rules.NAME`` varies ``config.rules["NAME"]`` of your own protocol.
         seeds: the seeds, or their number. By default only seed 0.
         overrides: as for ``run``; they apply to every run.
-        lockstep: run without a network, which is faster but counts no bytes.
+        lockstep: run without a network, which is faster but counts only the bytes that your function sends.
         gain: add a column ``gain``, the most that ``search_false_inputs`` finds an agent to gain in that run.
         curves: keep each run's error curve, as lists in the columns ``curve.*``, for ``plot_sweep(x=...)``.
             Each number that your function records gets a curve too, and a column ``recorded.NAME``.
