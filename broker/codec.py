@@ -106,7 +106,9 @@ class Message:
     Treat it as read-only. The dataclass is not frozen because that would slow decoding by a third.
 
     Attributes:
-        run, src: the run id and sender that the message claims. Receivers compare them with the topic.
+        run: the run that the message claims: the run id and, if the launch has an id of its own, ``~`` and
+            that id (see ``AgentConfig.voice``). Receivers compare it with their own.
+        src: the sender that the message claims. Receivers compare it with the topic.
         incarnation: the sender's incarnation number, which grows at each restart.
         since: the round in which this incarnation started; 0 unless it was restored from a store.
         epoch: the number of the computation; 0 unless the computation was restarted.

@@ -213,7 +213,7 @@ if __name__ == "__main__":
     if not is_posix():
         sys.stderr.write(f"vicinal: an agent without a runner {NEEDS_POSIX}, because signals control it\n")
         sys.exit(2)
-    if sys.argv[1:2] != [] and sys.argv[1].startswith("-"):
+    if not any(word.isdigit() for word in sys.argv[1:2]):  # only a runner passes a file descriptor
         if "--faults" in sys.argv:
             # With --faults, the agents run in another process, which this one only supervises. So do not
             # import the numerical libraries here.

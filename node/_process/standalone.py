@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.broker import codec, topics
+from vicinal.broker._system.portability import sync_directory
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
 from vicinal.node._build import describe_build_mismatch
@@ -36,6 +37,7 @@ from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
 from vicinal.node._process import control_socket, report_format
 from vicinal.node._process.async_agents.errors import AsyncAgentError
 from vicinal.node._process.host import Host
+from vicinal.node._process.wait_notices import WaitNotices
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
@@ -49,6 +51,9 @@ REPORT_INTERVAL = 3.0
 # stall timeout.
 SLOW_REPORT_INTERVAL = 15.0
 LIVENESS_TOUCH_INTERVAL = 2.0
+# After a lost connection, the recorder may be later to reconnect than the agents. A process that would exit
+# gives it this many seconds, which is three times the longest pause between two attempts.
+RECONNECTION_SECONDS = 3.0
 _TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _STDIN = Path("-")
 _START_MESSAGE_KEYS = {"run", "client", "protocol", "broker", "shared", "agents"}
@@ -67,7 +72,7 @@ def main(arguments: Sequence[str]) -> int:
         if options.part == _STDIN:
             threading.Thread(target=_exit_with_parent, daemon=True).start()
         if options.lives is not None:
-            start["life"] = _increment_start_count(options.lives)
+            start["life"] = increment_start_count(options.lives)
             start["began_file"] = f"{options.lives}-began"
         return control_socket.run_event_loop(
             StandaloneHost(
@@ -150,16 +155,27 @@ class StandaloneHost:
         cuts: a file that lists the links (pairs of agents) to block, or None.
         stay: whether to wait for SIGTERM after the agents have finished.
         quiet: whether to print only errors.
+        prints_results: whether to print the results as JSON lines, unless ``quiet``.
     """
 
     def __init__(
-        self, start: StartMessage, alive: Path | None, cuts: Path | None = None, *, stay: bool, quiet: bool
+        self,
+        start: StartMessage,
+        alive: Path | None,
+        cuts: Path | None = None,
+        *,
+        stay: bool,
+        quiet: bool,
+        prints_results: bool = True,
     ) -> None:
         self._start = start
         self._alive = alive
         self._cuts = cuts
         self._stay = stay
         self._quiet = quiet
+        self._prints_results = prints_results and not quiet
+        self._known_losses = 0
+        self._may_exit_at = 0.0
         self._results: dict[str, bytes] = {}
         self._new_result = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -188,6 +204,10 @@ class StandaloneHost:
         others = [stopped, asyncio.create_task(self._publish_reports(), name="report")]
         if self._alive is not None:
             others.append(asyncio.create_task(_touch_periodically(self._alive), name="alive"))
+        if not self._quiet:
+            broker = Address.at(self._start["broker"], None, None)
+            notices = WaitNotices(self._host.outlets, self._start["run"], broker, self._print_notice)
+            others.append(asyncio.create_task(notices.watch(), name="notices"))
         if self._cuts is not None:
             others.append(asyncio.create_task(self._poll_blocked_links(self._cuts), name="cuts"))
         try:
@@ -211,6 +231,10 @@ class StandaloneHost:
             return _print_error(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)
         return 0
 
+    def _print_notice(self, text: str) -> None:
+        first, *others = self._host.outlets
+        sys.stderr.write(f"agent {first}{f' and {len(others)} more' if others else ''}: {text}\n")
+
     def _queue_result(self, message: dict[str, Any]) -> None:
         """Queue a finished agent's result for publishing on the broker. This callback receives the messages
         that would normally go to the runner process, and ignores all but results and warnings.
@@ -228,7 +252,7 @@ class StandaloneHost:
         rules = self._start["agents"][0]["part"]["contract"]
         self._results[agent] = report_format.encode_final_report(message, rules)
         self._new_result.set()
-        if not self._quiet:
+        if self._prints_results:
             sys.stdout.write(json.dumps(message) + "\n")
             sys.stdout.flush()
 
@@ -270,7 +294,9 @@ class StandaloneHost:
                         topic,
                         report_format.encode_report(report_format.PROGRESS, hosted.progress_report(agent)),
                     )
-            if not self._stay and len(published) == len(self._host.outlets):
+            has_settled = self._have_connections_settled()
+            if not self._stay and len(published) == len(self._host.outlets) and has_settled:
+                self._repeat_all_reports()
                 # Do not wait for telemetry acknowledgements, since the recorder has no permission to publish
                 # them.
                 self._host.recorded = False
@@ -278,6 +304,28 @@ class StandaloneHost:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(due - time.monotonic()):
                     await self._new_result.wait()
+
+    def _have_connections_settled(self) -> bool:
+        """Return whether all connections are open, and the recorder has had time to reconnect too."""
+        connections = {connection for _, connection in self._host.outlets.values()}
+        losses = sum(connection.losses for connection in connections)
+        if not all(connection.is_open for connection in connections):
+            return False
+        if losses != self._known_losses:
+            self._known_losses = losses
+            self._may_exit_at = time.monotonic() + RECONNECTION_SECONDS
+        return time.monotonic() >= self._may_exit_at
+
+    def _repeat_all_reports(self) -> None:
+        """Before the process exits, publish again what a late or disconnected recorder may have missed."""
+        for agent, (hosted, connection) in self._host.outlets.items():
+            if connection.losses:
+                topic = topics.report(self._start["run"], agent)
+                connection.publish(topic, self._results[agent], retain=not self._start.get("watched"))
+            if (telemetry := hosted.telemetry.get(agent)) is not None:
+                telemetry.mark_for_retransmission()
+                for batch in telemetry.take_due_payloads(time.monotonic()):
+                    connection.publish(telemetry.topic, batch)
 
     async def _publish_failure(self, error: Exception) -> None:
         """Publish a failure report over a new connection, since the agents' connections are closed."""
@@ -324,11 +372,18 @@ def _touch(path: Path) -> None:
         ) from None
 
 
-def _increment_start_count(path: Path) -> int:
+def increment_start_count(path: Path) -> int:
     """Return how often this process was started before, and increment that count in the file ``path``."""
     try:
         before = int(path.read_text("ascii")) if path.exists() else 0
-        path.write_text(str(before + 1), "ascii")
+        # Replace the file at once, so that a power cut cannot leave it empty.
+        temporary = path.with_name(f"{path.name}.new")
+        with temporary.open("w", encoding="ascii") as file:
+            file.write(str(before + 1))
+            file.flush()
+            os.fsync(file.fileno())
+        temporary.replace(path)
+        sync_directory(path.parent)
     except (OSError, ValueError) as error:
         raise InvalidStartFile(
             f"lives file {path}: {error}; expected one that can be written and holds a number"

@@ -69,14 +69,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def add_deployment_arguments(parser: argparse.ArgumentParser, carriers: str) -> None:
+def add_deployment_arguments(parser: argparse.ArgumentParser, carriers: str, *, hosts: str = "") -> None:
     """Add the options shared by ``vicinal compose`` and ``vicinal deploy``."""
     parser.add_argument("--out", type=Path, required=True, metavar="DIR", help="output directory")
     parser.add_argument(
         "--hosts",
         type=int,
         metavar="H",
-        help=f"distribute the agents over H {carriers} (default: one per agent)",
+        help=f"distribute the agents over H {hosts or carriers} (default: one per agent)",
     )
     parser.add_argument(
         "--images",
@@ -108,6 +108,12 @@ def add_deployment_arguments(parser: argparse.ArgumentParser, carriers: str) -> 
 
 def print_warning(text: str) -> None:
     sys.stderr.write(f"warning: {text}\n")
+
+
+def warn_of_unused_url(loaded: LoadedScenario, reason: str) -> None:
+    """Warn if the scenario names a broker, which the deployment does not use for this reason."""
+    if loaded.spec.broker.url is not None:
+        print_warning(f"broker.url is not used: {reason}")
 
 
 def write_compose_project(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
@@ -143,6 +149,7 @@ def write_compose_project(loaded: LoadedScenario, arguments: argparse.Namespace)
         plan = project.plan
         run = f"; run {project.run}"
         start = f"sh {shlex.quote(str(project.out / 'play.sh'))}"
+    warn_of_unused_url(loaded, "the project has its own broker; `vicinal deploy machines` can use yours")
     placement = f"{len(loaded.agents)} agents in {len(plan.seats)} containers"
     others = ", a broker, a recorder and a page" if arguments.page else ", a broker and a recorder"
     width = shutil.get_terminal_size((100, 24)).columns

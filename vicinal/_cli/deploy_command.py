@@ -6,39 +6,56 @@ import shlex
 import sys
 from typing import TYPE_CHECKING
 
-from vicinal._cli.compose_command import add_deployment_arguments, print_warning
+from vicinal._cli.compose_command import add_deployment_arguments, print_warning, warn_of_unused_url
+from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
 
+    from vicinal.runner._deploy.machines.project import MachinesDeployment
     from vicinal.topologies import LoadedScenario
 
 DESCRIPTION = """\
-Generate Kubernetes manifests for a scenario, as a directory for `kubectl apply
--k`: an Indexed Job of agents (or hosts), Mosquitto with TLS and permissions
-derived from the graph, a recorder that evaluates the run and stores it on a
-volume, and network policies that let agents reach only the broker. Running the
-command again for the same directory generates new passwords, keys and a new
-run id."""
+Generate what a scenario needs to run on several machines. Running the command
+again for the same directory generates new passwords, keys and a new run id.
+
+machines: a folder for each agent (or host), for the recorder and for Mosquitto,
+with TLS and permissions derived from the graph. Copy each folder to a machine
+that has vicinal, and run it there with `vicinal start`.
+
+kubernetes: a directory for `kubectl apply -k`, with an Indexed Job of agents (or
+hosts), the same Mosquitto, a recorder that stores the run on a volume, and
+network policies that let agents reach only the broker."""
 EXAMPLES = """examples:
+  vicinal deploy machines transformer-8 --out street --at 192.168.1.20       # Mosquitto will run there
+  vicinal deploy machines transformer-8 --out street --at lab.local --hosts 2
+  vicinal deploy machines transformer-8 --out street --at mqtt://lab.local   # a broker that is running
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --hosts 4 --images registry.example.org/team/vicinal
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --nats --namespace lab
   sh er-31/play.sh    # start, print the result, fetch the run directory, shut down
 
-Build both images, and push them to the cluster's registry. In a clone, use `make images`. Without one:
+For Kubernetes, build both images, and push them to the cluster's registry. In a clone, use `make images`.
+Without one:
   vicinal compose erdos-renyi-31 --out images --with-dockerfile
   docker build --target agent --tag NAME-agent:VERSION images/build-context
   docker build --target recorder --tag NAME-recorder:VERSION images/build-context
 NAME is that of --images, and `vicinal --version` prints VERSION.
 """
+_MAX_LISTED_FOLDERS = 16
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of ``vicinal deploy``, except the common scenario arguments."""
     parser.add_argument(
-        "engine", choices=("kubernetes",), metavar="ENGINE", help="the target platform: kubernetes"
+        "engine", choices=("machines", "kubernetes"), metavar="ENGINE", help="machines or kubernetes"
     )
-    add_deployment_arguments(parser, "pods")
+    parser.add_argument(
+        "--at",
+        metavar="ADDRESS",
+        help="for machines: HOST[:PORT] at which to run Mosquitto, or the URL of a broker that is running "
+        "(default: the scenario's broker.url)",
+    )
+    add_deployment_arguments(parser, "pods", hosts="machines or pods")
     parser.add_argument("--namespace", metavar="NS", help="use this existing namespace (default: create one)")
     parser.add_argument(
         "--nats",
@@ -66,6 +83,7 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
         ),
         print_warning,
     )
+    warn_of_unused_url(loaded, "the cluster gets its own broker; `vicinal deploy machines` can use yours")
     sys.stdout.write(
         f"{deployment.out}: {len(loaded.agents)} agents in {len(deployment.plan.seats)} pods, "
         f"a broker and a recorder; run {deployment.run}\n"
@@ -73,3 +91,73 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
         f"    sh {shlex.quote(str(deployment.out / 'play.sh'))}\n"
     )
     return 0
+
+
+def refuse_options_of_other_engine(arguments: argparse.Namespace) -> None:
+    """Raise ``UserError`` for an option that would have no effect."""
+    if arguments.engine == "kubernetes":
+        if arguments.at is not None:
+            raise UserError("--at is an option of `vicinal deploy machines`; a cluster gets its own broker")
+        return
+    is_given = {
+        "--images": arguments.images != "vicinal",
+        "--broker-image": arguments.broker_image is not None,
+        "--memory": bool(arguments.memory),
+        "--namespace": arguments.namespace is not None,
+        "--nats": arguments.nats,
+    }
+    for option, given in is_given.items():
+        if given:
+            raise UserError(f"{option} is an option of `vicinal deploy kubernetes`; omit it")
+
+
+def write_machine_folders(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
+    """Write a folder for each machine, and print how to start them."""
+    from vicinal.runner._deploy.machines.project import MachinesOptions, write_folders
+
+    options = MachinesOptions(arguments.out, arguments.at, arguments.hosts, arguments.days)
+    deployment = write_folders(loaded, options, print_warning)
+    if deployment.has_broker_folder:
+        warn_of_unused_url(loaded, "--at names a machine for a new broker; omit it to use yours")
+    lines = [*_describe_folders(loaded, deployment), "", *_list_steps(deployment)]
+    sys.stdout.write("\n".join(lines) + "\n")
+    return 0
+
+
+def _describe_folders(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[str]:
+    placement = f"{len(loaded.agents)} agents in {len(deployment.plan.seats)} folders"
+    if not deployment.has_broker_folder:
+        lines = [
+            f"{deployment.out}: {placement}, and a recorder",
+            f"The graph is not enforced: all use the broker at {deployment.broker} as it is, with one login.",
+        ]
+    else:
+        among = "the agents" if loaded.spec.broker.connections == "agent" else "the hosts"
+        lines = [
+            f"{deployment.out}: {placement}, a recorder and a broker",
+            f"The broker at {deployment.broker} will enforce the graph between {among}.",
+        ]
+    if imports := sorted(loaded._bundle.third_party_imports.keys() - {"numpy"}):
+        lines.append(f"Your code imports {', '.join(imports)}, which the machines need as well as vicinal.")
+    return lines
+
+
+def _list_steps(deployment: MachinesDeployment) -> list[str]:
+    from vicinal.runner._launch.launch_state import abbreviate_agents
+
+    steps = [("recorder", "on any machine; wait until it asks for the agents")]
+    if deployment.has_broker_folder:
+        steps.insert(0, ("broker", f"on {deployment.broker.host}, which needs Mosquitto 2"))
+    hosts = deployment.plan.seats
+    for host in hosts[:_MAX_LISTED_FOLDERS]:
+        is_named_after_agent = host.service == f"agent-{host.agents[0]}"
+        steps.append((host.service, "" if is_named_after_agent else abbreviate_agents(list(host.agents))))
+    width = max(len(folder) for folder, _ in steps)
+    lines = ["Copy each folder to its machine, and start it there. The agents come last, in any order:"]
+    for folder, remark in steps:
+        lines.append(
+            f"    vicinal start {folder:<{width}}  # {remark}" if remark else f"    vicinal start {folder}"
+        )
+    if len(hosts) > _MAX_LISTED_FOLDERS:
+        lines.append(f"    and likewise for the other {len(hosts) - _MAX_LISTED_FOLDERS} folders")
+    return [*lines, "For another run, add the same --run NAME to each command. The broker can stay up."]

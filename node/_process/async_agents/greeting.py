@@ -26,11 +26,24 @@ class Greeting:
 
     The field ``nonce`` of the status holds the earliest start of the run that the agent knows of.
 
+    With ``hops``, agents may be started minutes apart, on machines whose clocks differ. Each then waits until
+    all have subscribed, and counts the time from its own start. It learns this from its neighbours alone: a
+    status whose field ``words`` is n says that every agent fewer than n hops away has subscribed.
+
+    Args:
+        hops: an upper bound on the hops between two agents, or None to wait only briefly for the neighbours.
     Attributes:
         due: the monotonic time at which ``repeat_if_due`` has work to do.
     """
 
-    def __init__(self, config: AgentConfig, incarnation: int, clock: RunClock, publish: Publish) -> None:
+    def __init__(
+        self,
+        config: AgentConfig,
+        incarnation: int,
+        clock: RunClock,
+        publish: Publish,
+        hops: int | None = None,
+    ) -> None:
         self._config = config
         self._incarnation = incarnation
         self._clock = clock
@@ -40,6 +53,10 @@ class Greeting:
         self._state = status.UP
         self._announced_start = clock.began
         self._until = self.due = math.inf
+        self._hops = hops
+        self._neighbours_reach = dict.fromkeys(sorted({*config.hears, *config.heard_by}), 0)
+        self._announced_reach = 0
+        self._has_neighbour_begun = False
 
     @property
     def connected(self) -> bool:
@@ -50,9 +67,26 @@ class Greeting:
         """Return whether the agent may start."""
         if self._clock.announced:
             return self.connected and self._clock.began is not None
+        if self._hops is not None:
+            has_begun = self._has_neighbour_begun or self._clock.began is not None
+            return self.connected and (has_begun or self._reach > self._hops)
         # A restarted agent that has lost the start time waits for a neighbour to supply it.
         informed = not self._incarnation or self._clock.began is not None
         return self.connected and (now >= self._until or (informed and not self._awaited))
+
+    @property
+    def _reach(self) -> int:
+        """With ``hops``, the distance below which all agents are known to have subscribed. Otherwise 0."""
+        if self._hops is None:
+            return 0
+        return 1 + min([self._hops, *self._neighbours_reach.values()])
+
+    def awaited_neighbours(self) -> tuple[AgentId, ...]:
+        """With ``hops``, return the neighbours that are missing, or else nearest to a missing agent."""
+        if self._hops is None or self.is_over(time.monotonic()):
+            return ()
+        own_reach = self._reach
+        return tuple(j for j, reach in self._neighbours_reach.items() if reach < own_reach)
 
     def subscriptions(self) -> dict[str, AgentId]:
         """Return the neighbours' status topics, unless a runner announces the start."""
@@ -62,13 +96,14 @@ class Greeting:
     def pack(self, state: str) -> bytes:
         """Encode the agent's status."""
         began = "" if self._clock.began is None else repr(self._clock.began)
-        return status.AgentStatus(state, self._incarnation, 0, self._digest, began).pack()
+        return status.AgentStatus(state, self._incarnation, 0, self._digest, began, words=self._reach).pack()
 
     def announce(self, state: str | None = None) -> None:
         """Publish the status as a retained message, optionally with a new state."""
         now = time.monotonic()
         self._state = state or self._state
         self._announced_start = self._clock.began
+        self._announced_reach = self._reach
         self._until = min(self._until, now + GREETING_SECONDS)
         self.due = now + REPEAT_SECONDS if now < self._until and not self._clock.announced else math.inf
         self._publish(
@@ -76,8 +111,9 @@ class Greeting:
         )
 
     def repeat_if_due(self, now: float) -> None:
-        """Publish the status again if that is due, or if an earlier start of the run has become known."""
-        if now >= self.due or (self.connected and self._announced_start != self._clock.began):
+        """Publish the status again if that is due, or if its content has changed."""
+        has_changed = self._announced_start != self._clock.began or self._announced_reach != self._reach
+        if now >= self.due or (self.connected and has_changed):
             self.announce()
 
     def receive(self, src: AgentId, payload: bytes) -> None:
@@ -90,6 +126,7 @@ class Greeting:
         if neighbour_status.digest != self._digest or neighbour_status.state == status.DOWN:
             return
         self._awaited.discard(src)
+        self._neighbours_reach[src] = neighbour_status.words
         if neighbour_status.nonce:
             try:
                 began = float(neighbour_status.nonce)
@@ -97,4 +134,7 @@ class Greeting:
                 began = math.nan
             if not 0 < began < math.inf:
                 raise Malformed("status", f"{src}: {neighbour_status.nonce!r:.40} is not a time")
-            self._clock.begin_at(began)
+            self._has_neighbour_begun = True
+            has_lost_start = self._incarnation and self._clock.began is None
+            if self._hops is None or has_lost_start:
+                self._clock.begin_at(began)

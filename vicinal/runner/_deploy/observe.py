@@ -110,6 +110,8 @@ class ObserveOptions:
         on_late_start: called if every agent's result has arrived before the recorder is ready.
         prepare: a coroutine function that is awaited before any time limit starts to count.
         watch_disconnected: called regularly with the agents that have lost their connection.
+        on_ready: called with the run directory once all subscriptions are active.
+        retransmission_wait: the seconds to wait, after the last result, for measurements that were missed.
     """
 
     out: Path | None = None
@@ -123,6 +125,8 @@ class ObserveOptions:
     on_late_start: Callable[[], None] = lambda: None
     prepare: Callable[[], Coroutine[Any, Any, None]] | None = None
     watch_disconnected: Callable[[list[str]], None] = lambda agents: None
+    on_ready: Callable[[Path], None] = lambda run_dir: None
+    retransmission_wait: float = sum(RETRANSMIT_DELAY_RANGE)
 
 
 async def record_external_run(
@@ -212,7 +216,7 @@ async def _collect_final_reports(
             {connection_task, opening}, timeout=connect_timeout, return_when=asyncio.FIRST_COMPLETED
         )
         if connection_task.done():
-            raise UserError(str(connection_task.exception()))
+            raise UserError(str(connection_task.exception())) from connection_task.exception()
         if not opening.done():
             raise UserError(
                 f"{address}: not reached within {options.patience:g} s; check that the broker is running"
@@ -229,6 +233,8 @@ async def _collect_final_reports(
             required_tasks["fault injection failed"] = injection_task
         if not collector.unreported_agents:
             options.on_late_start()
+        else:
+            options.on_ready(run_dir)
         if options.ready is not None:
             try:
                 options.ready.touch()
@@ -257,7 +263,7 @@ async def _collect_final_reports(
             # request that data, so wait for the agents to retransmit it on their own. The recorder warns of
             # any remaining gaps when it stops.
             with suppress(TimeoutError):
-                async with asyncio.timeout(sum(RETRANSMIT_DELAY_RANGE)):
+                async with asyncio.timeout(options.retransmission_wait):
                     await all_recorded.wait()
     if collector.rejected:
         dropped = ", ".join(f"{count} {kind}" for kind, count in sorted(collector.rejected.items()))

@@ -57,14 +57,16 @@ def _set_aside(folder: Path, names: Collection[str]) -> None:
     )
 
 
-def replace_secrets_directory(out: Path, files: Mapping[str, bytes], owner: tuple[int, int]) -> None:
+def replace_secrets_directory(
+    out: Path, files: Mapping[str, bytes], owner: tuple[int, int], *, mode: int = _SECRET_MODE
+) -> None:
     """Replace the whole ``secrets`` directory at once, because a mix of old and new password files would keep
     clients from connecting to the broker.
     """
     index = "".join(f"{name}\n" for name in sorted(files)).encode()
     staging = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
     try:
-        write_private_files(staging, {**files, INDEX_FILE: index}, owner)
+        write_private_files(staging, {**files, INDEX_FILE: index}, owner, mode=mode)
         folder = out / SECRETS_FOLDER
         if _is_from_earlier_version(folder) and (unused := list_files(folder) - files.keys()):
             _set_aside(folder, unused)
@@ -74,14 +76,16 @@ def replace_secrets_directory(out: Path, files: Mapping[str, bytes], owner: tupl
         shutil.rmtree(staging, ignore_errors=True)
 
 
-def write_private_files(folder: Path, files: Mapping[str, bytes], owner: tuple[int, int]) -> None:
+def write_private_files(
+    folder: Path, files: Mapping[str, bytes], owner: tuple[int, int], *, mode: int = _SECRET_MODE
+) -> None:
     """Write files that only ``owner`` can read into an empty directory."""
     for name, content in files.items():
         for parent in reversed(Path(name).parents[:-1]):
             (folder / parent).mkdir(exist_ok=True)
             change_owner(folder / parent, owner)
         # Restrict the file's mode before writing the secret.
-        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | O_BINARY, _SECRET_MODE)
+        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | O_BINARY, mode)
         with os.fdopen(handle, "wb") as file:
             change_owner(handle, owner)
             file.write(content)

@@ -1,0 +1,80 @@
+"""Say what an agent without a runner is waiting for, since nobody else can tell its user."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.broker.transport import Address
+    from vicinal.node._process.connection import ReconnectingConnection
+    from vicinal.node._process.hosted_drivers import HostedDriver
+
+NOTICE_AFTER_SECONDS = 10.0
+_POLL_SECONDS = 0.5
+_MAX_NAMES = 5
+
+
+class WaitNotices:
+    """The notices about the waits of one process's agents. Each wait is named once, and again if it changes.
+
+    Args:
+        outlets: agent -> its driver and its connection.
+        run: the run's id, which shows if two machines were given different runs.
+        broker: the broker's address.
+        notify: prints a notice.
+    """
+
+    def __init__(
+        self,
+        outlets: Mapping[str, tuple[HostedDriver, ReconnectingConnection]],
+        run: str,
+        broker: Address,
+        notify: Callable[[str], None],
+    ) -> None:
+        self._outlets = outlets
+        self._run = run
+        self._broker = broker
+        self._notify = notify
+        self._position: object = None
+        self._since = 0.0
+        self._notice = ""
+
+    async def watch(self) -> None:
+        """Give the notices until cancelled."""
+        while True:
+            self.check(time.monotonic())
+            await asyncio.sleep(_POLL_SECONDS)
+
+    def check(self, now: float) -> None:
+        """Give a notice if the agents have not advanced for ``NOTICE_AFTER_SECONDS``, or do so again."""
+        is_connected = all(connection.is_open for _, connection in self._outlets.values())
+        # Agents that do not run in rounds advance even without a broker.
+        position = [hosted.driver.round for hosted, _ in self._outlets.values()] if is_connected else False
+        if position != self._position:
+            if self._notice and is_connected:
+                self._notify("connected to the broker" if self._position is False else "no longer waiting")
+            self._position = position
+            self._since = now
+            self._notice = ""
+        elif now - self._since >= NOTICE_AFTER_SECONDS:
+            notice = (
+                self._describe_neighbours() if is_connected else f"waiting for the broker at {self._broker}"
+            )
+            if notice and notice != self._notice:
+                self._notice = notice
+                self._notify(notice)
+
+    def _describe_neighbours(self) -> str:
+        """Name the awaited neighbours on other machines, or return "" if there are none."""
+        awaited: set[str] = set()
+        for agent, (hosted, _) in self._outlets.items():
+            awaited.update(hosted.progress_report(agent)["waiting_for"])
+        names = sorted(awaited - self._outlets.keys())
+        if not names:
+            return ""
+        more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+        return f"waiting for neighbour {', '.join(names[:_MAX_NAMES])}{more} in the run {self._run}"

@@ -1,0 +1,231 @@
+"""Write a folder for each process of a deployment on machines. Only the owner can read the secrets."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import networkx as nx
+
+from vicinal.broker import access
+from vicinal.broker._system.portability import current_owner
+from vicinal.runner._deploy.compose.certificates import CertificateAuthority
+from vicinal.runner._deploy.compose.plan import (
+    BROKER,
+    RECORDER,
+    DeploymentPlan,
+    Site,
+    generate_secret_files,
+    plan_deployment,
+)
+from vicinal.runner._deploy.compose.project import DEFAULT_IMAGE_PREFIX, validate_for_containers
+from vicinal.runner._deploy.machines import broker_site, folders
+from vicinal.runner._deploy.project_writer import ProjectFiles, foreign_file_error
+from vicinal.runner._deploy.secrets_folder import (
+    INDEX_FILE,
+    SECRETS_FOLDER,
+    refuse_foreign_secrets,
+    replace_secrets_directory,
+)
+from vicinal.runner._masked_runs import refuse_masked_sums
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+
+    from vicinal.broker.transport import Address
+    from vicinal.topologies import LoadedScenario
+
+_COMMAND = "deploy"
+_PRIVATE_FOLDERS = (folders.RUNS_FOLDER, SECRETS_FOLDER, folders.STATE_FOLDER)
+_BROKER_HEADER = """\
+# Written by `vicinal deploy`. `vicinal start` runs Mosquitto with this file. On a machine without vicinal,
+# run `mosquitto -c mosquitto.conf` in this folder.
+"""
+# The owner may also write the secrets, because scp could not copy a new folder over read-only files.
+_SECRET_MODE = 0o600
+
+Secrets = dict[str, bytes]
+
+
+@dataclass(frozen=True, slots=True)
+class MachinesOptions:
+    """Options for generating the folders.
+
+    Attributes:
+        out: the directory that receives the folders.
+        at: the value of ``--at``, or None for the scenario's ``broker.url``.
+        hosts: the number of folders for agents, or None for one per agent.
+        days: the validity period of the certificates.
+    """
+
+    out: Path
+    at: str | None = None
+    hosts: int | None = None
+    days: int = 365
+
+
+@dataclass(frozen=True, slots=True)
+class MachinesDeployment:
+    """The generated folders.
+
+    Attributes:
+        out: the directory that holds them.
+        plan: the agents' processes, whose names are those of their folders.
+        broker: where the broker is.
+        has_broker_folder: whether vicinal has configured the broker, which then enforces the graph.
+    """
+
+    out: Path
+    plan: DeploymentPlan
+    broker: Address
+    has_broker_folder: bool
+
+
+def write_folders(
+    loaded: LoadedScenario, options: MachinesOptions, warn: Callable[[str], None]
+) -> MachinesDeployment:
+    """Write the folders, or regenerate them with new secrets. Recorded runs stay.
+
+    Raises:
+        UserError: if they cannot be written. If that would replace a file of the user's, nothing is written.
+    """
+    is_existing = broker_site.names_existing_broker(options.at)
+    if is_existing:
+        address = broker_site.find_existing_broker(loaded, options.at)
+    else:
+        address = broker_site.parse_host_and_port(str(options.at))
+    _validate_scenario(loaded, options, warn)
+    plan = replace(plan_deployment(loaded, options.hosts, None, page=True), unordered=True)
+    deployment_id = folders.new_deployment_id(str(loaded.spec.name))
+
+    if is_existing:
+        certificates, broker_keys = _read_certificates(address), {}
+    else:
+        certificates, broker_keys = _issue_certificates(address, deployment_id, options.days)
+    paths = {key: f"{SECRETS_FOLDER}/{key}.pem" for key in folders.CERTIFICATE_KEYS}
+    paths = {key: path for key, path in paths.items() if f"{key}.pem" in certificates}
+    located = replace(address, ca=paths.get("ca"), cert=paths.get("cert"), key=paths.get("key"))
+    site = Site(located, SECRETS_FOLDER, folders.STATE_FOLDER, any_run=True, has_existing_broker=is_existing)
+    texts = generate_secret_files(loaded, plan, deployment_id, site)
+    files = {name: text.encode(errors="surrogateescape") for name, text in texts.items()}
+    files |= {name: file.read_bytes() for name, file in loaded._array_files.items()}
+
+    secrets = {name: own | certificates for name, own in _share_out_files(loaded, plan, files).items()}
+    public = {"": ProjectFiles(_COMMAND, {}, [f"/*/{name}/" for name in _PRIVATE_FOLDERS])}
+    if not is_existing:
+        secrets[BROKER] = _select(files, "broker-acl", "broker-passwords") | broker_keys
+        public[BROKER] = ProjectFiles(_COMMAND, {folders.BROKER_FILE: _mosquitto_conf(address, plan)}, ())
+    try:
+        _refuse_foreign_files(options.out, secrets.keys(), public)
+        _write(options.out, secrets, public)
+    except OSError as error:
+        raise UserError(f"{error.filename or options.out}: {error.strerror}") from None
+    return MachinesDeployment(options.out, plan, address, has_broker_folder=not is_existing)
+
+
+def _validate_scenario(loaded: LoadedScenario, options: MachinesOptions, warn: Callable[[str], None]) -> None:
+    refuse_masked_sums(loaded, "deploy machines", "the agents publish their results through the broker")
+    if loaded.spec.faults is not None:
+        raise UserError("[faults]: vicinal cannot inject faults on your machines; remove the section")
+    if loaded.spec.recovery.on_down == "continue" and not loaded._has_async_agents:
+        raise UserError(
+            'recovery.on_down = "continue": agents would end without a machine that starts late, and the '
+            "recorder needs the result of every agent; remove the key"
+        )
+    # The machines may have any packages, like images with the user's requirements.
+    validate_for_containers(
+        loaded, options.hosts, options.days, DEFAULT_IMAGE_PREFIX, warn, adds_packages=True
+    )
+
+
+def _read_certificates(address: Address) -> Secrets:
+    """Return the user's files that a client of an existing broker needs."""
+    paths = {key: getattr(address, key) for key in folders.CERTIFICATE_KEYS}
+    return {f"{key}.pem": Path(path).read_bytes() for key, path in paths.items() if path is not None}
+
+
+def _issue_certificates(address: Address, deployment_id: str, days: int) -> tuple[Secrets, Secrets]:
+    """Return the file that clients need to trust the broker, and the broker's certificate and key."""
+    authority = CertificateAuthority(f"vicinal {deployment_id}", days)
+    broker = authority.issue_server_certificate([address.host])
+    return {"ca.pem": authority.certificate}, {"broker.pem": broker.certificate, "broker-key.pem": broker.key}
+
+
+def _select(files: Secrets, *names: str) -> Secrets:
+    return {name: files[name] for name in names}
+
+
+def _share_out_files(loaded: LoadedScenario, plan: DeploymentPlan, files: Secrets) -> dict[str, Secrets]:
+    """Return the files of the recorder and of each process of agents, by folder."""
+    shares = {RECORDER: _select(files, "recorder.json", "scenario.json", *plan.modules, *plan.arrays)}
+    extra = {"start_hops": _bound_diameter(loaded)} if loaded._has_async_agents else {}
+    for host in plan.seats:
+        start = json.loads(files[f"{host.service}.json"]) | extra
+        settings = {Path(folders.AGENTS_FILE).name: json.dumps(start, indent=1).encode()}
+        shares[host.service] = settings | _select(files, *plan.modules, *host.arrays)
+    return shares
+
+
+def _bound_diameter(loaded: LoadedScenario) -> int:
+    """Return a number of hops, along or against the edges, that joins any two connected agents."""
+    graph = loaded.graph.to_undirected(as_view=True)
+    distances = (nx.shortest_path_length(graph, min(group)) for group in nx.connected_components(graph))
+    return 2 * max(max(from_one_agent.values()) for from_one_agent in distances)
+
+
+def _mosquitto_conf(address: Address, plan: DeploymentPlan) -> str:
+    """Return the Mosquitto configuration: TLS only, no anonymous users, permissions from the graph."""
+    # Unless it is for this machine alone, listen on every interface. The machine may not own the address
+    # by which others reach it, and its own name often resolves to a loopback address.
+    interface = address.host if broker_site.is_loopback(address.host) else ""
+    acl, passwords = f"{SECRETS_FOLDER}/broker-acl", f"{SECRETS_FOLDER}/broker-passwords"
+    return (
+        _BROKER_HEADER
+        + access.mosquitto_config(interface, address.port, acl, passwords, plan.workload)
+        + f"certfile {SECRETS_FOLDER}/broker.pem\nkeyfile {SECRETS_FOLDER}/broker-key.pem\n"
+        + "# Started by root, Mosquitto would change to a user that cannot read the secrets.\n"
+        + "user root\n"
+    )
+
+
+def _refuse_foreign_files(out: Path, names: Collection[str], public: Mapping[str, ProjectFiles]) -> None:
+    for name, files in public.items():
+        files.refuse_foreign_files(out / name)
+    for name in names:
+        secrets = out / name / SECRETS_FOLDER
+        if (out / name).is_file():
+            raise foreign_file_error(out / name, _COMMAND)
+        # No earlier version wrote these folders, so one without an index is the user's.
+        if secrets.is_dir() and any(secrets.iterdir()) and not (secrets / INDEX_FILE).exists():
+            raise foreign_file_error(secrets, _COMMAND)
+        refuse_foreign_secrets(out / name, _COMMAND)
+    for folder in _list_obsolete_folders(out, names):
+        refuse_foreign_secrets(folder, _COMMAND)
+
+
+def _list_obsolete_folders(out: Path, names: Collection[str]) -> list[Path]:
+    """Return the folders that an earlier generation wrote for processes which no longer exist."""
+    markers = [*out.glob(f"agent-*/{folders.AGENTS_FILE}"), *out.glob(f"host-*/{folders.AGENTS_FILE}")]
+    found = [marker.parents[1] for marker in markers]
+    if (out / BROKER / SECRETS_FOLDER / "broker-acl").exists() and not (out / BROKER / ".gitignore").exists():
+        found.append(out / BROKER)  # a Compose or Kubernetes project of that name would have a .gitignore
+    return [f for f in found if f.name not in names and (f / SECRETS_FOLDER / INDEX_FILE).exists()]
+
+
+def _write(out: Path, secrets: Mapping[str, Secrets], public: Mapping[str, ProjectFiles]) -> None:
+    out.mkdir(parents=True, exist_ok=True)
+    for folder in _list_obsolete_folders(out, secrets.keys()):
+        shutil.rmtree(folder / SECRETS_FOLDER)
+        ProjectFiles(_COMMAND, {}, (), obsolete=[folders.BROKER_FILE]).write(folder)
+        with suppress(OSError):  # it stays if it has other files
+            folder.rmdir()
+    for name, files in secrets.items():
+        (out / name).mkdir(mode=0o700, exist_ok=True)
+        replace_secrets_directory(out / name, files, current_owner(), mode=_SECRET_MODE)
+    for name, public_files in public.items():
+        public_files.write(out / name)
