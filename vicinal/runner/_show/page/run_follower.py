@@ -268,7 +268,7 @@ class RunFollower:
             numbers = self.result.numbers
             frames.is_never_finite = NEVER_FINITE in numbers
             frames.append_final_values(self.result.rounds - 1, _final_values(self.result))
-            is_old = lacks_return_rounds(self.directory, self.result)
+            is_old = lacks_return_rounds(self.scene.run_dir, self.result)
             if runs_users_function(self.scene.loaded) and (
                 comparison := EstimateComparison.of_result(numbers, ends_with_rows=is_old)
             ):
