@@ -10,10 +10,11 @@ from vicinal.broker.transport import NotPermitted
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
-    from vicinal.broker.transport import Transport
+    from vicinal.broker.transport import Address, Transport
 
 # The number of SUBSCRIBE packets sent before waiting for their acknowledgements.
 MAX_PENDING_SUBSCRIBES = 8
+_MAX_NAMED_TOPICS = 5
 
 
 async def subscribe_in_batches(
@@ -23,7 +24,7 @@ async def subscribe_in_batches(
     codes in the broker's SUBACK.
 
     Raises:
-        NotPermitted: naming every filter that the broker refused.
+        NotPermitted: naming the filters that the broker refused.
     """
     size = transport._filters_per_packet or max(1, len(topics))
     batches = [topics[first : first + size] for first in range(0, len(topics), size)]
@@ -35,5 +36,19 @@ async def subscribe_in_batches(
                 raise answer
             codes += answer
     if refused := [topic for topic, code in zip(topics, codes, strict=True) if code >= 0x80]:
-        address = transport.address
-        raise NotPermitted(f"{address}: user {address.user!r} may not subscribe to {', '.join(refused)}")
+        raise NotPermitted(_describe_refusal(transport.address, topics, refused))
+
+
+def _describe_refusal(address: Address, topics: Sequence[str], refused: Sequence[str]) -> str:
+    """Describe refused subscriptions. MQTT 3.1.1 has one code for a missing permission and for a limit."""
+    user = "an anonymous user" if address.user is None else f"user {address.user!r}"
+    forbidden = f"{user} may not subscribe to {', '.join(refused[:_MAX_NAMED_TOPICS])}"
+    if len(refused) > _MAX_NAMED_TOPICS:
+        forbidden += f" and {len(refused) - _MAX_NAMED_TOPICS:,} more"
+    granted = len(topics) - len(refused)
+    if not granted:
+        return f"{address}: {forbidden}"
+    return (
+        f"{address}: granted only {granted:,} of a connection's {len(topics):,} subscriptions; the broker "
+        f"may limit their number (an agent needs three for each neighbour, and one more), or {forbidden}"
+    )

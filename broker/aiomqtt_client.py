@@ -75,7 +75,7 @@ class AiomqttTransport(Transport):
             await client.__aenter__()
             self._client = client
         except aiomqtt.exceptions.MqttConnectError as error:
-            refused = BrokerRefused(f"{self.address}, user {self.address.user!r}: {error}")
+            refused = BrokerRefused(self.address._describe_refusal(error))
             refused.transient = error.rc in _SERVER_UNAVAILABLE_CODES
             raise refused from None
         except aiomqtt.MqttError as error:

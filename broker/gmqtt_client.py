@@ -90,7 +90,7 @@ class GmqttTransport(Transport):
             hint = hint if isinstance(error, ConnectionResetError) else ""
             raise certificate_error or BrokerUnreachable(f"{self.address}: {error}{hint}") from None
         except MQTTConnectError as error:
-            text = f"{self.address}, user {self.address.user!r}: {error.message}"
+            text = self.address._describe_refusal(error.message)
             if error._code == _IDENTIFIER_REJECTED_CODE:
                 text += f"; {_describe_connect_requirements(keepalive)}"
             refused = BrokerRefused(text)

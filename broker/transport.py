@@ -27,6 +27,11 @@ PACKET_LIMIT = 8 * 1024 * 1024
 # The maximum number of messages that one connection dispatches per event loop iteration (a few milliseconds
 # of work). It keeps a flooded connection from starving timers, the control socket and other connections.
 MAX_PACKETS_PER_TURN = 256
+# It lists all these characters, so that it reveals nothing of the password at hand.
+PERCENT_ENCODING_ADVICE = (
+    "percent-encode the user and password in the URL: write %23 for #, %2F for /, %3F for ?, %5B for [, "
+    "%5D for ] and %25 for %"
+)
 
 
 class BrokerError(Exception):
@@ -81,9 +86,18 @@ class Address:
     cert: str | None = None
     key: str | None = None
     others: tuple[tuple[str, int], ...] = ()
+    # Whether the user or password is from a URL in which a % was read as the start of an escape.
+    _is_login_decoded: bool = field(default=False, repr=False, compare=False)
 
     def __str__(self) -> str:
         return f"{'mqtts' if self.tls else 'mqtt'}://{self.host}:{self.port}"
+
+    def _describe_refusal(self, reason: object) -> str:
+        """Return the error message for a refused connection. It shows no part of the password."""
+        text = f"{self}, user {self.user!r}: {reason}"
+        if self._is_login_decoded or "%" in (self.password or ""):
+            return f"{text}; if the login itself contains a %, {PERCENT_ENCODING_ADVICE}"
+        return text
 
     def turn(self, attempt: int) -> Address:
         """Return the address to use for an attempt to connect. Attempts are numbered from 0, and cycle
@@ -109,6 +123,9 @@ class Address:
 
 
 _ADDRESS_FIELDS = ("host", "port", "tls", "ca", "cert", "key")
+# The start of a URL up to its last @, whatever the characters of the user and password are.
+_LOGIN = re.compile(r"^(?P<scheme>(?:\w+://)?).*@", re.DOTALL)
+_EXPECTED_URL = "expected mqtt://HOST:PORT or mqtts://HOST:PORT"
 
 
 def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: str | None = None) -> Address:
@@ -120,18 +137,13 @@ def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: 
     Raises:
         ValueError: if the URL or the combination of options is invalid.
     """
+    redacted_url = _LOGIN.sub(r"\g<scheme>***@", url)  # keep passwords out of error messages
+    if problem := _describe_url_problem(url):
+        advice = PERCENT_ENCODING_ADVICE if has_unencoded_login(url) else problem
+        raise ValueError(f"broker URL {redacted_url!r}: {advice}")
     parts = urlsplit(url)
-    redacted_url = re.sub(r"//.*@", "//***@", url)  # keep passwords out of error messages
-    if parts.scheme not in ("mqtt", "mqtts"):
-        raise ValueError(f"broker URL {redacted_url!r}: expected mqtt://HOST:PORT or mqtts://HOST:PORT")
-    if not parts.hostname:
-        raise ValueError(f"broker URL {redacted_url!r}: no host given")
-    try:
-        port = parts.port
-    except ValueError as error:
-        raise ValueError(f"broker URL {redacted_url!r}: expected a port number of 0 to 65535") from error
-    if parts.path not in ("", "/") or parts.query or parts.fragment:
-        raise ValueError(f"broker URL {redacted_url!r}: nothing may follow the port")
+    assert parts.hostname is not None
+    port = parts.port
     tls = parts.scheme == "mqtts"
     for name, value in (("ca", ca), ("cert", cert), ("key", key)):
         # A user who passes a certificate expects encryption, so reject a URL without TLS.
@@ -150,7 +162,33 @@ def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: 
         ca=ca,
         cert=cert,
         key=key,
+        _is_login_decoded=unquote(login := parts.netloc.rpartition("@")[0]) != login,
     )
+
+
+def has_unencoded_login(url: str) -> bool:
+    """Return whether a broker URL is invalid only because of characters in its user or password."""
+    without_login = _LOGIN.sub(r"\g<scheme>", url)
+    return bool(_describe_url_problem(url)) and not _describe_url_problem(without_login)
+
+
+def _describe_url_problem(url: str) -> str:
+    """Return what is wrong with a broker URL, or "". The errors of urllib may quote parts of the password."""
+    try:
+        parts = urlsplit(url)
+    except ValueError:
+        return _EXPECTED_URL
+    if parts.scheme not in ("mqtt", "mqtts"):
+        return _EXPECTED_URL
+    if not parts.hostname:
+        return "no host given"
+    try:
+        _ = parts.port
+    except ValueError:
+        return "expected a port number of 0 to 65535"
+    if parts.path not in ("", "/") or parts.query or parts.fragment:
+        return "nothing may follow the port"
+    return ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, get_args
 from pydantic import BaseModel
 from pydantic_core import PydanticCustomError
 
+from vicinal.broker.transport import PERCENT_ENCODING_ADVICE, has_unencoded_login
 from vicinal.interface import plugins
 from vicinal.interface._hints import suggest_environment, suggest_mechanism, suggest_primitive
 from vicinal.interface._payment_rules import VCG_MECHANISMS
@@ -126,6 +127,8 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
         return (*keys, context["key"]), got, context["expected"]
     if keys == ("broker", "url"):
         got = "got a string that is not a broker URL"  # omit the value, which may contain a password
+        if isinstance(value, str) and has_unencoded_login(value):
+            expected = f"mqtt://USER:PASSWORD@HOST or mqtts://...; {PERCENT_ENCODING_ADVICE}"
     return keys, got, expected
 
 

@@ -19,10 +19,12 @@ class LimitedBroker:
     """A minimal MQTT broker for tests. It supports only QoS 0 and listens on a free loopback port.
 
     ``retain``, ``wills`` and ``oversized`` say how to treat such a packet: "accept", "ignore" or "close".
+    ``filters`` limits one SUBSCRIBE packet, and ``subscriptions`` one connection.
     The next ``unavailable`` connections are answered with CONNACK 3.
     """
 
     filters: float = math.inf
+    subscriptions: float = math.inf
     payload: float = math.inf
     connections: float = math.inf
     keepalive: float = math.inf
@@ -103,8 +105,12 @@ class LimitedBroker:
             filters.append(name)
         if len(filters) > self.filters:
             raise ConnectionError
-        self.clients[writer].update(filters)
-        writer.write(bytes([0x90, 2 + len(filters)]) + body[:2] + bytes(len(filters)))
+        granted = self.clients[writer]
+        for name in filters:
+            if len(granted) < self.subscriptions:
+                granted.add(name)
+        codes = bytes(0 if name in granted else 0x80 for name in filters)
+        writer.write(bytes([0x90, 2 + len(filters)]) + body[:2] + codes)
         for topic, payload in self.retained.items():
             _deliver(writer, filters, topic, payload)
 

@@ -160,3 +160,12 @@ async def test_repeated_losses_are_reported_with_the_message_size(client):
         keeping = tasks.create_task(connection.keep(["t"], send, on_unstable=reports.put_nowait))
         assert re.search(r"lost 3 times .* 2,000 bytes, on r/a/say", await reports.get())
         keeping.cancel()
+
+
+@both_clients
+async def test_a_limit_on_subscriptions_is_named(client):
+    async with LimitedBroker(subscriptions=50) as broker:
+        connection = ReconnectingConnection(client, broker.address, "x", lambda topic, payload: None)
+        limit = "granted only 50 of a connection's 52 subscriptions; the broker may limit their number"
+        with pytest.raises(BrokerError, match=f"{limit}.* an anonymous user may not subscribe to t50, t51$"):
+            await connection.keep([f"t{k}" for k in range(52)], pytest.fail)
