@@ -110,6 +110,8 @@ class AgentDriver:
             so timeouts and the heartbeat interval are multiplied by a ``timeout_factor``.
         ask: subscribes to topics again, so that the broker resends their retained messages.
         simulator: the source of virtual time, or None.
+        on_replay: called before a replay and after each of its steps, with the number of rounds that have
+            been replayed and the number in the log.
     Attributes:
         state: ``joining``, then ``playing``, then ``lingering`` while a neighbour may still need the last
             message, then ``gone``.
@@ -135,6 +137,7 @@ class AgentDriver:
         agents_in_process: int = 1,
         ask: Callable[[Sequence[str]], None] = lambda names: None,
         simulator: Simulator | None = None,
+        on_replay: Callable[[int, int], None] = lambda replayed, logged: None,
     ) -> None:
         self.id: AgentId = config.agent
         self.run = config.run
@@ -146,6 +149,7 @@ class AgentDriver:
         self._publish = publish
         self._snapshot_every = snapshot_every
         self._simulator = simulator
+        self.on_replay = on_replay
 
         self.state = JOINING
         self.has_quit = False
@@ -188,7 +192,9 @@ class AgentDriver:
             self.protocol_instance: ProtocolInstance = self._create_protocol_instance(0)
             return
         self.telemetry.restore(stored.telemetry, stored.round)
+        self.on_replay(0, len(stored.log))
         self.protocol_instance = self._create_protocol_instance(stored.epoch, stored)
+        self.on_replay(0, len(stored.log))  # the protocol has computed its first message again
         self.synchroniser.replay_log(stored)
         for measurements in self.protocol_instance.replayed_measurements:
             self.telemetry.add_round(*measurements)

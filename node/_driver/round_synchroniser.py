@@ -78,9 +78,10 @@ class RoundSynchroniser(Synchroniser):
 
     def replay_log(self, stored: StoredState) -> None:
         """Feed the rounds logged before a restart to the protocol, without publishing its output."""
-        for payloads in stored.log:
+        for number, payloads in enumerate(stored.log, 1):
             messages = [codec.decode_checked(payload) for payload in payloads]
             self.agent.protocol_instance.replay_step({message.src: message for message in messages})
+            self.agent.on_replay(number, len(stored.log))
 
     def record_message_sent(self, now: float) -> None:
         """Record that the agent is sending a new round's message, and reset the retransmission timer."""

@@ -75,12 +75,13 @@ class TickSynchroniser(Synchroniser):
         messages that were new at one tick.
         """
         self._note(stored.newest)
-        for gone, *payloads in stored.log:
+        for number, (gone, *payloads) in enumerate(stored.log, 1):
             self._note(payloads)
             if lost := codec.unpack(gone):
                 self.agent.disconnect_neighbours(dict.fromkeys(lost, "was absent before the restart"))
                 self.drop_neighbours(lost)
             self.agent.protocol_instance.replay_step(self._newest, lost)
+            self.agent.on_replay(number, len(stored.log))
         self._gone = ()
 
     def _note(self, payloads: Iterable[bytes]) -> None:

@@ -8,13 +8,14 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.mqtt import make_transport
-from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable
+from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from vicinal.broker.transport import Address, OnLost, OnMessage, Transport, Will
+    from vicinal.node._process.report_types import Outages
 
     MakeTransport = Callable[..., Transport]
 
@@ -83,6 +84,8 @@ class ReconnectingConnection:
         self._batched = True  # whether subscriptions are split into small packets
         self._sizes: dict[str, int] = {}  # topic -> the largest payload published on it, in bytes
         self._recent_losses = 0
+        self._lost_at: float | None = None  # the monotonic time at which the current outage began
+        self._seconds_of_past_outages = 0.0
 
     @property
     def _unstable(self) -> bool:
@@ -92,6 +95,11 @@ class ReconnectingConnection:
     def is_open(self) -> bool:
         """Whether the connection is currently established."""
         return self._transport is not None
+
+    def measure_outages(self) -> Outages:
+        """Return the number of losses so far, and the seconds without a connection that they have caused."""
+        current = 0.0 if self._lost_at is None else time.monotonic() - self._lost_at
+        return self.losses, self._seconds_of_past_outages + current
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Publish a message, or drop it if the connection is down."""
@@ -144,14 +152,17 @@ class ReconnectingConnection:
                     raise
                 await asyncio.sleep(pause)
                 pause = min(2.0 * pause, RETRY_DELAY_RANGE[1])
-            except asyncio.CancelledError:
+            except (asyncio.CancelledError, NotPermitted):
                 await transport.close()
                 raise
             else:
                 self._transport, since = transport, time.monotonic()
+                _, self._seconds_of_past_outages = self.measure_outages()
+                self._lost_at = None
                 on_open()
                 reason = await lost
                 self.losses += 1
+                self._lost_at = time.monotonic()
                 self._transport = None
                 on_loss(reason)
                 stable = time.monotonic() - since > _STABLE_SECONDS

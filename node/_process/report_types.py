@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING, TypedDict
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+# How often an agent has lost an established connection, and the total seconds that it was without one.
+Outages = tuple[int, float]
+
 
 class MessageCounts(TypedDict):
     """The numbers of messages that an agent has sent and received."""
@@ -78,7 +81,26 @@ class DriverFinalReport(FinalReport, ReportedNotices):
     """The final report of an agent with a driver of its own, which may save snapshots."""
 
 
-class AsyncFinalReport(FinalReport):
+class ReplayReport(TypedDict):
+    """How many of its logged rounds a restarted agent has replayed, and a notice about that, if any."""
+
+    agent: str
+    replayed: int
+    logged: int
+    notice: str | None
+
+
+class ReportedOutages(TypedDict, total=False):
+    """The outages that an async agent has had before its end, if there were any."""
+
+    outages: Outages
+
+
+class AsyncProgressReport(ProgressReport, ReportedOutages):
+    """The periodic report of an async agent in a process."""
+
+
+class AsyncFinalReport(FinalReport, ReportedOutages):
     """The final report of an async agent in a process, with its last messages and its warnings of floods."""
 
     recent: Sequence[tuple[float, str, str, str]]
