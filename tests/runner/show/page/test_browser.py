@@ -138,3 +138,30 @@ def test_live_run_is_followed_and_its_end_is_seen(
     os.kill(pid, signal.SIGTERM)
     eyes.until("document.querySelector('#badge').innerText.includes('failed')")
     assert eyes.complaints == []
+
+
+# JavaScript that draws three agents in a row. It returns, for each end of each link, whether the canvas is
+# painted beside the line there, where only an arrowhead can reach.
+ARROWHEADS = """async ([links, directed]) => {
+  const { Graph } = await import(document.querySelector("script[type=module]").src.replace("app", "graph"));
+  const box = document.querySelector("#graph").cloneNode(true);
+  box.style.cssText = "position: fixed; width: 600px; height: 200px";
+  document.body.append(box);
+  const places = [[0, 0], [1, 0], [2, 0]];
+  const graph = new Graph(box, { ids: ["", "", ""], places, links, directed, givers: [] }, () => {});
+  const pen = graph.canvas.getContext("2d");
+  return [[0, 1], [1, -1], [1, 1], [2, -1]].map(([agent, side]) => {
+    const [x, y] = graph.points[agent];
+    return pen.getImageData(x + side * (graph.radius(agent) + 10), y + 2, 1, 1).data[3] > 0;
+  });
+}"""
+
+
+@pytest.mark.extended("drives a browser")
+def test_only_a_one_way_link_has_an_arrowhead_and_it_points_at_the_receiver(
+    recorded: Path, served: Callable[..., str], eyes: WatchedPage
+) -> None:
+    eyes.open(served(recorded))
+    # Agent 0 receives from 1. Agents 1 and 2 receive from each other.
+    assert eyes.page.evaluate(ARROWHEADS, [[[0, 1], [1, 2], [2, 1]], True]) == [True, False, False, False]
+    assert eyes.page.evaluate(ARROWHEADS, [[[0, 1], [1, 2]], False]) == [False] * 4

@@ -9,6 +9,12 @@ const PULSE = 420; // duration of a message animation in milliseconds
 const CIVIDIS = ["#00224e", "#123570", "#3b496c", "#575d6d", "#707173", "#8a8678", "#a59c74", "#c3b369", "#e1cc55", "#fee838"];
 const DIVERGING = ["#b35806", "#e08214", "#fdb863", "#d8dadd", "#92c5de", "#4393c3", "#2166ac"];
 
+// Return the links [receiver, sender] of a directed graph that have no link in the other direction.
+function oneWayLinks(links) {
+  const all = new Set(links.map(String));
+  return links.filter(([i, j]) => !all.has(String([j, i])));
+}
+
 export class Graph {
   constructor(box, run, choose) {
     this.box = box;
@@ -31,6 +37,7 @@ export class Graph {
       this.incident[j].push([i, k]);
       if (!run.directed) this.incident[i].push([j, k]);
     });
+    this.oneWay = run.directed ? oneWayLinks(run.links) : [];
     this.still = matchMedia("(prefers-reduced-motion: reduce)").matches;
     new ResizeObserver(() => this.resize()).observe(box);
     box.addEventListener("pointermove", (event) => this.hover(event));
@@ -148,6 +155,7 @@ export class Graph {
       pen.lineTo(...to);
       pen.stroke();
     }
+    this.drawArrowheads(pen);
     this.drawMessages(pen, now);
     this.drawAgents(pen);
   }
@@ -172,6 +180,25 @@ export class Graph {
     pen.stroke();
     this.backdropColour = this.palette.link;
     return (this.backdrop = made);
+  }
+
+  // Draw an arrowhead at the receiver of each one-way link, just outside its disc, whose size changes.
+  drawArrowheads(pen) {
+    const length = this.oneWay.length > 400 ? 5 : 10;
+    pen.fillStyle = this.palette.dim;
+    for (const [receiver, sender] of this.oneWay) {
+      const [[x, y], [u, v]] = [this.points[receiver], this.points[sender]];
+      const distance = Math.hypot(u - x, v - y) || 1;
+      const [dx, dy] = [(u - x) / distance, (v - y) / distance];
+      const passesLabel = this.count <= LABELS && dy > 0.7; // a label may stand below the disc
+      const tip = Math.min(this.radius(receiver) + (passesLabel ? 17 : 2), distance / 2);
+      const [base, half] = [tip + length, 0.4 * length];
+      pen.beginPath();
+      pen.moveTo(x + tip * dx, y + tip * dy);
+      pen.lineTo(x + base * dx - half * dy, y + base * dy + half * dx);
+      pen.lineTo(x + base * dx + half * dy, y + base * dy - half * dx);
+      pen.fill();
+    }
   }
 
   drawMessages(pen, now) {
