@@ -19,6 +19,15 @@ _SHORT = reprlib.Repr()
 _SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 4, 70, 70
 
 
+class Rejection(str):
+    """A false answer of a validator that acts for other agents. It describes the rejection in their names."""
+
+    __slots__ = ()
+
+    def __bool__(self) -> bool:
+        return False
+
+
 def format_body(body: object) -> str:
     """Return a message body as one short line."""
     return " ".join(_SHORT.repr(body).split())[:300]
@@ -39,8 +48,12 @@ def describe_rejection(
     """
     accepts, cause = say.accepts_told if direct else say.accepts, None
     try:
-        if accepts is None or accepts(body, sender):
+        if accepts is None or (answer := accepts(body, sender)):
             return None
+        if isinstance(answer, Rejection):
+            return str(answer)
+    except AgentError:
+        raise  # it already names an agent
     except Exception as error:
         cause = error
     validator = f"{format_round(receiver, round_, say.kind)}: {'accepts_told' if direct else 'accepts'}"

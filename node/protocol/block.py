@@ -304,7 +304,11 @@ def _common_kind(says: Mapping[AgentId, Say], round_: int) -> str:
     """Return the kind of a round's messages. Raise ProtocolMisaligned if they have several."""
     kinds = {say.kind for say in says.values()}
     if len(kinds) > 1:
-        raise ProtocolMisaligned(f"round {round_}: agents are in different protocols: {sorted(kinds)}")
+        senders = {say.kind: i for i, say in reversed(list(says.items()))}
+        examples = ", ".join(f"agent {senders[kind]} sent {kind!r}" for kind in sorted(kinds)[:2])
+        raise ProtocolMisaligned(
+            f"round {round_}: agents are in different protocols: {sorted(kinds)}; {examples}"
+        )
     return kinds.pop()
 
 

@@ -9,7 +9,7 @@ import tempfile
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import networkx as nx
 
@@ -69,6 +69,7 @@ def launch(
     history: bool = False,
     intercept: bool = False,
     datagram_kind: Callable[[bytes], str | None] | None = None,
+    connections: Literal["agent", "host"] = "agent",
 ) -> Snapshot:
     """Run an agent in real processes over the embedded broker, and return the final snapshot.
 
@@ -82,6 +83,8 @@ def launch(
         graph, agent, seed, faults, duration, rules, private, eventually: as for ``Simulation``.
         directed, typed_arrays, max_message_mib: as for ``Simulation``.
         hosts: the number of processes that share the agents; by default one per agent.
+        connections: "host" gives the agents of a process one broker connection, like ``broker.connections``
+            in a scenario. That is faster, but allows no cuts, partitions or rates for single links.
         step_timeout: as for ``Simulation``. It also replaces the 60 s for which all agents may be silent.
         keep_arrays: whether ``rules``, ``private`` and the return values may also hold NumPy arrays.
         history: whether to keep the operations of ``node.operation``, which ``linearizable`` needs. Their
@@ -104,6 +107,8 @@ def launch(
         raise ValueError(f"intercept: {INTERCEPT_NEEDS_SIMULATION}; use Simulation or explore")
     if not isinstance(history, bool):
         raise ValueError(f"history: got {history!r:.100}; expected True or False")
+    if connections not in ("agent", "host"):
+        raise ValueError(f'connections: got {connections!r:.100}; expected "agent" or "host"')
     setup, _ = build_setup(
         graph,
         agent,
@@ -124,7 +129,7 @@ def launch(
     if hosts is not None and not (isinstance(hosts, int) and 1 <= hosts <= len(setup.configs)):
         raise ValueError(f"hosts: got {hosts!r}; expected 1 to {len(setup.configs)}, the number of agents")
     loaded = _describe_as_scenario(
-        setup, function, operator.index(seed), table if faults else None, history=history
+        setup, function, operator.index(seed), table if faults else None, connections, history=history
     )
     require_process_support(loaded, embedded=True)
     script = copy_script_code([function], log_notice, [private])
@@ -202,7 +207,7 @@ def _build_final_snapshot(reports: Mapping[str, Mapping[str, Any]], membership: 
 
 
 def _describe_as_scenario(
-    setup: Setup, function: str, seed: int, faults: FaultsSection | None, *, history: bool
+    setup: Setup, function: str, seed: int, faults: FaultsSection | None, connections: str, *, history: bool
 ) -> LoadedScenario:
     """Return the scenario that the launcher needs. Unlike that of a file, its graph may be disconnected."""
     graph, first = nx.DiGraph(), next(iter(setup.configs.values()))
@@ -238,6 +243,7 @@ def _describe_as_scenario(
             },
             "mechanism": {"name": "async", **mechanism},
             "synchrony": {"step_timeout": setup.step_timeout},
+            "broker": {"connections": connections},
             "faults": faults,
             "record": {"every": 0},
         }

@@ -32,6 +32,7 @@ from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
 from vicinal.runner._deploy.project_writer import ProjectFiles, foreign_file_error
 from vicinal.runner._deploy.secrets_folder import refuse_foreign_secrets, replace_secrets_directory
 from vicinal.runner._judge import precheck
+from vicinal.runner._launch.host_groups import warn_of_fallback
 from vicinal.runner._masked_runs import refuse_masked_sums
 from vicinal.runner._record import directory
 from vicinal.runner.errors import UserError
@@ -315,6 +316,7 @@ def validate_for_containers(
         loaded.spec.faults.warn_of_ignored_timing("in containers", warn)
     if hosts is not None and not 1 <= hosts <= len(loaded.agents):
         raise UserError(f"hosts = {hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
+    warn_of_fallback(loaded, hosts or len(loaded.agents), warn)
     if not 1 <= days <= 3650:
         raise UserError(f"days = {days}: expected 1 to 3650")
     _limits.require_within_limits(loaded, _limits.ExecutionMode("containers"), warn)
