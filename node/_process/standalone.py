@@ -37,12 +37,15 @@ from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
 from vicinal.node._process import control_socket, report_format
 from vicinal.node._process.async_agents.errors import AsyncAgentError
 from vicinal.node._process.host import Host
+from vicinal.node._process.outages import describe_outages
+from vicinal.node._process.replay_publisher import ReplayPublisher
 from vicinal.node._process.wait_notices import WaitNotices
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from vicinal.node._process.report_types import ReplayReport
     from vicinal.node._process.start_message import StartMessage
 
 # Published progress and results can be lost, so they are published again after this many seconds.
@@ -61,6 +64,10 @@ _START_MESSAGE_KEYS = {"run", "client", "protocol", "broker", "shared", "agents"
 
 class InvalidStartFile(ValueError):
     """A file given on the command line is invalid. The error message names the file."""
+
+
+class _ReplayStopped(Exception):
+    """A signal has ended the process during a replay."""
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -190,13 +197,18 @@ class StandaloneHost:
         if mismatch := describe_build_mismatch(self._start.get("build")):
             await self._publish_failure(InvalidStartFile(mismatch))
             raise InvalidStartFile(mismatch)
+        try:
+            self._host = self._create_host()
+        except _ReplayStopped:
+            return _print_error("ended by a signal during the replay after a restart", 1)
+        except AgentError as error:
+            await self._publish_failure(error)
+            raise
+        except (KeyError, TypeError, ValueError, AttributeError) as error:
+            raise InvalidStartFile(f"start message: {type(error).__name__}: {error}") from None
         loop = asyncio.get_running_loop()
         for number in _TERMINATION_SIGNALS:
             loop.add_signal_handler(number, self._stopped.set)
-        try:
-            self._host = Host(self._start, self._queue_result)
-        except (KeyError, TypeError, ValueError, AttributeError) as error:
-            raise InvalidStartFile(f"start message: {type(error).__name__}: {error}") from None
         if self._alive is not None:
             _touch(self._alive)
         running = asyncio.create_task(self._host.run_agents(), name="play")
@@ -235,6 +247,31 @@ class StandaloneHost:
         first, *others = self._host.outlets
         sys.stderr.write(f"agent {first}{f' and {len(others)} more' if others else ''}: {text}\n")
 
+    def _create_host(self) -> Host:
+        """Create the host. Its agents replay their logs meanwhile, which blocks the event loop."""
+        for number in _TERMINATION_SIGNALS:
+            signal.signal(number, lambda number, frame: self._stopped.set())
+        printed = set[str]()
+
+        def print_once(line: str) -> None:
+            if line not in printed:
+                printed.add(line)
+                sys.stderr.write(f"{line}\n")
+
+        def report_replay(report: ReplayReport) -> None:
+            if self._stopped.is_set():
+                raise _ReplayStopped
+            if self._alive is not None:
+                _touch(self._alive)
+            if report["replayed"] and not self._quiet:
+                print_once(f"agent {report['agent']}: replaying {report['logged']:,} rounds from its store")
+            if report["notice"] is not None:
+                print_once(f"warning: {report['notice']}")
+            publisher.submit(report)
+
+        with contextlib.closing(ReplayPublisher(self._start)) as publisher:
+            return Host(self._start, self._queue_result, report_replay)
+
     def _queue_result(self, message: dict[str, Any]) -> None:
         """Queue a finished agent's result for publishing on the broker. This callback receives the messages
         that would normally go to the runner process, and ignores all but results and warnings.
@@ -244,6 +281,9 @@ class StandaloneHost:
         if message["type"] != "result":
             return
         agent = message["agent"]
+        if "outages" in message:
+            broker = Address.at(self._start["broker"], None, None)
+            sys.stderr.write(f"warning: {describe_outages({agent: message['outages']}, str(broker))}\n")
         hosted, connection = self._host.outlets[agent]
         # End the telemetry stream now, so that the recorder need not wait for this process to exit.
         if (telemetry := hosted.telemetry.get(agent)) is not None:
