@@ -34,7 +34,7 @@ def measure(name, overrides):
     loaded = load_scenario(name, overrides)
     with mock.patch.object(result, "compare_reported_outcomes", timed_compare):
         start = time.process_time()
-        run_unrecorded(loaded, lockstep=True)
+        run_unrecorded(loaded, lockstep=True, warn=None)
         total = time.process_time() - start
     (duration,) = durations
     return len(loaded.agents), total, duration

@@ -142,7 +142,7 @@ def test_a_memory_error_is_one_line(monkeypatch, capsys):
     def fail(*arguments, **options):
         raise MemoryError
 
-    monkeypatch.setattr(api, "evaluate_reports", fail)
+    monkeypatch.setattr(api, "conclude_run", fail)
     with pytest.raises(RunFailed, match="out of memory"):
         vicinal.run("star-9", lockstep=True)
     monkeypatch.setattr(scenario, "build_graph", fail)

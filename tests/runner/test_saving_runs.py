@@ -13,6 +13,7 @@ from vicinal.interface.checks import shown
 from vicinal.node.utilities import UtilityError
 from vicinal.runner import api
 from vicinal.runner._garbage import collect_garbage_as_usual, collect_garbage_rarely
+from vicinal.runner._judge import conclusion
 from vicinal.runner._record.arrow import write_pieces
 from vicinal.topologies import load_scenario
 
@@ -26,7 +27,7 @@ def run(folder, **options):
 
 @pytest.mark.parametrize(("error", "raised"), [(UtilityError, vicinal.RunFailed), (LookupError, LookupError)])
 def test_a_run_that_cannot_be_evaluated_stores_the_reason(tmp_path, monkeypatch, error, raised):
-    monkeypatch.setattr(api, "evaluate_reports", Mock(side_effect=error("no tariff")))
+    monkeypatch.setattr(conclusion, "evaluate_reports", Mock(side_effect=error("no tariff")))
     with pytest.raises(raised, match="no tariff"):
         run(tmp_path)
     with pytest.raises(vicinal.UserError, match=r"failed: .*no tariff"):
@@ -51,7 +52,7 @@ def test_a_folder_without_a_result_is_explained(tmp_path, files, cause):
 def test_what_the_table_prints_is_a_stored_notice_but_no_warning(tmp_path, monkeypatch):
     checks = [shown("negative share", -2, statement="of a"), shown("welfare", 1)]
     evaluated = result_showing(checks=checks, outcome_summary=["the tally", "note: a tie"])
-    monkeypatch.setattr(api, "evaluate_reports", Mock(return_value=evaluated))
+    monkeypatch.setattr(conclusion, "evaluate_reports", Mock(return_value=evaluated))
     assert run(tmp_path, warn=pytest.fail).notices == ["negative share -2 of a", "a tie"]
 
 

@@ -12,7 +12,8 @@ from vicinal.interface._generic.record_endings import ENDS_NOT_FINITE
 from vicinal.node.utilities import UtilityError
 from vicinal.runner._engines import RunObservers, run_in_this_process
 from vicinal.runner._judge import precheck
-from vicinal.runner._judge.result import evaluate_reports
+from vicinal.runner._judge.conclusion import conclude_run
+from vicinal.runner._notices import NoticeCollector
 from vicinal.runner._record.estimate_targets import write_estimate_targets
 from vicinal.runner._user_state import watch_shared_state
 from vicinal.runner.errors import RunFailed, UserError
@@ -31,24 +32,24 @@ def run_unrecorded(
     *,
     lockstep: bool,
     stopped: Callable[[], bool] = lambda: False,
-    warn: Callable[[str], None] | None = None,
+    warn: Callable[[str], None] | None,
     record_in: Path | None = None,
 ) -> Result:
     """Run a scenario in lockstep or over the virtual network, and evaluate it.
 
     With ``record_in``, the record and the costs are left in that empty folder, also if the run fails.
 
-    Shared state is watched only if there is a ``warn`` to receive the notice.
+    A search passes ``warn=None`` for its trials, which spares watching shared state and listing notices.
+    As in ``vicinal.run``, the notices from loading the scenario are in the result, but not given again.
 
     Raises:
         UserError: if the scenario is refused.
         RunFailed: if the run does not finish, or cannot be evaluated.
         Interrupted: if ``stopped()`` becomes true.
     """
-    watches_state = warn is not None
-    warn = warn or (lambda text: None)
-    precheck.require_solvable(loaded, warn)
-    notices: list[str] = []
+    collector = None if warn is None else NoticeCollector(warn, list(loaded.notes))
+    notify = collector or (lambda text: None)
+    precheck_values = precheck.require_solvable(loaded, notify)
     with contextlib.ExitStack() as stack:
         folder = record_in
         # The rate and the rounds to the tolerance come from the record, so keep one for the judge.
@@ -57,14 +58,15 @@ def run_unrecorded(
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vicinal-")))
         if folder is not None:
             write_estimate_targets(folder, loaded)
-        watch = watch_shared_state(loaded, stopped, notices.append)
-        with watch if watches_state else contextlib.nullcontext(stopped) as poll:
-            run_reports = _run_agents(loaded, folder, poll, notices.append, lockstep=lockstep)
+        watch = watch_shared_state(loaded, stopped, notify) if collector else contextlib.nullcontext(stopped)
+        with watch as poll:
+            run_reports = _run_agents(loaded, folder, poll, notify, lockstep=lockstep)
         needs_record = judges_record or _has_not_finite_ending(loaded, run_reports)
-        result = _evaluate(loaded, run_reports, folder if needs_record else None, warn)
-    for notice in notices:
-        warn(notice)
-    return replace(result, notices=notices) if notices else result
+        record = _read_record(folder) if folder is not None and needs_record else None
+        try:
+            return conclude_run(loaded, run_reports, record, precheck_values, collector, folder)
+        except UtilityError as error:
+            raise RunFailed(f"the agents finished, but the optimum could not be computed: {error}") from error
 
 
 def _has_not_finite_ending(loaded: LoadedScenario, run_reports: RunReports) -> bool:
@@ -106,13 +108,3 @@ def _run_agents(
             )
     observers = RunObservers(record_in=record_in, warn=warn)
     return run_in_this_process(loaded, configs, observers, lockstep=lockstep, stopped=stopped)
-
-
-def _evaluate(
-    loaded: LoadedScenario, run_reports: RunReports, record_in: Path | None, warn: Callable[[str], None]
-) -> Result:
-    record = None if record_in is None else _read_record(record_in)
-    try:
-        return evaluate_reports(loaded, run_reports, record, warn=warn, record_in=record_in)
-    except UtilityError as error:
-        raise RunFailed(f"the agents finished, but the optimum could not be computed: {error}") from error

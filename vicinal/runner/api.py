@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import os
 import time
 from collections.abc import Callable
@@ -26,13 +25,13 @@ from vicinal.runner._blocking import run_blocking
 from vicinal.runner._execution import execute_scenario
 from vicinal.runner._garbage import collect_garbage_rarely
 from vicinal.runner._judge import precheck
-from vicinal.runner._judge.finite_numbers import require_finite_numbers
-from vicinal.runner._judge.result import Result, evaluate_reports
+from vicinal.runner._judge.conclusion import conclude_run
+from vicinal.runner._judge.result import Result  # noqa: TC001 - for `get_type_hints`
 from vicinal.runner._judge.result_defaults import fill_report_defaults
-from vicinal.runner._judge.verdict_summary import list_gap_notices
 from vicinal.runner._keywords import OptionKeywords, RunKeywords  # noqa: TC001 - for `get_type_hints`
 from vicinal.runner._launch.input_size import require_sendable_arrays
 from vicinal.runner._launch.platform_support import require_process_support
+from vicinal.runner._notices import NoticeCollector, log_notice
 from vicinal.runner._record import directory, downsampling, final_reports, message_diagram, parquet
 from vicinal.runner._record.estimate_targets import remove_estimate_targets
 from vicinal.runner._record.send_logs import take_reported_logs
@@ -65,22 +64,6 @@ LOCKSTEP_FROM = _limits.LOCKSTEP_MIN_AGENTS
 Source = Any
 
 
-def _log_notice(text: str) -> None:
-    logging.getLogger("vicinal").warning("%s", text)
-
-
-@dataclass(frozen=True, slots=True)
-class _NoticeCollector:
-    """A ``warn`` callback that collects warnings for the run's result and also passes each to ``forward``."""
-
-    forward: Warn
-    notices: list[str]
-
-    def __call__(self, text: str) -> None:
-        self.notices.append(text)
-        self.forward(text)
-
-
 @dataclass(frozen=True, slots=True)
 class Options:
     """The execution options of a run. ``vicinal.run`` takes them as keywords, and describes each."""
@@ -95,7 +78,7 @@ class Options:
     lockstep: bool = False
     plot: bool = True
     watch: Watch = lambda agent, progress: None
-    warn: Warn = _log_notice
+    warn: Warn = log_notice
     progress: bool | None = None
     _during_check: Callable[[], AbstractContextManager[None]] = nullcontext
     # If given, it is filled with each agent's result and the hashes of its messages.
@@ -269,7 +252,7 @@ async def _load_and_run(source: Source, arguments: Mapping[str, Any]) -> Result:
         for note in loaded.notes:
             if note not in announced:
                 options.warn(note)
-    options = replace(options, warn=_NoticeCollector(options.warn, list(loaded.notes)))
+    options = replace(options, warn=NoticeCollector(options.warn, list(loaded.notes)))
     if options.hosts is not None and not 1 <= options.hosts <= len(loaded.agents):
         raise UserError(f"hosts = {options.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
     _reject_process_options(options)
@@ -436,8 +419,8 @@ def evaluate_and_save_run(
     run_dir = Path(ended.run_dir)
     ended = replace(ended, reports=fill_report_defaults(loaded.family, ended.reports, loaded.graph))
     warn = chosen.warn
-    if not isinstance(warn, _NoticeCollector):
-        warn = _NoticeCollector(warn, list(loaded.notes))
+    if not isinstance(warn, NoticeCollector):
+        warn = NoticeCollector(warn, list(loaded.notes))
     costs_in = run_dir if loaded.spec.record.every else None
     ended = replace(
         ended, reports=take_reported_logs(ended.reports, ended.roll.departure_times, costs_in, warn)
@@ -456,14 +439,7 @@ def evaluate_and_save_run(
     remove_estimate_targets(run_dir)
     record = _load_record(loaded, ended, run_dir, warn)
     with _saving_failure(run_dir, warn):
-        result = evaluate_reports(loaded, ended, record, foreseen=foreseen, warn=chosen.warn)
-        if loaded._user_code_paths():
-            require_finite_numbers(result.numbers)
-    # The result shares the list of notices, so that it also has those that are issued from here on.
-    result = replace(result, notices=warn.notices)
-    for notice in (*loaded.family._list_run_notices(result), *list_gap_notices(result)):
-        warn(notice)
-    warn.notices.extend(_list_notices_in_table(result))
+        result = conclude_run(loaded, ended, record, foreseen, warn)
     if deliveries and not result.has_passed():
         message_diagram.write_diagram(run_dir, deliveries, warn)
     _save_result(run_dir, loaded, result, record, warn)
@@ -485,14 +461,6 @@ def _saving_failure(run_dir: Path, warn: Warn) -> Iterator[None]:
             raise RunFailed(reason) from error
         directory.write_failure(run_dir, reason, warn)
         raise
-
-
-def _list_notices_in_table(result: Result) -> list[str]:
-    """Return the notices for which the printed table has lines, so that they need no warning."""
-    negative = [check for check in result.list_run_checks() if check.name == "negative share"]
-    notices = [f"{check.name} {check.text} {check.statement}" for check in negative]
-    summary = result.numbers.get("outcome_summary", ())
-    return notices + [line.removeprefix("note: ") for line in summary if line.startswith("note: ")]
 
 
 def _save_result(

@@ -224,7 +224,8 @@ def _simulate(
             if x and (payment := setup._read_payment(record)) is not None:
                 last_rounds[i].append((np.array(x), payment))
 
-    observers = RunObservers(on_round=observe, inspects_messages=False)
+    # An experiment repeats the run for each deviation, and shows none of their notices.
+    observers = RunObservers(on_round=observe, inspects_messages=False, warn=lambda text: None)
     lockstep = setup.over == "lockstep"
     try:
         run = run_in_this_process(setup.loaded, configs, observers, lockstep=lockstep, protocol=protocol)

@@ -1,23 +1,22 @@
-"""Refuse the results of a user's mechanism that hold NaN or infinity, which JSON cannot store."""
+"""Find NaN or infinity, which JSON cannot store, in the result of a user's mechanism."""
 
 from __future__ import annotations
 
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.runner.errors import RunFailed
-
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 
-def require_finite_numbers(numbers: Mapping[str, object]) -> None:
-    """Raise ``RunFailed`` naming a field that is not finite. An agent's field comes before totals."""
+def describe_not_finite_number(numbers: Mapping[str, object]) -> str | None:
+    """Name a field that is not finite, if there is one. An agent's field comes before totals."""
     not_finite = [entry for name, value in numbers.items() for entry in _find_not_finite(value, (name,))]
-    if not_finite:
-        (name, *agent), number = max(not_finite, key=lambda entry: len(entry[0]))
-        label = f"{name} of {agent[0]}" if agent else name
-        raise RunFailed(f"the result has {label} = {number}; expected the mechanism to give finite numbers")
+    if not not_finite:
+        return None
+    (name, *agent), number = max(not_finite, key=lambda entry: len(entry[0]))
+    label = f"{name} of {agent[0]}" if agent else name
+    return f"the result has {label} = {number}; expected the mechanism to give finite numbers"
 
 
 def _find_not_finite(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], float]]:

@@ -52,7 +52,7 @@ from vicinal.runner._record.stored_arrays import explain_array_errors
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Results
@@ -416,10 +416,11 @@ def evaluate_reports(
     *,
     foreseen: Mapping[str, Any] | None = None,
     thorough: bool = False,
-    warn: Callable[[str], None] = lambda text: None,
     record_in: Path | None = None,
 ) -> Result:
     """Evaluate the agents' reports with full knowledge of the scenario.
+
+    The result has only the notices that the evaluation itself gives. ``conclude_run`` adds the others.
 
     Args:
         loaded: the scenario.
@@ -427,7 +428,6 @@ def evaluate_reports(
         record: the per-round measurements.
         foreseen: the values that the pre-run check, ``precheck.require_solvable``, returned.
         thorough: whether to include checks that take seconds, for ``vicinal check``.
-        warn: receives notices about the result.
         record_in: the folder of the record, if the run has no directory.
     Raises:
         RunFailed: if the reports contradict each other.
@@ -451,8 +451,9 @@ def evaluate_reports(
     numbers = {**evaluate_with_mechanism(mechanism, run), **(foreseen or {})}
     if shared := measure_shared_capacity(loaded, results_by_component, list_unheard(components)):
         numbers["shared_capacity"] = shared
+    notices = []
     if notice := describe_separate_decisions(loaded, components):
-        warn(notice)
+        notices.append(notice)
     play_rounds = _pop_play_rounds(numbers, results)
     stall_reason = _pop_stall_reason(numbers, results)
 
@@ -465,6 +466,7 @@ def evaluate_reports(
         presentation=describe_outcome(loaded, numbers, components),
         nodes=loaded.nodes,
         stalled=stall_reason,
+        notices=notices,
     )
     _reject_reserved_names(mechanism, numbers, result)
     if loaded._keeps_arrays:
@@ -475,7 +477,7 @@ def evaluate_reports(
         add_costs_to_tolerance(result, loaded, record, directory)
     # ``vicinal check`` makes this comparison itself. A run that failed need not have a consistent outcome.
     if not thorough and can_recompute_outcome(mechanism) and result.has_passed():
-        mismatch = compare_reported_outcomes(loaded, ended.reports, run, numbers, warn)
+        mismatch = compare_reported_outcomes(loaded, ended.reports, run, numbers, notices.append)
         if mismatch is not None:
             result.numbers[MISREPORTED_OUTCOME] = mismatch
     return result

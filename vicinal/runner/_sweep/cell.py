@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
 import time
 from dataclasses import dataclass, field
@@ -22,7 +23,7 @@ from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.topologies._files.snapshot import InputChanged, InputSnapshot, use_snapshot
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from vicinal.runner._judge.result import Result
     from vicinal.runner._sweep.grid import SweepCell
@@ -37,7 +38,7 @@ INCONCLUSIVE_KEY = "inconclusive verdict"
 PRINTED_VERDICT_KEY = "printed verdict"
 # The key of a row that holds what ``collect_convergence_notices`` returns, if anything. It is no column.
 CONVERGENCE_NOTICES_KEY = "notices on convergence"
-# The key of a row that lists its run's other notices, if there are any. It is not stored.
+# The key of a row that lists its run's other notices, if there are any. It is no column.
 NOTICES_KEY = "notices of the run"
 
 
@@ -109,6 +110,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row[CURVE_ERROR] = None  # so that a run which has none is not repeated for it
     if plan.sent:
         row |= dict.fromkeys(SENT_METRICS)
+    notices: list[str] = []
     began = time.process_time()
     try:
         loaded = load_cell(plan, cell)
@@ -117,12 +119,15 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             row[EXPECTED_COLUMN] = True
         gain = plan.gain and "gain" not in loaded.family.measures
         measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
-        needs_record = plan.curves or plan.sent
-        result, metrics = _measure_with_record(measure, loaded, plan, row) if needs_record else measure()
+        if plan.curves or plan.sent:
+            result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
+        else:
+            result, metrics = measure(warn=notices.append)
         _require_whole_record(result)
         row |= metrics
-        if notices := [notice for notice in result.notices if not notice.startswith(NOT_CHECKED)]:
-            row.setdefault(NOTICES_KEY, []).extend(notices)
+        # The verdict names what the run has not checked.
+        gaps = [notice for notice in result.list_notices() if notice.startswith(NOT_CHECKED)]
+        notices = [notice for notice in notices if notice not in gaps]
         is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
         if is_function and (by_subject := collect_convergence_notices(result.numbers)):
             row[CONVERGENCE_NOTICES_KEY] = by_subject
@@ -140,13 +145,28 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         # Record any error in this run's result row, so that the rest of the sweep still runs.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
         row["error"] = f"{name}{error}"
+    _store_notices(row, notices)
     row["cpu_seconds"] = time.process_time() - began
     return row
 
 
+def list_input_notices(loaded: LoadedScenario) -> list[str]:
+    """Return the notices from loading a scenario, without its path, which differs between machines."""
+    folder = f"{loaded.path.parent.absolute()}{os.sep}"
+    return [note.removeprefix(f"{loaded.path}: ").replace(folder, "") for note in loaded.notes]
+
+
+def _store_notices(row: MetricsRow, notices: Sequence[str]) -> None:
+    """Enter those notices in a row that it does not yet have among those on convergence."""
+    on_convergence = row.get(CONVERGENCE_NOTICES_KEY, {}).values()
+    # The words "not checked" would fail a strict test of a sweep whose runs all pass.
+    if others := [text.replace(NOT_CHECKED, "left open: ") for text in notices if text not in on_convergence]:
+        row[NOTICES_KEY] = list(dict.fromkeys(others))
+
+
 def _require_whole_record(result: Result) -> None:
     """Raise ``UserError`` if the run could not write the temporary record from which some metrics come."""
-    if any(notice.startswith("the record is incomplete") for notice in result.notices):
+    if any(notice.startswith("the record is incomplete") for notice in result.list_notices()):
         raise UserError(
             f"the run's record could not be written in {tempfile.gettempdir()}; free some space there or set "
             "TMPDIR, and repeat the sweep with --again"
@@ -158,18 +178,16 @@ def _measure_with_record(
     loaded: LoadedScenario,
     plan: SweepPlan,
     row: MetricsRow,
+    warn: Callable[[str], None],
 ) -> tuple[Result, MetricsRow]:
     """Call ``measure``, and enter the planned totals and curves in ``row``. A failed run has curves too."""
     from vicinal.runner._sweep.curves import extract_curves
-
-    def warn(notice: str) -> None:
-        row.setdefault(NOTICES_KEY, []).append(notice)
 
     mode = "lockstep" if plan.lockstep else "virtual"
     with tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         folder = Path(name)
         try:
-            result, metrics = measure(record_in=folder)
+            result, metrics = measure(record_in=folder, warn=warn)
         except RunFailed:
             if plan.curves:
                 row |= extract_curves(folder, loaded, None, mode, warn)

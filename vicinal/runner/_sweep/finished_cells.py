@@ -23,6 +23,7 @@ from vicinal.runner._sweep.cell import (
     CONVERGENCE_NOTICES_KEY,
     INCONCLUSIVE_KEY,
     METRICS,
+    NOTICES_KEY,
     PRINTED_VERDICT_KEY,
     STATUS_COLUMNS,
 )
@@ -431,6 +432,7 @@ class FinishedCells:
             INCONCLUSIVE_KEY,
             PRINTED_VERDICT_KEY,
             CONVERGENCE_NOTICES_KEY,
+            NOTICES_KEY,
         )
         schema += [
             (name, pa.int64() if name in SENT_METRICS else pa.float64())

@@ -9,7 +9,8 @@ from vicinal.interface._default_evaluation import flatten_numbers
 from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
 from vicinal.interface.direct import DirectMechanism
 from vicinal.node.protocol._user_code import is_bundled
-from vicinal.runner._judge.verdict_summary import list_gap_notices
+from vicinal.runner._judge.conclusion import list_notices_in_table
+from vicinal.runner._notices import log_notice
 from vicinal.runner._sweep.options import COUNTS
 from vicinal.runner._unrecorded_run import run_unrecorded
 from vicinal.runner.errors import RunFailed, UserError
@@ -30,7 +31,7 @@ def measure_scenario(
     out: Path | None = None,
     record_in: Path | None = None,
     stopped: Callable[[], bool] = lambda: False,
-    warn: Callable[[str], None] = lambda text: None,
+    warn: Callable[[str], None] = log_notice,
 ) -> tuple[Result, dict[str, Any]]:
     """Run a scenario in this process, and return its result and its metrics.
 
@@ -48,13 +49,13 @@ def measure_scenario(
     """
     if out is None:
         result = run_unrecorded(loaded, lockstep=lockstep, stopped=stopped, warn=warn, record_in=record_in)
-        for notice in list_gap_notices(result):
-            warn(notice)
     else:
         from vicinal.runner.api import run
 
         mode: dict[str, Any] = {"lockstep": lockstep, "virtual": not lockstep}
         result = run(loaded, out=out, plot=False, progress=False, warn=warn, **mode)
+    for notice in list_notices_in_table(result):  # nobody prints that table here
+        warn(notice)
     row = _extract_metrics(result, loaded)
     if gain:
         row["gain"] = _search_gain(loaded, stopped, warn) if result.has_passed() else None

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._show.declared_tables import list_tables_after_outcome
 from vicinal.runner._show.outcome_summary import summarise_amounts
@@ -38,7 +39,8 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         A dict with ``kept`` (whether the run passed), ``converged`` (whether it passed or proved the problem
             infeasible), ``text`` (the failed checks), ``summary`` (lines describing the outcome), ``table``
             (an ``OutcomeText``), ``checks`` (the verdicts of the terminal's default output) and ``groups``
-            (its table with ``--details``). ``state`` and ``details`` are those of ``VerdictSummary``.
+            (its table with ``--details``). ``state`` and ``details`` are those of ``VerdictSummary``, and
+            ``notices`` are the run's others.
     """
     verdict = summarise_verdict(result)
     table = format_outcome(result, _MAX_ROWS, private=False)
@@ -48,6 +50,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         "kept": result.has_passed(),
         "state": verdict.state,
         "details": verdict.details,
+        "notices": _list_notices(result, verdict.details),
         "converged": result.has_passed() or isinstance(result.numbers.get("infeasible"), str),
         "text": result.verdict,
         "summary": table.common
@@ -73,6 +76,15 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
             for title, rows in result_sections(result)
         ],
     }
+
+
+def _list_notices(result: Result, details: str) -> list[str]:
+    """Return a run's notices, without those on what was not checked that ``details`` already has."""
+    return [
+        notice
+        for notice in dict.fromkeys(result.list_notices())
+        if not (notice.startswith(NOT_CHECKED) and notice.removeprefix(NOT_CHECKED) in details)
+    ]
 
 
 def _efficiency_line(result: Result) -> Iterator[str]:

@@ -1,4 +1,4 @@
-// The result card at the top of the page: the verdict, the checks and a summary of the outcome.
+// The result card at the top of the page: the verdict, the checks, the notices and a summary of the outcome.
 
 import { showPeriodCharts } from "./periods.js";
 
@@ -30,8 +30,9 @@ export function showVerdict(box, sketch) {
   box.className = `card verdict ${state}`;
   box.querySelector(".sign").textContent = sign;
   box.querySelector("h2").textContent = said?.startsWith("infeasible: ") ? `The problem is ${said}` : said ? `${title}: ${said}` : title;
-  const { summary = [], checks = [], groups = [] } = sketch.verdict ?? {};
+  const { summary = [], notices = [], checks = [], groups = [] } = sketch.verdict ?? {};
   box.querySelector(".summary").replaceChildren(...summary.map((line) => element("li", line)));
+  box.querySelector(".notices").replaceChildren(...notices.map((text) => element("li", `Notice: ${text}`)));
   showPeriodCharts(box, sketch.verdict?.charts ?? []);
   showOutcome(box.querySelector(".outcome"), sketch.verdict?.table);
   showOutcome(box.querySelector(".by-period"), sketch.verdict?.more_table);

@@ -1,0 +1,68 @@
+"""The last step of every run, with or without a directory: its result, and all notices about it.
+
+A notice that is given here reaches ``run``, sweeps, ``compare`` and the page alike.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.runner._judge.finite_numbers import describe_not_finite_number
+from vicinal.runner._judge.result import evaluate_reports
+from vicinal.runner._judge.verdict_summary import list_gap_notices
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._judge.run_statistics import RunReports
+    from vicinal.runner._notices import NoticeCollector
+    from vicinal.runner._record.parquet import Record
+    from vicinal.topologies import LoadedScenario
+
+
+def conclude_run(
+    loaded: LoadedScenario,
+    run_reports: RunReports,
+    record: Record | None,
+    precheck_values: Mapping[str, object],
+    warn: NoticeCollector | None,
+    record_in: Path | None = None,
+) -> Result:
+    """Evaluate a finished run, and return its result with all notices of the run.
+
+    Args:
+        record: the measurements, if the run has any.
+        precheck_values: what ``precheck.require_solvable`` returned.
+        warn: has the notices so far, and gets those about the result. The result shares its list, and so also
+            has later ones. A search passes None for its trials, because listing notices repeats the checks.
+        record_in: the folder of the record, if the run has no directory.
+    Raises:
+        RunFailed: if the reports contradict each other, or a run with a directory has a number that JSON
+            cannot store. Without a directory, such a number gives a notice.
+    """
+    result = evaluate_reports(loaded, run_reports, record, foreseen=precheck_values, record_in=record_in)
+    if warn is None:
+        return result
+    for notice in result.list_notices():
+        warn(notice)
+    if loaded._user_code_paths() and (problem := describe_not_finite_number(result.numbers)):
+        if run_reports.run_dir is not None:
+            raise RunFailed(problem)
+        warn(problem)
+    result = replace(result, notices=warn.notices)
+    for notice in (*loaded.family._list_run_notices(result), *list_gap_notices(result)):
+        warn(notice)
+    warn.notices.extend(list_notices_in_table(result))
+    return result
+
+
+def list_notices_in_table(result: Result) -> list[str]:
+    """Return the notices for which a run's printed table has lines, so that they are not also warned of."""
+    negative = [check for check in result.list_run_checks() if check.name == "negative share"]
+    notices = [f"{check.name} {check.text} {check.statement}" for check in negative]
+    summary = result.numbers.get("outcome_summary", ())
+    return notices + [line.removeprefix("note: ") for line in summary if line.startswith("note: ")]
