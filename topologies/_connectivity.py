@@ -14,6 +14,9 @@ from vicinal.node.protocol._user_code import is_bundled
 from vicinal.topologies._files.array_files import names_users_function
 
 _MAX_NAMED_GROUPS = 4
+_NOT_CONNECTED = "the graph is not connected"
+# The attribute of a graph from a file that says how the file was read, as sentences for these notices.
+HOW_READ = "how_read"
 
 
 def runs_on_any_graph(mechanism: Any) -> bool:
@@ -34,20 +37,24 @@ def describe_missing_paths(graph: nx.DiGraph) -> list[str]:
     if is_strongly_connected(graph):
         return []
     if nx.is_empty(graph):
-        return ["the graph is not connected: it has no edges, so each agent runs alone"]
+        return [add_file_reading(f"{_NOT_CONNECTED}: it has no edges, so each agent runs alone", graph)]
     notices = []
     islands = list(nx.weakly_connected_components(graph))
     if len(islands) > 1:
-        notices.append(
-            f"the graph is not connected: no message passes between its {len(islands):,} islands "
-            + _format_groups(graph, islands)
-        )
+        notice = f"{_NOT_CONNECTED}: no message passes between its {len(islands):,} islands "
+        notices.append(add_file_reading(notice + _format_groups(graph, islands), graph))
     if leaders := _find_leaders(graph):
         notices.append(
             "the graph is not strongly connected: the other agents' messages never reach "
             f"{_format_groups(graph, leaders)}. An edge i -> j means that i listens to j"
         )
     return notices
+
+
+def add_file_reading(notice: str, graph: nx.Graph) -> str:
+    """Add to a notice on islands how the graph's file was read, if it has one. Leave other notices alone."""
+    is_on_islands = f"{_NOT_CONNECTED}: " in notice
+    return f"{notice}. {graph.graph[HOW_READ]}" if is_on_islands and HOW_READ in graph.graph else notice
 
 
 def _find_leaders(graph: nx.DiGraph) -> list[set[str]]:
@@ -90,6 +97,8 @@ def require_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
         )
     if key == "topology.file" and (remedies := _list_remedies_for_file(graph)):
         expected += f"; {', and '.join(remedies)}"
+    if key == "topology.file" and HOW_READ in graph.graph:
+        expected += f". {graph.graph[HOW_READ]}"
     raise invalid(key, got, expected)
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.interface.errors import format_name_list
 from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile, format_count
+from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks
 from vicinal.topologies._files.table_loading import (
     SUBHEADING_PATTERN,
     SUMMARY_LABEL_PATTERN,
@@ -54,14 +55,24 @@ _MAX_HEADER_SEARCH_ROWS = 10  # the number of rows searched for a header, since 
 NUMBER_PATTERN = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
 
 
+def is_number(cell: str) -> bool:
+    """Return whether a cell is a number, and not a name of digits and points, such as an address."""
+    if cell.isdecimal():
+        return True
+    return bool(NUMBER_PATTERN.match(cell) and possible_decimal_marks(cell)) and not is_address(cell)
+
+
 class EdgeListColumns(NamedTuple):
-    """The column indices of an edge list. ``row`` is the index of the header row, or -1 if there is none."""
+    """The column indices of an edge list. ``row`` is the index of the header row, or -1 if there is none.
+    ``is_recognised`` says whether the ends were found by the names in that row.
+    """
 
     row: int = -1
     a: int = 0
     b: int = 1
     capacity: int | None = 2
     kind: int | None = None
+    is_recognised: bool = False
 
 
 def detect_edge_columns(rows: Rows) -> EdgeListColumns:
@@ -98,7 +109,7 @@ def detect_edge_columns(rows: Rows) -> EdgeListColumns:
         raise UnreadableFile(f"line {line}: unknown header {format_name_list(cells)}; {_COLUMNS_HINT}")
     # The headings are not recognised, but the table has two columns of nodes followed by numbers. Take those
     # two columns as the edges' endpoints.
-    return _columns_from_header(first, headings, 0, 1)
+    return _columns_from_header(first, headings, 0, 1)._replace(is_recognised=False)
 
 
 def _first_column_may_name_edges(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> bool:
@@ -186,7 +197,8 @@ def _columns_from_header(
         for k in (a, b, capacity):
             if k is not None and headings.count(headings[k]) > 1:
                 raise UnreadableFile(f"the header has the column {headings[k]!r} twice")
-    return EdgeListColumns(row, a, b, capacity, headings.index("type") if "type" in headings else None)
+    kind = headings.index("type") if "type" in headings else None
+    return EdgeListColumns(row, a, b, capacity, kind, is_recognised=True)
 
 
 def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
@@ -230,7 +242,7 @@ def read_edges(rows: Rows, columns: EdgeListColumns) -> GraphData:
         if columns.row < 0 and capacity is not None:
             if capacity.startswith("{"):
                 capacity = _find_capacity_attribute(cells[2:])
-            elif not NUMBER_PATTERN.match(capacity):
+            elif not is_number(capacity):
                 line_with_text = line_with_text or k
             elif len(cells) > 3:
                 line_with_fourth_cell = line_with_fourth_cell or k
@@ -271,7 +283,8 @@ def _select_data_rows(rows: Rows, columns: EdgeListColumns, notes: list[str]) ->
     if columns.row > 0:
         notes.append(f"{format_count(columns.row, 'row')} above the header left out")
     service = find_in_service_column(header)
-    if unused := [name for k, name in enumerate(header) if name and k not in (*columns[1:], service)]:
+    used = (columns.a, columns.b, columns.capacity, columns.kind, service)
+    if unused := [name for k, name in enumerate(header) if name and k not in used]:
         notes.append(
             f"edges join {header[columns.a]} and {header[columns.b]}; not read: {format_name_list(unused)}"
         )

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from vicinal.topologies._files.table_notices import TableReading
+
 
 MAX_NODES = 262_144
 MAX_EDGES = 1_000_000
@@ -63,6 +65,8 @@ class GraphData:
         notes: notices about data that was ignored or interpreted.
         capacity_notes: further notices, relevant only if capacities are used.
         separator: the separator of a table's cells; empty for other formats.
+        layout: the format and the columns that were used, in words.
+        table: how the rows of a table were read; None for other formats.
     """
 
     nodes: dict[str, str | None] = field(default_factory=dict)
@@ -74,6 +78,8 @@ class GraphData:
     notes: list[str] = field(default_factory=list)
     capacity_notes: list[str] = field(default_factory=list)
     separator: str = ""
+    layout: str = ""
+    table: TableReading | None = field(default=None, repr=False, compare=False)
 
     def add_node(self, node: str, label: str | None = None) -> None:
         """Add a node.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from itertools import islice
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 from vicinal.topologies._files.cells import SEPARATOR_NAMES, split_into_rows
 from vicinal.topologies._files.edge_lists import (
@@ -12,6 +12,7 @@ from vicinal.topologies._files.edge_lists import (
     EdgeListColumns,
     detect_edge_columns,
     find_named_columns,
+    is_number,
     read_edges,
 )
 from vicinal.topologies._files.graph_data import (
@@ -22,13 +23,23 @@ from vicinal.topologies._files.graph_data import (
     UnreadableFile,
     has_all_reverse_edges,
 )
+from vicinal.topologies._files.matrix_layouts import (
+    MATRIX_MARKS,
+    MAX_EXTRA_MATRIX_ROWS,
+    MISSING_ENTRIES,
+    MatrixLayout,
+    denotes_edge,
+    find_labelled_matrix,
+    is_matrix_entry,
+    number_rows_and_columns,
+)
+from vicinal.topologies._files.table_notices import Form, TableReading
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.topologies._files.cells import Rows
 
-Form = Literal["edges", "adjacency", "matrix"]
 # Whether each edge symbol, as in "a -> b", denotes a directed edge. None means that the graph's default
 # applies.
 _ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}
@@ -74,6 +85,7 @@ def read_graph_table(
     else:
         graph = read_edges(rows, columns)
     graph.separator = separator
+    graph.table = TableReading(text, rows, form or "edges", columns)
     if separator not in (" ", "\t", ","):
         graph.notes.append(f"its cells are separated by {SEPARATOR_NAMES.get(separator, separator)}")
     return graph
@@ -83,9 +95,9 @@ def _is_too_dense(text: str) -> bool:
     """Return whether a text is a square table with more non-zero numbers than a graph may have edges."""
     lines = text.count("\n")
     last = text.rstrip().rpartition("\n")[2]
-    if abs(len(re.findall(r"[^\s,;]+", last)) - lines) > _MAX_EXTRA_MATRIX_ROWS:
+    if abs(len(re.findall(r"[^\s,;]+", last)) - lines) > MAX_EXTRA_MATRIX_ROWS:
         return False
-    allowed = MAX_EDGES + _MAX_EXTRA_MATRIX_ROWS * lines  # allow for numbers in headers and totals
+    allowed = MAX_EDGES + MAX_EXTRA_MATRIX_ROWS * lines  # allow for numbers in headers and totals
     nonzero = re.finditer(r"(?<![^\s,;])[-+0.]*[1-9]", text)
     return next(islice(nonzero, allowed, None), None) is not None
 
@@ -117,7 +129,7 @@ def _detect_headerless_form(rows: Rows) -> Form:
     further_cells = {cell for cells in filled for cell in cells[2:]}
     if not further_cells or not further_cells <= ends:
         return "edges"
-    if not all(map(NUMBER_PATTERN.match, further_cells)):
+    if not all(map(is_number, further_cells)):
         return "adjacency"
     if len({len(cells) for cells in filled}) == 1 and not _are_mutual_neighbours(filled):
         return "edges"
@@ -129,9 +141,7 @@ def _detect_headerless_form(rows: Rows) -> Form:
 
 def _may_be_matrix(rows: Sequence[Sequence[str]]) -> bool:
     """Is this a square of numbers that would have loops or fractional nodes as an edge list?"""
-    is_square = len(rows) > 2 and all(
-        len(row) == len(rows) and all(map(NUMBER_PATTERN.match, row)) for row in rows
-    )
+    is_square = len(rows) > 2 and all(len(row) == len(rows) and all(map(is_number, row)) for row in rows)
     return is_square and any(row[0] == row[1] or not row[0].isdecimal() for row in rows)
 
 
@@ -153,10 +163,6 @@ def _read_adjacency_list(rows: Rows) -> GraphData:
     return graph
 
 
-_MAX_EXTRA_MATRIX_ROWS = 20  # extra rows allowed in a matrix, for titles, totals and remarks
-_MATRIX_MARKS = {"", "-", "x", "X"}  # non-numeric cells allowed in a hand-written matrix
-
-
 def is_adjacency_matrix(rows: Rows) -> bool:
     """Return whether the rows form an adjacency matrix."""
     return _find_matrix_header(rows) is not None or _is_headerless_matrix(rows)
@@ -168,38 +174,43 @@ def read_adjacency_matrix(rows: Rows) -> GraphData:
     Raises:
         UnreadableFile: if rows and columns do not match, or a cell is not a number, naming the line.
     """
-    header_row = _find_matrix_header(rows)
-    if header_row is None:
-        names = [str(k) for k in range(1, len(rows) + 1)]
-        columns, body = names, [(k, name, cells) for name, (k, cells) in zip(names, rows, strict=True)]
-    else:
-        line, (_, *columns) = rows[header_row]
-        while columns and not columns[-1]:
-            columns.pop()
-        body = [(k, cells[0], cells[1:]) for k, cells in rows[header_row + 1 :]]
-        names = [name for _, name, _ in body]
-        if "" in names:
-            raise UnreadableFile(f"line {body[names.index('')][0]}: a row of a matrix without a name")
-        if unmatched := sorted(set(names) ^ set(columns)):
-            raise UnreadableFile(
-                f"line {line}: {unmatched[0]!r} is not both a row and a column of the matrix"
-            )
+    columns, body = find_labelled_matrix(rows) or _find_partial_matrix(rows)
     graph = GraphData()
-    for name in names:
+    for _, name, _ in body:
         graph.add_node(name)
     for k, a, cells in body:
         if len(graph.links) > MAX_EDGES:
             raise UnreadableFile(f"more than {MAX_EDGES} edges")
         if any(cells[len(columns) :]):
-            raise UnreadableFile(f"line {k}: {len(cells)} columns, and {len(names)} rows")
+            raise UnreadableFile(f"line {k}: {len(cells)} columns, and {len(body)} rows")
         for b, cell in zip(columns, cells, strict=False):
-            if cell not in _MATRIX_MARKS and not NUMBER_PATTERN.match(cell):
+            if not is_matrix_entry(cell):
                 raise UnreadableFile(f"line {k}: {cell!r} between {a!r} and {b!r} is not a number")
-            if _is_nonzero_cell(cell):
+            if denotes_edge(cell):
                 graph.links.append(FileEdge(a, b, cell, None, k))
+    entries = {cell for _, _, cells in body for cell in cells}
+    if missing := sorted(cell for cell in entries if cell.casefold() in MISSING_ENTRIES):
+        graph.notes.append(f"{missing[0]!r} is read as no edge")
     graph.both_named = has_all_reverse_edges(graph.links)
     graph.directed = not graph.both_named
     return graph
+
+
+def _find_partial_matrix(rows: Rows) -> MatrixLayout:
+    """Return a matrix whose rows may be cut short. Either its rows and columns have names, or neither."""
+    header_row = _find_matrix_header(rows)
+    if header_row is None:
+        return number_rows_and_columns(rows)
+    line, (_, *columns) = rows[header_row]
+    while columns and not columns[-1]:
+        columns.pop()
+    body = [(k, cells[0], cells[1:]) for k, cells in rows[header_row + 1 :]]
+    names = [name for _, name, _ in body]
+    if "" in names:
+        raise UnreadableFile(f"line {body[names.index('')][0]}: a row of a matrix without a name")
+    if unmatched := sorted(set(names) ^ set(columns)):
+        raise UnreadableFile(f"line {line}: {unmatched[0]!r} is not both a row and a column of the matrix")
+    return MatrixLayout(columns, body)
 
 
 def _find_matrix_header(rows: Rows) -> int | None:
@@ -208,7 +219,7 @@ def _find_matrix_header(rows: Rows) -> int | None:
     if first + 1 >= len(rows) or NUMBER_PATTERN.match(rows[first][1][0]):
         return None
     corner, *columns = [cell.casefold() for cell in rows[first][1]]
-    if len(rows) > 2 * len(columns) + _MAX_EXTRA_MATRIX_ROWS:  # too many rows for a matrix
+    if len(rows) > 2 * len(columns) + MAX_EXTRA_MATRIX_ROWS:  # too many rows for a matrix
         return None
     names = {cell for cell in columns if cell}
     if len(names) < 2:
@@ -227,7 +238,7 @@ def _has_empty_corner(corner: str, names: set[str], below: Sequence[Sequence[str
 def _rows_repeat_names(names: set[str], below: Sequence[Sequence[str]], width: int) -> bool:
     """Do most headings also begin a row, and are most other cells numbers or marks?"""
     inside = [cell for cells in below for cell in cells[1 : width + 1]]
-    numbers = sum(cell in _MATRIX_MARKS or bool(NUMBER_PATTERN.match(cell)) for cell in inside)
+    numbers = sum(cell in MATRIX_MARKS or is_number(cell) for cell in inside)
     common = len(names & {cells[0].casefold() for cells in below})
     return 2 * common > len(names) and 2 * numbers > len(inside)
 
@@ -244,9 +255,4 @@ def _is_headerless_matrix(rows: Rows) -> bool:
     square = [cells for _, cells in rows]
     symmetric = all(square[i][j] == square[j][i] for i in range(n) for j in range(i))
     is_binary = all(cell in ("0", "1") for cells in square for cell in cells)
-    return (symmetric or is_binary) and not any(_is_nonzero_cell(square[i][i]) for i in range(n))
-
-
-def _is_nonzero_cell(cell: str) -> bool:
-    """Return whether a cell is neither empty nor any spelling of zero."""
-    return bool(cell.strip("+-0.,eE"))
+    return (symmetric or is_binary) and not any(denotes_edge(square[i][i]) for i in range(n))

@@ -48,18 +48,39 @@ def _read_node_link(data: Mapping[str, object], directed: bool | None) -> GraphD
         missing = "nodes" if not isinstance(nodes, list) else "links or edges"
         raise UnreadableFile(f"no list of {missing} in it")
     graph = GraphData(directed=directed)
-    for k, node in enumerate(nodes):
-        fields = node if isinstance(node, dict) else {"id": node}
+    tables = [node if isinstance(node, dict) else {"id": node} for node in nodes]
+    for k, fields in enumerate(tables):
         key = next((key for key in ("id", "name") if key in fields), None)
         graph.add_node(str(k) if key is None else _scalar_to_text(fields[key]), _node_label(fields))
     ends = [(_read_endpoint(link, "source", 0), _read_endpoint(link, "target", 1)) for link in links]
     ends = _replace_indices_with_names(ends, list(graph.nodes))
+    written = {end for pair in ends for end in pair}
+    if not written <= graph.nodes.keys() and not any("id" in fields for fields in tables):
+        key = _find_identifying_key(tables, written)
+        graph.nodes = {str(fields[key]): _node_label(fields) for fields in tables}
+        graph.notes.append(f"the nodes have no 'id', so their {key!r} identifies them")
     for link, (a, b) in zip(links, ends, strict=True):
         if a not in graph.nodes or b not in graph.nodes:
             unknown = a if a not in graph.nodes else b
             raise UnreadableFile(f"edge {(a, b)} ends at {unknown!r}, which is not a node")
         graph.links.append(FileEdge(a, b, _link_capacity(link)))
     return graph
+
+
+def _find_identifying_key(nodes: list[dict[str, Any]], ends: set[str]) -> str:
+    """Return the key, such as ``node_id``, whose values tell all nodes apart and include the links' ends.
+
+    Raises:
+        UnreadableFile: unless there is exactly one.
+    """
+    values = {key: {str(node[key]) for node in nodes if key in node} for key in (nodes[0] if nodes else ())}
+    keys = [key for key, names in values.items() if len(names) == len(nodes) and ends <= names]
+    if len(keys) == 1:
+        return keys[0]
+    unknown = min(ends - values.get("name", set()), default=min(ends))
+    raise UnreadableFile(
+        f"an edge ends at {unknown!r}, which is not a node; the nodes have no 'id', so give each node one"
+    )
 
 
 def _replace_indices_with_names(ends: list[tuple[str, str]], nodes: list[str]) -> list[tuple[str, str]]:

@@ -21,6 +21,13 @@ _SYNTAX = {
     for decimal_mark, group in ((".", ","), (",", r"\."))
 }
 _TYPOGRAPHY = str.maketrans("\u2212\u2013\u2019\xa0\u202f\u2009\uff0e\uff0c\uff0d", "--'   .,-")
+_OCTET = r"(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)"
+_ADDRESS = re.compile(rf"{_OCTET}(\.{_OCTET}){{3}}")
+
+
+def is_address(text: str) -> bool:
+    """Return whether the text is an IPv4 address. Some, such as 192.168.100.200, can also be a number."""
+    return _ADDRESS.fullmatch(text) is not None
 
 
 def _normalise_typography(text: str) -> str:

@@ -1,0 +1,226 @@
+"""Test what a graph's table says about how it was read, and follow each piece of advice."""
+
+import json
+from pathlib import Path
+
+import networkx as nx
+import numpy as np
+import pandas as pd
+import pytest
+
+from vicinal.mechanisms import Say
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+
+def silent(config):
+    yield Say(1)
+
+
+def read(text, name="g.txt", **keys):
+    """Return the edges, each as its sorted ends with a blank between them, and all notices as one text."""
+    Path(name).write_text(text, "utf-8")
+    overrides = {f"topology.{key}": value for key, value in keys.items()}
+    loaded = scenario_from_arguments(name, protocol=silent, overrides=overrides)
+    edges = {" ".join(sorted(loaded.labels.get(i, i) for i in edge)) for edge in loaded.graph.edges}
+    return edges, "\n".join(loaded.notes)
+
+
+@pytest.fixture(autouse=True)
+def empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        ("0 1\n1 2\n2 3\n", "g.txt"),
+        ("0 1 0.5\n1 2 2\n2 3 1e-3\n", "g.edges"),
+        ("0,1,1\n1,2,1\n2,3,1\n", "g.csv"),
+        ("0 1 {}\n1 2 {'weight': 1, 'colour': 'red'}\n2 3\n", "g.edgelist"),
+        ("# 4 3\n0 1 # first\n1 2\n2 3\n", "g.txt"),
+        ("0 1 5#first\n1 2 7\n2 3 9\n", "g.txt"),
+        ("source,target\n0,1\n1,2\n2,3\n", "g.csv"),
+    ],
+)
+def test_a_clean_edge_list_gets_no_notice(text, name):
+    assert read(text, name) == ({"0 1", "1 2", "2 3"}, "")
+
+
+def test_a_lone_name_and_columns_under_a_known_header_are_no_ignored_cells():
+    assert "other cells" not in read("a b 1\nb c 2\nd\n")[1]
+    assert "other cells" not in read("from,to,km,year\na,b,1,2020\nb,c,2,\n", "g.csv")[1]
+
+
+@pytest.mark.parametrize("prefix", ["10.0.0.", "192.168.100.20"])
+@pytest.mark.parametrize("size", [3, 5])
+def test_an_adjacency_list_of_addresses_is_read_as_one_of_names(prefix, size):
+    text = "".join(f"{prefix}{i} {prefix}{(i + 1) % size} {prefix}{(i + 2) % size}\n" for i in range(size))
+    edges, notices = read(text)
+    assert (len(edges), notices) == (size * (size - 1) // 2, "")
+
+
+def test_addresses_under_an_unknown_header_are_no_weights():
+    log = "time,client,server\n0.5,10.0.0.1,10.0.0.2\n0.7,10.0.0.1,10.0.0.3\n"
+    notices = read(log, "g.csv")[1]
+    assert 'line 2, "0.5,10.0.0.1,10.0.0.2", is read as the edge 0.5 -- 10.0.0.1' in notices
+    assert "topology.columns" in notices
+    edges, notices = read(log, "g.csv", columns=["client", "server"])
+    assert edges == {"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.3"}
+    assert "other cells" not in notices
+
+
+@pytest.mark.parametrize("name", ["g.txt", "g.edgelist"])
+def test_uneven_lines_get_a_notice_that_either_format_silences(name):
+    text = "2 5\n1 2 3 4\n"
+    edges, notices = read(text, name)
+    assert edges == {"1 2", "2 5"}
+    assert 'line 2, "1 2 3 4", is read as the edge 1 -- 2' in notices
+    assert read(text, name, format="edges") == (edges, "")
+    assert read(text, name, format="adjacency") == ({"1 2", "1 3", "1 4", "2 5"}, "")
+
+
+def test_two_long_rows_are_to_be_transposed():
+    assert "transpose the table" in read("0,1,2,3\n1,2,3,4\n", "g.csv")[1]
+    assert read("0,1\n1,2\n2,3\n3,4\n", "g.csv") == ({"0 1", "1 2", "2 3", "3 4"}, "")
+
+
+def path_matrix(size, edge=1, gap=0, names="abcd"):
+    """Return the matrix of a path. Unlike a ring's, its graph changes if the names are shifted."""
+    names = list(names[:size])
+    rows = [[edge if abs(i - j) == 1 else gap for j in range(size)] for i in range(size)]
+    return pd.DataFrame(rows, names, names)
+
+
+def with_two_headers(frame):
+    return frame.set_axis(pd.MultiIndex.from_product([["north"], frame.columns]), axis=1)
+
+
+BARE = {"index": False, "header": False}
+LETTERS, NUMBERS = {"a b", "b c", "c d"}, {"1 2", "2 3", "3 4"}
+MATRICES = {
+    "no index": (path_matrix(4).to_csv(index=False), LETTERS),
+    "no index, three nodes": (path_matrix(3).to_csv(index=False), {"a b", "b c"}),
+    "no index, numbers": (path_matrix(4, names=range(1, 5)).to_csv(index=False), NUMBERS),
+    "no header": (path_matrix(4).to_csv(header=False), LETTERS),
+    "no header, numbers": (path_matrix(4, 7, names=range(1, 5)).to_csv(header=False), NUMBERS),
+    "two headers": ("site,n,n,s,s\n" + path_matrix(4).to_csv(index_label="node"), LETTERS),
+    "two headers of pandas": (with_two_headers(path_matrix(4)).to_csv(), LETTERS),
+    "fractions": (path_matrix(4, "1/3").to_csv(**BARE), NUMBERS),
+    "distances": (path_matrix(4, 5, np.inf).to_csv(**BARE), NUMBERS),
+    "truth values": (path_matrix(4, True, False).to_csv(**BARE), NUMBERS),
+    "truth values with names": (path_matrix(4, "TRUE", "FALSE").to_csv(index_label="node"), LETTERS),
+}
+
+
+@pytest.mark.parametrize("layout", MATRICES)
+def test_a_matrix_that_is_not_detected_gets_the_advice_to_state_it(layout):
+    text, expected = MATRICES[layout]
+    assert 'topology.format = "matrix"' in read(text, "g.csv")[1]
+    edges, notices = read(text, "g.csv", format="matrix")
+    assert edges == expected
+    assert notices == ("run(...): g.csv: 'inf' is read as no edge" if layout == "distances" else "")
+
+
+def test_a_bare_matrix_whose_first_row_and_column_could_be_names_keeps_them():
+    edges, _ = read("0 5 7\n5 0 0\n7 0 0\n", format="matrix")
+    assert edges == {"1 2", "1 3"}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "5 4\n0 1\n1 2\n2 3\n3 4\n",
+        "5 2\n1 2 0.5\n2 3 0.5\n",  # two nodes have no edges
+        "3 2\n0 1\n1 0\n1 2\n2 1\n",
+    ],
+)
+def test_a_first_line_of_counts_is_named(text):
+    assert "equals the numbers of nodes and edges" in read(text, format="edges")[1]
+    assert "equals" not in read("#" + text)[1]
+    first, *others = text.splitlines()
+    assert "equals" not in read("\n".join([*others, first]), format="edges")[1]
+
+
+def test_the_counts_of_a_metis_file_are_named():
+    assert "METIS" in read("4 3\n2\n1 3\n2 4\n3\n", format="adjacency")[1]
+    assert read("1 2\n2 1 3\n3 2 4\n4 3\n", format="adjacency") == (NUMBERS, "")
+
+
+GRID = nx.grid_2d_graph(2, 2)
+
+
+@pytest.mark.parametrize(
+    ("name", "lines", "piece"),
+    [
+        ("g.adjlist", nx.generate_adjlist(GRID), '"(0"'),
+        ("g.edgelist", nx.generate_edgelist(GRID), '"(0"'),
+        ("g.adjlist", nx.generate_multiline_adjlist(nx.path_graph("abc")), '"{}"'),
+    ],
+)
+def test_pieces_of_python_objects_are_named(name, lines, piece):
+    assert f"{piece} is read as a name" in read("\n".join(lines), name)[1]
+
+
+def test_tuples_are_read_in_quotes_and_from_graphml():
+    expected = ({f"{a} {b}" for a, b in GRID.edges}, "")
+    assert read("".join(f'"{a}" "{b}"\n' for a, b in GRID.edges), "g.edgelist") == expected
+    assert read("\n".join(nx.generate_graphml(GRID)), "g.graphml") == expected
+
+
+def test_a_name_that_is_cut_at_a_hash_is_named():
+    assert """line 1: "host#1" is read as "host\"""" in read("sw host#1\nsw host#2\n")[1]
+    assert read('sw "host#1"\nsw "host#2"\n') == ({"host#1 sw", "host#2 sw"}, "")
+    assert read("sw host #1\n") == ({"host sw"}, "")
+
+
+def test_keys_with_colons_are_named():
+    assert "If the colons only separate cells, delete them" in read("a: b c\nb: a c\nc: a b\n")[1]
+    assert read("a b c\nb a c\nc a b\n") == ({"a b", "a c", "b c"}, "")
+
+
+def test_a_header_that_became_an_island_can_be_skipped_in_both_ways():
+    text = "src_ip,dst_ip\n10.0.0.1,10.0.0.2\n10.0.0.2,10.0.0.3\n"
+    (notice,) = read(text, "g.csv")[1].splitlines()
+    assert "2 islands {dst_ip, src_ip}" in notice
+    assert 'g.csv was read as format = "edges", with the ends in columns 1 and 2' in notice
+    assert (
+        'may be a header: put # before it, or name the ends, as in topology.columns = ["src_ip", "dst_ip"]'
+        in notice
+    )
+    expected = ({"10.0.0.1 10.0.0.2", "10.0.0.2 10.0.0.3"}, "")
+    assert read(text, "g.csv", columns=["src_ip", "dst_ip"]) == expected
+    assert read("#" + text, "g.csv") == expected
+
+
+def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
+    Path("g.txt").write_text("3\n0 1\n1 2\n")
+    function = f"{__name__}:silent"
+    Path("s.toml").write_text(
+        f'topology.file = "g.txt"\nmechanism = {{name = "protocol", function = "{function}"}}'
+    )
+    (notice,) = load_scenario("s.toml").notes
+    assert notice.endswith("Line 1 forms an island, so it may be a header: put # before it")
+    with pytest.raises(ScenarioError, match="Line 1 forms an island"):
+        scenario_from_arguments("g.txt", capacities=[1.0])
+
+
+def test_other_islands_are_not_blamed_on_the_first_line():
+    assert "header" not in read("a b\nb c\nx y\n")[1]
+    assert read("from,to\na,b\nx,y\n", "g.csv")[1].endswith("with the ends in the columns 'from' and 'to'")
+    assert read("graph { a -- b; x -- y }", "g.dot")[1].endswith('g.dot was read as format = "dot"')
+
+
+def test_a_graph_with_an_unknown_suffix_needs_its_format():
+    with pytest.raises(ScenarioError, match=r"a suffix out of .*or topology\.format"):
+        read("a b\n", "g.dat")
+    assert read("a b\n", "g.dat", format="edges") == ({"a b"}, "")
+
+
+def test_nodes_without_ids_are_identified_by_the_key_that_the_links_use():
+    nodes = [{"node_id": "0a", "site": "x"}, {"node_id": "0b", "site": "x"}]
+    edges, notices = read(json.dumps({"nodes": nodes, "links": [["0a", "0b"]]}), "g.json")
+    assert edges == {"0a 0b"}
+    assert "'node_id' identifies them" in notices
+    with pytest.raises(ScenarioError, match="the nodes have no 'id'"):
+        read(json.dumps({"nodes": nodes, "links": [["0a", "0c"]]}), "g.json")
