@@ -29,7 +29,11 @@ from vicinal.topologies._tables.agent_table import (
     read_agent_table,
     restore_node_name,
 )
-from vicinal.topologies._tables.input_notices import describe_column_order, describe_mixed_columns
+from vicinal.topologies._tables.input_notices import (
+    describe_column_order,
+    describe_doubtful_types,
+    describe_mixed_columns,
+)
 from vicinal.topologies._tables.named_values import NamedValues, order_parameters_by_good
 from vicinal.topologies._tables.table_columns import drop_non_value_columns, match_columns_to_parameters
 from vicinal.topologies._tables.units import apply_time_headings, check_price_headings
@@ -136,6 +140,7 @@ def insert_agent_table(
         if is_file and not (target.takes_tables or chosen_columns):
             notes += describe_column_order(rows)
         notes += describe_mixed_columns(rows.values())
+        notes += describe_doubtful_types(rows.values())
     places = _locate_keys(target, rows, paths)
     if kind.takes_utilities:
         order_parameters_by_good(inputs, _describe_rows(rows), goods)

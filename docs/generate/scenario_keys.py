@@ -25,8 +25,8 @@ from vicinal.interface._generic.async_agents import AsyncAgentsSection
 from vicinal.interface._generic.bare_protocol import ProtocolFunctionSection
 from vicinal.interface._generic.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
+from vicinal.topologies._tables.column_types import AgentTableFile
 from vicinal.topologies._tables.series_options import SeriesOptions
-from vicinal.topologies._tables.table_file import TableFile
 from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
 
@@ -85,7 +85,7 @@ def _below(model: type[BaseModel], prefix: str) -> Iterator[Table]:
         # Add the model for utilities that are given as a file. The field's type does not include this model,
         # because the file is replaced by its rows before validation.
         if model is Scenario and key == "utilities":
-            inside = (*inside, TableFile)
+            inside = (*inside, AgentTableFile)
         if not inside or inside[0].__name__ == "Uniform":
             continue
         name = prefix + (field.alias or key)

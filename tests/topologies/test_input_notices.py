@@ -2,7 +2,7 @@
 
 import pytest
 
-from vicinal.topologies import load_scenario
+from vicinal.topologies import ScenarioError, load_scenario
 
 SCENARIO = """
 topology.edges = [["a", "b"]]
@@ -52,3 +52,84 @@ def test_text_among_numbers_is_named_and_stays_text(cell, load):
     value, (notice,) = load(TABLE.replace("1.5", cell), {"utilities.columns": ["load", "note"]})
     assert value == [cell, "first floor"]
     assert f"""'load' mixes numbers with text, such as "{cell}" (line 2)""" in notice
+
+
+BOTH = {"utilities.columns": ["ip", "load"]}
+BILLIONS = "agent,ip,load\na,192.168.100.200,1.500\nb,192.168.100.201,2.125\n"
+
+
+@pytest.mark.parametrize(
+    ("table", "keys"),
+    [
+        (BILLIONS, {"utilities.decimal": "."}),
+        (BILLIONS, {"utilities.types": {"ip": "text"}}),
+        (BILLIONS.replace("2.125", "0.5"), {}),
+    ],
+)
+def test_an_address_is_text_if_that_or_the_decimal_point_is_known(table, keys, load):
+    assert load(table, BOTH | keys) == (["192.168.100.200", 1.5], [])
+
+
+def test_a_cell_that_can_be_either_stays_a_number_and_is_named(load):
+    value, (notice,) = load(BILLIONS, BOTH)
+    assert value == [192_168_100_200, 1500]
+    assert "line 2, column 'ip': 192.168.100.200 can be an address or a number" in notice
+    assert 'utilities.types = { "ip" = "text" }' in notice
+    assert load(BILLIONS, BOTH | {"utilities.types.ip": "number"}) == (value, [])
+
+
+def test_an_address_among_addresses_does_not_choose_the_decimal_mark(load):
+    value, (notice,) = load(BILLIONS.replace("100.201", "1.7"), BOTH)
+    assert value == ["192.168.100.200", 1.5]
+    assert "192.168.100.200 can be an address or a number. It is read as an address" in notice
+
+
+@pytest.mark.parametrize(
+    ("cells", "default", "reason", "kind", "stated"),
+    [
+        (("False", "True"), "False", "truth values such as False", "bool", False),
+        (("no", "yes"), "no", "truth values such as no", "bool", False),
+        (("3.10", "3.1"), 3.1, "3.10 and 3.1 become equal", "text", "3.10"),
+        (("007", "0100"), 7, "007 becomes 7", "text", "007"),
+        (("0011223344e5", "001122334455"), 1122334400000.0, "0011223344e5 becomes", "text", "0011223344e5"),
+        (("101 102", "103 104"), 101102, "101 102 becomes", "text", "101 102"),
+    ],
+)
+def test_a_column_that_changes_its_meaning_is_named_and_can_be_typed(
+    cells, default, reason, kind, stated, load
+):
+    table = "agent,X\na,{}\nb,{}\n".format(*cells)
+    value, (notice,) = load(table)
+    assert value == default
+    assert reason in notice
+    setting = f'utilities.types = {{ "X" = "{kind}" }}'
+    assert setting in notice
+    value, notices = load(table, [setting])
+    assert (value, type(value), notices) == (stated, type(stated), [])
+    assert load(table, {"utilities.types.x": "text" if kind == "bool" else "number"}) == (default, [])
+
+
+@pytest.mark.parametrize("name", ["Version", "v"])
+def test_a_renamed_column_is_typed_by_either_name(name, load):
+    keys = {"utilities.columns": {"v": "Version"}, "utilities.types": {name: "text"}}
+    assert load("agent,Version\na,3.10\nb,new\n", keys) == ("3.10", [])
+
+
+@pytest.mark.parametrize(
+    ("types", "message"),
+    [
+        ({"note": "number"}, """line 2, column 'note': got "first floor"; expected a number"""),
+        ({"load": "bool"}, "expected true, false, yes, no, 1 or 0"),
+        ({"laod": "text"}, "did you mean load"),
+        ({"load": "float"}, '"text", "number" or "bool"'),
+    ],
+)
+def test_a_wrong_type_is_refused(types, message, load):
+    with pytest.raises(ScenarioError, match=message):
+        load(TABLE, {"utilities.types": types})
+
+
+def test_a_column_of_the_graphs_addresses_names_the_rows(load):
+    edges = [["192.168.100.200", "192.168.100.201"], ["192.168.100.201", "a"]]
+    table = "ip,load\n192.168.100.200,1.5\n192.168.100.201,2.5\na,4\n"
+    assert load(table, {"topology.edges": edges})[0] == 4

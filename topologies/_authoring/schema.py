@@ -8,7 +8,7 @@ from pydantic.json_schema import models_json_schema
 
 from vicinal.interface import plugins
 from vicinal.topologies._sections.derived_settings import DERIVED_KEY
-from vicinal.topologies._tables.table_file import TableFile
+from vicinal.topologies._tables.column_types import AgentTableFile
 from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
 
@@ -26,7 +26,7 @@ def build_schema() -> dict[str, object]:
     }
     models: list[type[BaseModel]] = [
         Scenario,
-        TableFile,
+        AgentTableFile,
         *plugins.section_models("environment"),
         *plugins.section_models("mechanism"),
     ]
@@ -49,7 +49,7 @@ def build_schema() -> dict[str, object]:
         "additionalProperties": {"type": "object"},
     }
     root["properties"]["utilities"] = {
-        "anyOf": [root["properties"]["utilities"], references[TableFile, "validation"]]
+        "anyOf": [root["properties"]["utilities"], references[AgentTableFile, "validation"]]
     }
     for section, key in MODEL_SELECTOR_KEYS.items():
         named = {name: references[model, "validation"] for name, model in variants[section].items()}

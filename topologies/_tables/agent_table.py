@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +12,7 @@ from pydantic import ValidationError
 
 from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.topologies._files.number_formats import possible_decimal_marks
+from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks
 from vicinal.topologies._files.table_loading import (
     ID_COLUMN_PATTERN,
     SUMMARY_LABEL_PATTERN,
@@ -20,18 +20,17 @@ from vicinal.topologies._files.table_loading import (
     normalise_name,
 )
 from vicinal.topologies._sections.overrides import to_builtin_types
+from vicinal.topologies._tables.column_types import AgentTableFile, convert_cells
 from vicinal.topologies._tables.table_file import (
     TABLE_FILE_NAME,
     Records,
-    TableFile,
     check_distinct_columns,
     find_column,
-    parse_numeric_cells,
     read_cells,
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Sequence
+    from collections.abc import Container, Hashable, Sequence
 
 AGENT_COLUMN = "agent"  # the column that identifies the agent
 _INDEX = "Unnamed: index"  # A pandas frame's index is treated as an extra column with this name.
@@ -49,11 +48,15 @@ class AgentRow:
         place: the location for error messages: ``row 3`` (from 0) in a frame, ``line 4`` in a file.
         agent: the agent's name in the table.
         said: the agent's data. For a frame or file it is column -> value, without empty cells.
+        written: column -> its heading in a file and the cell's text.
+        stated: the columns whose type the user has stated.
     """
 
     place: str
     agent: Any
     said: Any
+    written: Mapping[str, tuple[str, str]] = field(default_factory=dict, compare=False)
+    stated: Container[str] = field(default=(), compare=False)
 
 
 def read_agent_table(
@@ -136,18 +139,20 @@ def is_file_reference(table: object) -> bool:
     return isinstance(table, Mapping) and isinstance(table.get("file"), str | Path)
 
 
-def _validate_file(table: object, key: str) -> TableFile:
+def _validate_file(table: object, key: str) -> AgentTableFile:
     keys = to_builtin_types(table) if isinstance(table, Mapping) else {"file": table}
     try:
-        return TableFile.model_validate(keys | {"file": str(keys["file"])})
+        return AgentTableFile.model_validate(keys | {"file": str(keys["file"])})
     except ValidationError as error:
-        name, fields = str(error.errors()[0]["loc"][0]), TableFile.model_fields
+        name, fields = str(error.errors()[0]["loc"][0]), AgentTableFile.model_fields
         known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
         expected = str(fields[name].description) if name in fields else known
         raise invalid(f"{key}.{name}", f"got {format_for_error(keys[name])}", expected) from None
 
 
-def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes: list[str]) -> list[AgentRow]:
+def _read_file(
+    table: AgentTableFile, folder: Path, key: str, names: set[str], notes: list[str]
+) -> list[AgentRow]:
     header, records, separator = read_cells(table, folder, key, notes)
     if key == "capacities" and any(possible_decimal_marks(name) and name != "0" for name in header):
         raise invalid(
@@ -159,6 +164,7 @@ def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes:
     else:
         column = find_column(table.agent, header, f"{key}.agent")
     rows = build_agent_rows(records, column, names, key, notes)
+    headings = {name: name for name in header}
     if table.columns:
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
         headings = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
@@ -168,7 +174,15 @@ def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes:
             )
             for row in rows
         ]
-    parse_numeric_cells([(row.place, row.said) for row in rows], table, separator, key, notes)
+    stated = {
+        find_column(name if name in header else headings.get(name, name), header, f"{key}.types"): kind
+        for name, kind in (table.types or {}).items()
+    }
+    types = {name: stated[heading] for name, heading in headings.items() if heading in stated}
+    for k, row in enumerate(rows):
+        written = {name: (headings[name], cell) for name, cell in row.said.items()}
+        rows[k] = AgentRow(row.place, row.agent, row.said, written, types)
+    convert_cells([(row.place, row.said) for row in rows], table, types, headings, separator, key, notes)
     return rows
 
 
@@ -315,15 +329,17 @@ def _find_column_of_distinct_names(cells: Mapping[str, list[str]], names: set[st
 def _rank_name_columns(cells: Mapping[str, list[str]], *, has_graph: bool) -> list[list[str]]:
     """Return the columns that may hold names, in groups with the most likely first.
 
-    These are the labels of a pandas index, columns with a heading such as "ID", columns of text, and an
-    index of numbers. Without a graph, any remark is text too, so text counts only beside a single column.
+    These are the labels of a pandas index, columns with a heading such as "ID", columns of text, an index of
+    numbers, and addresses that resemble numbers. Without a graph, any remark is text too, so text counts only
+    beside a single column.
     """
     indices = [column for column in cells if _UNNAMED.fullmatch(column) and any(cells[column])]
     labelled_indices = [column for column in indices if not all(map(possible_decimal_marks, cells[column]))]
     texts = []
     if has_graph or len(cells) == 2:
         texts = [column for column in cells if not any(map(possible_decimal_marks, cells[column]))]
-    return [labelled_indices, _find_columns_headed_as_names(cells), texts, indices]
+    addresses = [column for column in cells if has_graph and any(map(is_address, cells[column]))]
+    return [labelled_indices, _find_columns_headed_as_names(cells), texts, indices, addresses]
 
 
 def _find_columns_headed_as_names(cells: Mapping[str, list[str]]) -> list[str]:

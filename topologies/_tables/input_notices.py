@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
-from vicinal.topologies._files.number_formats import possible_decimal_marks
+from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks
+from vicinal.topologies._tables.column_types import TRUTH_WORDS, format_type_setting
 from vicinal.topologies._tables.named_values import NamedValues
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from vicinal.topologies._tables.agent_table import AgentRow
 
 _MAX_NAMED_COLUMNS = 30  # a plain choice
+_LEADING_ZERO = re.compile(r"[-+]?0\d")
+# A list such as "101 102" is read as one number with grouped digits.
+_NUMBERS_BETWEEN_BLANKS = re.compile(r"\d{3}( \d{3})+")
 
 
 def describe_column_order(rows: Mapping[str, AgentRow]) -> list[str]:
@@ -34,7 +39,9 @@ def describe_mixed_columns(rows: Iterable[AgentRow]) -> list[str]:
         if not (row.place and isinstance(row.said, dict)):
             continue
         for column, cell in row.said.items():
-            if type(cell) in (int, float) or (isinstance(cell, str) and possible_decimal_marks(cell)):
+            if column in row.stated:
+                continue
+            if type(cell) in (int, float) or (isinstance(cell, str) and _spells_number(cell)):
                 with_numbers.add(column)
             elif isinstance(cell, str) and column not in first_texts:
                 first_texts[column] = f"{format_for_error(cell)} ({row.place})"
@@ -43,3 +50,50 @@ def describe_mixed_columns(rows: Iterable[AgentRow]) -> list[str]:
         for column, text in first_texts.items()
         if column in with_numbers
     ]
+
+
+def _spells_number(text: str) -> bool:
+    return bool(possible_decimal_marks(text)) and not is_address(text)
+
+
+def describe_doubtful_types(rows: Iterable[AgentRow]) -> list[str]:
+    """Return a notice for each column of a file that reaches the code otherwise than it looks."""
+    columns: dict[str, list[tuple[str, object]]] = {}
+    for row in rows:
+        for name, (heading, text) in row.written.items():
+            if name in row.said and name not in row.stated:
+                columns.setdefault(heading, []).append((text, row.said[name]))
+    notices = []
+    for heading, cells in columns.items():
+        if word := _find_truth_word(cells):
+            notices.append(
+                f"the column {heading!r} holds truth values such as {word}, but your code gets them as text, "
+                f'and any text is true; set {format_type_setting("utilities", heading, "bool")}, or "text"'
+            )
+        elif loss := _describe_loss(cells):
+            notices.append(
+                f"the column {heading!r} is read as numbers, so {loss}; to keep the cells as they are "
+                f'written, set {format_type_setting("utilities", heading, "text")}, or else "number"'
+            )
+    return notices
+
+
+def _find_truth_word(cells: Sequence[tuple[str, object]]) -> str | None:
+    """Return a cell that is true or false, if possible a false one. "No" counts only among such words."""
+    words = [text for text, _ in cells if text.casefold() in TRUTH_WORDS]
+    if len(words) < len(cells):
+        words = [word for word in words if word.casefold() in ("true", "false")]
+    return min(words, key=lambda word: TRUTH_WORDS[word.casefold()], default=None)
+
+
+def _describe_loss(cells: Sequence[tuple[str, object]]) -> str | None:
+    """Say what the first cell loses by becoming a number, if that may be more than its format."""
+    spellings: dict[float, str] = {}
+    for text, value in cells:
+        if not isinstance(value, int | float):
+            continue
+        if _LEADING_ZERO.match(text) or _NUMBERS_BETWEEN_BLANKS.fullmatch(text):
+            return f"{text} becomes {value}"
+        if (other := spellings.setdefault(value, text)) != text:
+            return f"{other} and {text} become equal"
+    return None

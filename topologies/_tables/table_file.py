@@ -133,6 +133,11 @@ def find_column(name: str, header: Sequence[str], key: str) -> str:
     return matches[0]
 
 
+def is_remark_column(heading: str) -> bool:
+    """Return whether a heading, such as "Comment" or "ID", announces free text."""
+    return bool(REMARK_COLUMN_PATTERN.fullmatch(heading) or ID_COLUMN_PATTERN.fullmatch(heading))
+
+
 def parse_numeric_cells(
     records: Records,
     table: TableFile,
@@ -149,18 +154,14 @@ def parse_numeric_cells(
         may_have_remarks: whether a column with a heading such as "Comment" or "ID" holds free text.
     """
     cells = [(f"{place}, column {name!r}", row, name) for place, row in records for name in row]
-    remarks = {
-        n
-        for n in {n for *_, n in cells}
-        if may_have_remarks and (REMARK_COLUMN_PATTERN.fullmatch(n) or ID_COLUMN_PATTERN.fullmatch(n))
-    }
+    remarks = {n for n in {n for *_, n in cells} if may_have_remarks and is_remark_column(n)}
     try:
         evidence = ((place, row[name]) for place, row, name in cells if name not in remarks)
         decimal_mark = table.decimal or detect_table_decimal_mark(evidence, separator)
     except UnreadableFile as error:
         expected = f'one decimal mark, which {key}.decimal = "." or "," can state; write a list as [10, 12]'
         raise invalid(key, f"{table.file}: {error}", expected) from None
-    if decimal_mark == separator and table.decimal is None:
+    if decimal_mark == separator and table.decimal is None and any("," in row[n] for _, row, n in cells):
         notes.append("commas inside cells are read as decimal marks; write a list as [10, 12]")
     for place, row, name in cells:
         try:

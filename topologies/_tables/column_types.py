@@ -1,0 +1,132 @@
+"""Give the cells of a file of agents their types: those that the user states, or else the detected ones."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Literal
+
+from pydantic import Field
+
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.topologies._files.graph_data import UnreadableFile
+from vicinal.topologies._files.number_formats import (
+    detect_table_decimal_mark,
+    is_address,
+    possible_decimal_marks,
+)
+from vicinal.topologies._tables.table_file import Records, TableFile, is_remark_column, parse_numeric_cells
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+ColumnType = Literal["text", "number", "bool"]
+TRUTH_WORDS = {"true": True, "false": False, "yes": True, "no": False}
+_TRUTH_CELLS = TRUTH_WORDS | {"1": True, "0": False}
+
+
+class AgentTableFile(TableFile):
+    """A table with one row per agent, and how to read it (docs/guides/tables.md)."""
+
+    types: dict[str, ColumnType] | None = Field(
+        default=None,
+        title="the types of columns; by default a cell is a number if it can be one, and else text",
+        description='a table: column = "text", "number" or "bool"',
+    )
+
+
+def format_type_setting(key: str, heading: str, kind: ColumnType) -> str:
+    """Return the setting that states the type of a column, as it stands in a scenario."""
+    return f'{key}.types = {{ {format_for_error(heading)} = "{kind}" }}'
+
+
+def convert_cells(
+    records: Records,
+    table: TableFile,
+    types: Mapping[str, ColumnType],
+    headings: Mapping[str, str],
+    separator: str,
+    key: str,
+    notes: list[str],
+) -> None:
+    """Replace the text of cells in place with numbers, lists and truth values.
+
+    Args:
+        types: the stated types, by the names of the columns in ``records``.
+        headings: the headings in the file of those columns that the user has renamed.
+    Raises:
+        Invalid: if a number is ambiguous or malformed, or a cell does not have the stated type.
+    """
+    numeric: Records = [
+        (place, {name: cell for name, cell in row.items() if types.get(name, "number") == "number"})
+        for place, row in records
+    ]
+    doubtful = _set_addresses_aside(numeric, table, types, separator)
+    parse_numeric_cells(numeric, table, separator, key, notes)
+    for (place, row), (_, parsed) in zip(records, numeric, strict=True):
+        for name, cell in row.items():
+            value = parsed.get(name, cell)
+            if doubtful.get(name) == place and (
+                notice := _describe_address(cell, value, name, key, headings)
+            ):
+                notes.append(f"{place}, {notice}")
+            row[name] = _to_stated_type(value, types.get(name), f"{table.file}, {place}", name, key)
+
+
+def _set_addresses_aside(
+    records: Records, table: TableFile, types: Mapping[str, ColumnType], separator: str
+) -> dict[str, str]:
+    """Remove the cells that could be numbers, such as 192.168.100.200, if the table shows that they are
+    addresses. Return the place of the first such cell in each column, unless the decimal mark is a point.
+    """
+    cells = [(place, row, name) for place, row in records for name in row]
+    addresses = [
+        (place, row, name) for place, row, name in cells if name not in types and is_address(row[name])
+    ]
+    ambiguous = [(place, row, name) for place, row, name in addresses if possible_decimal_marks(row[name])]
+    if not ambiguous:
+        return {}
+    others = [
+        row[name]
+        for _, row, name in cells
+        if not is_remark_column(name) and (name in types or not is_address(row[name]))
+    ]
+    try:
+        mark = table.decimal or detect_table_decimal_mark((("", cell) for cell in others), separator)
+    except UnreadableFile:
+        mark = None  # the other cells leave it open, or contradict each other
+    is_point = mark == "." and (table.decimal == "." or "." in map(possible_decimal_marks, others))
+    # A column that holds 192.168.1.7 is no column of hundreds of billions.
+    of_addresses = {name for _, row, name in addresses if not possible_decimal_marks(row[name])}
+    first_places: dict[str, str] = {}
+    for place, row, name in ambiguous:
+        if is_point or (mark is not None and name in of_addresses):
+            del row[name]
+        if not is_point:
+            first_places.setdefault(name, place)
+    return first_places
+
+
+def _describe_address(
+    cell: str, value: object, name: str, key: str, headings: Mapping[str, str]
+) -> str | None:
+    """Say how a cell was read that can be an address or a number."""
+    heading = headings.get(name, name)
+    as_text = format_type_setting(key, heading, "text")
+    start = f"column {heading!r}: {cell} can be an address or a number"
+    if not isinstance(value, str):
+        return (
+            f"{start}. It is read as {value:.0f}, with the comma as the decimal mark of the table, so "
+            f'1.500 means 1500. For an address, set {as_text}; for a number, write "number" there'
+        )
+    if is_remark_column(name):
+        return None
+    return f"{start}. It is read as an address, like others in its column; to state that, set {as_text}"
+
+
+def _to_stated_type(value: Any, kind: ColumnType | None, place: str, name: str, key: str) -> object:
+    if kind == "bool" and value.casefold() in _TRUTH_CELLS:
+        return _TRUTH_CELLS[value.casefold()]
+    if kind == "bool" or (kind == "number" and not isinstance(value, int | float)):
+        expected = "true, false, yes, no, 1 or 0" if kind == "bool" else "a number"
+        got = f"{place}, column {name!r}: got {format_for_error(value)}"
+        raise invalid(key, got, f"{expected}, because {key}.types says so")
+    return value
