@@ -5,10 +5,18 @@ from __future__ import annotations
 import itertools
 import re
 import tomllib
+from collections import UserString
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from vicinal.interface.errors import ScenarioError
+from vicinal.interface.errors import ScenarioError, format_key_path
+from vicinal.topologies._sections.key_paths import find_place, split_key
+from vicinal.topologies._sections.override_notices import (
+    convert_unquoted_text,
+    describe_added_rule,
+    describe_unquoted_text,
+    list_rule_paths,
+)
 
 # This maps a dotted scenario key to the command-line option that set it, for error messages.
 OverrideOrigins = dict[str, str]
@@ -20,15 +28,19 @@ def make_reusable(overrides: Overrides) -> Overrides:
     return list(overrides) if isinstance(overrides, Iterator) else overrides
 
 
-def apply_overrides(data: dict[str, Any], overrides: Overrides) -> OverrideOrigins:
+def apply_overrides(
+    data: dict[str, Any], overrides: Overrides, *, notices: dict[str, str] | None = None
+) -> OverrideOrigins:
     """Apply overrides such as ``environment.eta=30`` to the parsed scenario ``data``, in place and in order.
     Missing sections are created.
 
     Values are replaced, not merged: ``topology={generator="ring", agents=12}`` replaces the whole table.
+    Unquoted text such as ``False`` or ``.5`` is read as a truth value or a number if it replaces one.
 
     Args:
         data: the parsed scenario.
         overrides: one or more ``dotted.key=value`` strings, or a mapping from dotted keys to values.
+        notices: receives key -> notice for each override that may not do what it seems to.
 
     Returns:
         The option that set each key, for error messages.
@@ -37,23 +49,32 @@ def apply_overrides(data: dict[str, Any], overrides: Overrides) -> OverrideOrigi
         ScenarioError: if an override lacks ``=`` or a key, or its path crosses a value that is not a table.
     """
     origins: OverrideOrigins = {}
-    for dotted, value, description in _iterate_overrides(overrides):
-        keys = tuple(key.strip() for key in dotted.split("."))
+    rules = [] if notices is None or not overrides else list_rule_paths(data)
+    for dotted, value, is_unquoted, description in _iterate_overrides(overrides):
+        keys = split_key(dotted)
         if not all(keys):
             raise ScenarioError(f"{description}: expected dotted.key=value, as in environment.eta=30.0")
-        table = data
-        for depth, key in enumerate(keys[:-1]):
-            table = table.setdefault(key, {})
-            if not isinstance(table, dict):
-                raise ScenarioError(f"{description}: {'.'.join(keys[: depth + 1])} is not a table")
-        table[keys[-1]] = value
-        origins[".".join(keys)] = f"--set {'.'.join(keys)}"
+        place = find_place(data, keys, description)
+        key = format_key_path(place.path)
+        if is_unquoted:
+            value = convert_unquoted_text(value, place)
+        if notices is not None:
+            on_text = describe_unquoted_text(value, place) if is_unquoted and isinstance(value, str) else None
+            if notice := ". ".join(filter(None, [describe_added_rule(place, rules), on_text])):
+                notices[key] = notice
+        place.container[place.path[-1]] = value
+        origins[key] = f"--set {key_of(dotted)}"
     return origins
 
 
-def _iterate_overrides(overrides: Overrides) -> Iterator[tuple[str, object, str]]:
-    """For each overridden scenario setting, yield its dotted key, its new value, and a description for error
-    messages.
+def key_of(override: object) -> str:
+    """Return the dotted key of ``key=value``, or of a bare key, without spaces."""
+    return ".".join(part.strip() for part in str(override).partition("=")[0].split("."))
+
+
+def _iterate_overrides(overrides: Overrides) -> Iterator[tuple[str, Any, bool, str]]:
+    """For each overridden scenario setting, yield its dotted key, its new value, whether that is text without
+    quotes, and a description for error messages.
     """
     if isinstance(overrides, Mapping):
         for key, value in overrides.items():
@@ -61,11 +82,12 @@ def _iterate_overrides(overrides: Overrides) -> Iterator[tuple[str, object, str]
                 raise ScenarioError(
                     f"overrides: got the key {key!r}; expected a dotted one, as in 'environment.eta'"
                 )
-            yield key, to_builtin_types(value), f"overrides[{key!r}]"
+            yield key, to_builtin_types(value), False, f"overrides[{key!r}]"
         return
     for override in [overrides] if isinstance(overrides, str) else overrides:
         key, equals, value = override.partition("=")
-        yield key if equals else "", parse_toml_value(value), f"--set {override}"
+        parsed = parse_toml_value(value)
+        yield key if equals else "", parsed, parsed == value.strip(), f"--set {override}"
 
 
 class TimedValues(list[Any]):
@@ -96,6 +118,8 @@ class TimedValues(list[Any]):
 
 def to_builtin_types(value: Any) -> Any:
     """Convert a value to the built-in numbers, strings, lists and dicts that a scenario file would give."""
+    if type(value) in (float, int, str):
+        return value
     if isinstance(value, Mapping):
         return {str(key): to_builtin_types(item) for key, item in value.items()}
     if isinstance(value, TimedValues):
@@ -106,7 +130,9 @@ def to_builtin_types(value: Any) -> Any:
         value = value.tolist()
     elif hasattr(value, "to_list"):  # a polars Series
         value = value.to_list()
-    return [to_builtin_types(item) for item in value] if isinstance(value, list | tuple | range) else value
+    if isinstance(value, Sequence) and not isinstance(value, str | bytes | bytearray | UserString):
+        return [to_builtin_types(item) for item in value]
+    return value
 
 
 def parse_toml_value(text: str) -> Any:

@@ -12,6 +12,7 @@ from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._judge.outcome_table import UNMATCHED
 from vicinal.runner._launch.launch_state import abbreviate_agents
 from vicinal.runner._show.declared_tables import TABLE_OF_ROW_KIND, read_table
+from vicinal.runner._show.frame_columns import build_frame, has_large_integers
 from vicinal.runner._show.outcome_text import get_outcome_table
 from vicinal.runner._show.record_table import read_record_columns
 from vicinal.runner.errors import UserError
@@ -38,6 +39,8 @@ def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -
         except ImportError:
             continue
         columns = _read_columns(result, of)
+        if of == "agent":
+            return build_frame(module, columns)
         return module.table(columns) if name == "pyarrow" else module.DataFrame(columns)
     raise UserError(f"to_frame({library!r}): {library} is not installed; {install_command(str(library))}")
 
@@ -83,7 +86,7 @@ def final_value_columns(result: Result, of: RowKind = "agent") -> dict[str, list
     if of != "agent":
         return _align_columns(result, columns, of)
     for name, cells in _flatten_outcome(result).items():
-        if name in columns:
+        if name in columns and not has_large_integers(cells.values()):
             _warn_of_hidden_outcomes(name, columns[name], cells)
         else:
             columns[name] = cells

@@ -1,0 +1,82 @@
+"""Handle the settings that call an agent by its node's name, although its id differs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker.topics import LEVEL
+from vicinal.interface.errors import format_for_error
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable, Iterator, Mapping
+
+
+def replace_names_in_faults(
+    faults: object, find_names: Callable[[], Mapping[str, Hashable] | None]
+) -> object:
+    """Return an unvalidated ``[faults]`` with ids for the names of nodes that cannot be ids.
+
+    ``find_names`` returns agent id -> name. It may build the graph, so it is called only for such a name.
+    """
+    ids: dict[str, str] = {}
+
+    def replace(value: Any) -> Any:
+        if isinstance(value, list | tuple):
+            return [replace(item) for item in value]
+        if type(value) is not int and (not isinstance(value, str) or LEVEL.match(value)):
+            return value
+        if not ids:
+            ids.update((str(name), agent) for agent, name in (find_names() or {}).items())
+        return ids.get(str(value), value)
+
+    def replace_targets(table: Any) -> Any:
+        if not isinstance(table, dict):
+            return table
+        return {key: replace(x) if key in ("agents", "links", "groups") else x for key, x in table.items()}
+
+    if not isinstance(faults, dict):
+        return faults
+    replaced = dict(faults)
+    for key in ("event", "link"):
+        if isinstance(faults.get(key), list):
+            replaced[key] = [replace_targets(table) for table in faults[key]]
+    if isinstance(faults.get("slow"), dict):
+        replaced["slow"] = {replace(name): seconds for name, seconds in faults["slow"].items()}
+    return replaced
+
+
+def describe_names_for_ids(
+    names: Mapping[str, str], rules: object, inputs: Mapping[str, object]
+) -> list[str]:
+    """Return a notice if the rules or the inputs of a user's code hold a node's name that is not its id.
+
+    Args:
+        names: agent id -> name, for all agents.
+        inputs: agent id -> private input. An agent's own name does not count, since it can get it only so.
+    """
+    ids = {name: agent for agent, name in names.items() if name not in names}
+    if not ids:
+        return []
+    holders = [("the rules hold", None, rules)]
+    holders += [(f"the input of {names[agent]} holds", agent, x) for agent, x in inputs.items()]
+    for holder, owner, value in holders:
+        for text in _walk_texts(value):
+            if ids.get(text, owner) != owner:
+                notice = (
+                    f"{holder} {format_for_error(text)}, the name of a node, but your code knows that agent "
+                    f"only by its id {format_for_error(ids[text])}; write the id if you compare it with the "
+                    "agent or its neighbours"
+                )
+                return [notice]
+    return []
+
+
+def _walk_texts(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict):
+        yield from _walk_texts([*value, *value.values()])
+    elif isinstance(value, list | tuple):
+        for item in value:
+            if not isinstance(item, int | float):
+                yield from _walk_texts(item)

@@ -1,0 +1,68 @@
+"""Name the settings of a scenario that do not reach a user's protocol function or async agent."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface._generic.private_inputs import PrivateInputs
+from vicinal.interface.errors import format_for_error
+from vicinal.topologies._connectivity import runs_on_any_graph
+from vicinal.topologies._node_names import describe_names_for_ids
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.topologies.scenario import LoadedScenario
+
+# A run stores every key of these sections, whether the user has stated it or not.
+_STORED_SECTIONS = {"title", "seed", "learning", "synchrony", "broker", "recovery", "record"}
+
+
+def list_own_code_notices(loaded: LoadedScenario) -> list[str]:
+    """Return the notices about keys that a user's function ignores, and about names that it cannot know."""
+    spec = loaded.spec
+    if not runs_on_any_graph(dict(spec.mechanism)):
+        return []
+    notices = []
+    for key, reason in _list_ignored_keys(loaded):
+        name, _, field = key.partition(".")
+        section = getattr(spec, name)
+        value = getattr(section, field)
+        is_stored_default = spec.model_fields_set >= _STORED_SECTIONS and value == getattr(
+            type(section)(), field
+        )
+        if field in section.model_fields_set and value is not None and not is_stored_default:
+            notices.append(f"{key} = {format_for_error(value)} has no effect, because {reason}; remove it")
+    if loaded.labels and isinstance(loaded.environment, PrivateInputs):
+        names = {agent: agent for agent in loaded.agents} | loaded.labels
+        inputs = {agent: private["value"] for agent, private in loaded.utilities.items()}
+        notices += describe_names_for_ids(names, spec.mechanism.rules, inputs)
+    return notices
+
+
+def _list_ignored_keys(loaded: LoadedScenario) -> Iterator[tuple[str, str]]:
+    """Yield each key that is accepted but would do nothing in this scenario, and the reason."""
+    spec = loaded.spec
+    if spec.mechanism.name == "async":
+        return  # it refuses such keys
+    yield "recovery.capacity", "only a mechanism shares a capacity"
+    yield "stopping.rule", "your function decides when it returns"
+    if spec.mechanism.expected is None:
+        yield "stopping.scale", "it scales the tolerance of mechanism.expected, which is not given"
+    if "stopping" in spec.mechanism.rules:
+        reason = 'your own rule "stopping" takes the place of this section in config.rules'
+        yield "stopping.max_rounds", reason
+        if spec.mechanism.expected is None:
+            yield "stopping.tolerance", reason
+
+
+def describe_passed_round_limit(loaded: LoadedScenario, rounds: int) -> list[str]:
+    """Return a notice if a user's protocol function has run for more than ``stopping.max_rounds``."""
+    limit = loaded.spec.stopping.max_rounds
+    if limit is None or rounds <= limit or not runs_on_any_graph(dict(loaded.spec.mechanism)):
+        return []
+    notice = (
+        f"the run took {rounds:,} rounds, although stopping.max_rounds = {limit}: that key does not stop "
+        'your function, which must return after config.rules["stopping"]["max_rounds"] rounds by itself'
+    )
+    return [notice]

@@ -1,0 +1,95 @@
+"""Find the place in a parsed scenario that a dotted key such as ``mechanism.rules.w[1]`` names."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, NamedTuple
+
+from vicinal.interface.errors import ScenarioError, format_key_path
+
+_SEGMENT = re.compile(r"""\s*(?:"([^"]*)"|'([^']*)')((?:\[-?\d+\])*)\s*(?=\.|\Z)|([^.]*)""")
+_INDEXED = re.compile(r"(.+?)((?:\[-?\d{1,18}\])+)")
+_INDEX = re.compile(r"-?\d{1,18}")
+
+
+class Place(NamedTuple):
+    """An entry of a table or a list, which need not exist yet.
+
+    Attributes:
+        container: the table or the list.
+        path: the keys and indices from the top of the scenario. The last one is the entry's.
+        known: how many of them existed before the place was sought.
+    """
+
+    container: Any
+    path: tuple[str | int, ...]
+    known: int
+
+    @property
+    def exists(self) -> bool:
+        return self.known == len(self.path)
+
+
+def split_key(dotted: str) -> list[str]:
+    """Split a key at its dots, except for those within a quoted name, as in ``per."n.1"``."""
+    segments = []
+    position = 0
+    while position <= len(dotted):
+        match = _SEGMENT.match(dotted, position)
+        assert match is not None
+        is_quoted = match[4] is None
+        segments.append((match[1] or match[2] or "") + match[3] if is_quoted else match[4].strip())
+        position = match.end() + 1
+    return segments
+
+
+def find_place(data: dict[str, Any], segments: list[str], description: str) -> Place:
+    """Return the place that a split key names, and create the tables on the way to it.
+
+    ``w[1]`` and ``w.1`` name an entry of the list ``w``. If there is no such entry, ``w[1]`` is a plain name.
+
+    Raises:
+        ScenarioError: starting with ``description``, if the key crosses a value that has no such part.
+    """
+    container: Any = data
+    path: list[str | int] = []
+    known = 0
+    for segment in segments:
+        if path:
+            container = (
+                container.setdefault(path[-1], {}) if isinstance(container, dict) else container[path[-1]]
+            )
+        *steps, last = _list_steps(container, segment, f"{description}: {format_key_path(path)}")
+        for step in steps:
+            container = container[step]
+        path += [*steps, last]
+        if isinstance(container, list) or last in container:
+            known = len(path)
+    return Place(container, tuple(path), known)
+
+
+def _list_steps(container: object, segment: str, subject: str) -> list[str | int]:
+    """Return the keys and indices for which one segment of a dotted key stands."""
+    if isinstance(container, list):
+        if not (_INDEX.fullmatch(segment) and _has_index(container, int(segment))):
+            raise ScenarioError(
+                f"{subject} is not a table, but a list of {len(container)}; expected an index, counted from 0"
+            )
+        return [int(segment) % len(container)]
+    if not isinstance(container, dict):
+        raise ScenarioError(f"{subject} is not a table")
+    match = _INDEXED.fullmatch(segment)
+    if match is None or segment in container:
+        return [segment]
+    steps: list[str | int] = [match[1]]
+    value: Any = container.get(match[1])
+    for index in map(int, _INDEX.findall(match[2])):
+        if not _has_index(value, index):
+            return [segment]
+        steps.append(index % len(value))
+        value = value[index]
+    return steps
+
+
+def _has_index(value: object, index: int) -> bool:
+    return isinstance(value, list) and -len(value) <= index < len(value)

@@ -1,0 +1,54 @@
+"""Fit the values that a user's agents returned into the typed columns of a data frame."""
+
+from __future__ import annotations
+
+import json
+import logging
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+    from types import ModuleType
+
+_MAX_EXACT_INTEGER = 2**53  # float64 holds every integer up to this one
+
+
+def has_large_integers(cells: Iterable[object]) -> bool:
+    """Return whether some cell is an integer that a float would round."""
+    return any(type(cell) is int and abs(cell) > _MAX_EXACT_INTEGER and not _is_float(cell) for cell in cells)
+
+
+def _is_float(number: int) -> bool:
+    return abs(number) >> 1023 == 0 and float(number) == number
+
+
+def build_frame(library: ModuleType, columns: Mapping[str, list[Any]]) -> Any:
+    """Return a frame of pandas, polars or pyarrow, in which no integer is rounded.
+
+    pandas keeps mixed columns as objects. In the other libraries, such a column becomes text.
+    """
+    if library.__name__ == "pandas":
+        return library.DataFrame({name: _to_pandas(library, cells) for name, cells in columns.items()})
+    typed = {name: _to_typed_column(library, name, cells) for name, cells in columns.items()}
+    return library.table(typed) if library.__name__ == "pyarrow" else library.DataFrame(typed)
+
+
+def _to_pandas(pandas: ModuleType, cells: list[Any]) -> Any:
+    becomes_float = any(type(cell) is not int for cell in cells)
+    return pandas.Series(cells, dtype=object) if becomes_float and has_large_integers(cells) else cells
+
+
+def _to_typed_column(library: ModuleType, name: str, cells: list[Any]) -> Any:
+    convert = library.array if library.__name__ == "pyarrow" else library.Series
+    kinds = {type(cell) for cell in cells if cell is not None}
+    if kinds == {int, float} and not has_large_integers(cells):
+        return convert([None if cell is None else float(cell) for cell in cells])
+    if kinds != {int, float}:
+        try:
+            return convert(cells)
+        except (TypeError, ValueError, OverflowError):
+            pass  # the cells have no common type
+    logging.getLogger("vicinal").warning(
+        "to_frame(): no type of %s holds all values of the column %r, so it is text", library.__name__, name
+    )
+    return convert([x if x is None or isinstance(x, str) else json.dumps(x, default=str) for x in cells])
