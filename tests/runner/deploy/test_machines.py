@@ -33,7 +33,7 @@ def average(config):
 
 async def greet(node):
     node.broadcast(node.id)
-    return sorted([(await node.receive()).body for _ in node.config.in_neighbours])
+    return sorted([(await node.receive()).body for _ in node.neighbours])
 """
 SCENARIO = """\
 topology.edges = [["a", "b"], ["b", "c"], ["c", "d"]]
@@ -275,7 +275,8 @@ def test_a_mechanism_gives_the_local_bits(lab, out, connections):
 @pytest.mark.extended("waits for the notice about a missing neighbour")
 @starts_processes
 def test_async_agents_wait_for_one_that_is_far_away_and_late(lab):
-    programs = lab("--set", "mechanism.function=lab_agents:greet", "--set", "mechanism.duration=5")
+    mechanism = 'mechanism={ name = "async", function = "lab_agents:greet", duration = 5 }'
+    programs = lab("--set", mechanism)
     recorder = programs.start_recorder()
     early = [programs.start(f"agent-{agent}") for agent in "abc"]
     early[0].wait_for_text("waiting for neighbour b")  # which takes twice the duration
