@@ -369,3 +369,15 @@ def test_an_agent_that_dies_before_its_first_report_is_named_and_does_not_hold_b
         clock.now = 2.0
         shown.update_disconnected([])
     assert file.getvalue().endswith("responding again: b\n")
+
+
+def test_a_long_replay_shows_its_round_until_the_agent_is_back():
+    clock = Clock()
+    terminal, file = console()
+    with RunProgressDisplay(terminal, ["a", "b"], clock=clock) as shown:
+        for clock.now in range(25):
+            shown.update("b", info(50, replay=(2 * clock.now, 50)))
+        assert shown.panel_lines()["replaying"] == "b, round 48 of 50"
+        shown.update("b", info(50))
+        assert "replaying" not in shown.panel_lines()
+    assert re.findall("replaying: b, round (.*) of 50", file.getvalue()) == ["20", "40"]

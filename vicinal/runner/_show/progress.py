@@ -47,6 +47,8 @@ DOWN_PAUSE = 1.0
 LINE_EVERY = 3.0
 # Seconds between updates while the outcome is checked.
 _CHECK_UPDATE_SECONDS = 1.0
+# Seconds between two lines about a replay. A shorter replay prints none.
+_REPLAY_LINE_EVERY = 10.0
 _MAX_NAMED_AGENTS = 5
 # The reporter of lost connections. No agent has this id, because it contains a space.
 _BROKER = "the broker"
@@ -130,6 +132,8 @@ class RunProgressDisplay:
         self._printed_down: frozenset[str] = frozenset()
         self._down_printed_at = -DOWN_PAUSE
         self._absent: dict[str, Mapping[str, str]] = {}
+        self._replays: dict[str, str] = {}  # agent -> how far it has replayed its log
+        self._replay_line_at: float | None = None
         self._began = clock()
         self._pace_since = (self._began, 0)
         self._drawn = -1.0
@@ -157,8 +161,9 @@ class RunProgressDisplay:
             info: contains ``round``, ``kind`` (the current message kind, which may be "") and
                 ``record`` (the latest measurements). Optional keys are ``state`` (joining, playing, lingering
                 or gone), ``rejected`` (dropped messages by kind), ``restarted_by`` (neighbour -> number of
-                epoch restarts it caused), ``suspects`` (neighbour -> suspect or down) and ``absent``
-                (excluded neighbour -> reason).
+                epoch restarts it caused), ``suspects`` (neighbour -> suspect or down), ``absent``
+                (excluded neighbour -> reason) and ``replay`` (the rounds replayed after a restart, and the
+                rounds in the log).
         """
         if agent not in self._rounds:
             return
@@ -183,6 +188,7 @@ class RunProgressDisplay:
             self._restarted[agent] = Counter(restarted)
         self._update_suspects(agent, info.get("suspects") or {})
         self._absent[agent] = info.get("absent") or {}
+        self._update_replay(agent, info.get("replay"))
         self._enter_phase(agent, _phase_of_report(info))
         if self._in_process_label is None:
             self._changed()
@@ -259,9 +265,26 @@ class RunProgressDisplay:
             lines["epoch restarts"] = _format_reports(causes)
         if suspects := _reporters_by_suspect(self._suspects):
             lines["suspected down"] = _format_reports(sorted(suspects.items()))
+        if self._replays:
+            lines["replaying"] = next(reversed(self._replays.values()))
         if absent := _reporters_by_suspect(self._absent):
             lines["excluded"] = _format_reports(sorted(absent.items()))
         return lines
+
+    def _update_replay(self, agent: str, replay: tuple[int, int] | None) -> None:
+        """Note how far an agent has replayed its log. Without a panel, print that now and then."""
+        if replay is None:
+            if self._replays.pop(agent, None) and not self._replays:
+                self._replay_line_at = None
+            return
+        replayed, logged = replay
+        self._replays[agent] = f"{agent}, round {replayed:,} of {logged:,}"
+        now = self._clock()
+        if self._replay_line_at is None:
+            self._replay_line_at = now
+        elif self._live is None and now - self._replay_line_at >= _REPLAY_LINE_EVERY:
+            self._replay_line_at = now
+            self._print_line(f"replaying: {self._replays[agent]}")
 
     def _enter_phase(self, agent: str, phase: str) -> None:
         _move_count(self._in_phase, self._phases[agent], phase)
