@@ -25,6 +25,17 @@ def test_the_answer_survives_faults(virtual_network, seed):
     net.assert_equals_lockstep()  # bit for bit
 
 
+def test_an_agent_resumes_from_its_snapshot(virtual_network):
+    net = virtual_network(RING, oldest, snapshot_every=1, rules={"rounds": 6}, private=INPUTS["private"])
+    net.run_until(lambda: net.agents["cyd"].round >= 3)
+    net.kill("cyd", down=0.5)
+    net.run(limit=60)
+    net.assert_equals_lockstep()
+    # The neighbours would remind cyd of a forgotten maximum, so also check the restored state itself.
+    snapshot = ((77, "dan"), 3)
+    assert next(oldest(net.parts["cyd"], resume=snapshot)).snapshot == snapshot
+
+
 @pytest.mark.asyncio
 async def test_over_processes(process_network):
     reports = await process_network(RING, oldest, **INPUTS)
