@@ -72,11 +72,14 @@ def describe_names_for_ids(
 
 
 def _walk_texts(value: object) -> Iterator[str]:
-    if isinstance(value, str):
-        yield value
-    elif isinstance(value, dict):
-        yield from _walk_texts([*value, *value.values()])
-    elif isinstance(value, list | tuple):
-        for item in value:
-            if not isinstance(item, int | float):
-                yield from _walk_texts(item)
+    """Yield the strings among the keys and values of nested data, which may contain itself."""
+    waiting = [value]
+    seen = set[int]()
+    while waiting:
+        item = waiting.pop()
+        if isinstance(item, str):
+            yield item
+        elif isinstance(item, dict | list | tuple) and id(item) not in seen:
+            seen.add(id(item))
+            parts = [*item, *item.values()] if isinstance(item, dict) else item
+            waiting += [part for part in reversed(parts) if type(part) is not float]

@@ -16,7 +16,7 @@ from vicinal.interface.errors import Problem, did_you_mean, format_for_error, fo
 from vicinal.topologies._graphs.generators import AnyGenerator
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS
 from vicinal.topologies._sections.value_types import Uniform
-from vicinal.topologies._tables.table_file import TableFile
+from vicinal.topologies._tables.column_types import AgentTableFile
 from vicinal.topologies.faults import ALL_EVENTS, FaultsSection, LinkFaults, RandomFaultSchedule
 from vicinal.topologies.model import (
     ExplicitTopology,
@@ -249,7 +249,7 @@ def list_settable_keys() -> list[str]:
     agents or links, are not expanded.
     """
     tables: dict[str, list[type[BaseModel]]] = {name: [model] for name, model in SECTIONS.items()}
-    tables["utilities"] = [*FAMILY_SECTIONS.values(), TableFile]
+    tables["utilities"] = [*FAMILY_SECTIONS.values(), AgentTableFile]
     tables |= {name: list(plugins.section_models(name)) for name in MODEL_SELECTOR_KEYS}
     tables["topology"] = [*GENERATORS.values(), ExplicitTopology, FileTopology, SharedLinkTopology]
     keys = {name for name in fields_by_key(Scenario) if name not in tables}

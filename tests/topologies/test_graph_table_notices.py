@@ -80,6 +80,19 @@ def test_uneven_lines_get_a_notice_that_either_format_silences(name):
     assert read(text, name, format="adjacency") == ({"1 2", "1 3", "1 4", "2 5"}, "")
 
 
+@pytest.mark.parametrize(
+    ("text", "header", "ends"),
+    [
+        ("a pp b\nb pp c\nc pp a\na pd c\n", "x kind y", ["x", "y"]),
+        ("l1 a b\nl2 b c\nl3 c a\n", "n x y", ["x", "y"]),
+    ],
+)
+def test_columns_that_pass_for_an_adjacency_list_are_named(text, header, ends):
+    assert "and its neighbours. If that is right" in read(text)[1]
+    assert "neighbours" not in read(text, format="adjacency")[1]
+    assert read(f"{header}\n{text}", columns=ends)[0] == {"a b", "a c", "b c"}
+
+
 def test_two_long_rows_are_to_be_transposed():
     assert "transpose the table" in read("0,1,2,3\n1,2,3,4\n", "g.csv")[1]
     assert read("0,1\n1,2\n2,3\n3,4\n", "g.csv") == ({"0 1", "1 2", "2 3", "3 4"}, "")
@@ -120,6 +133,12 @@ def test_a_matrix_that_is_not_detected_gets_the_advice_to_state_it(layout):
     edges, notices = read(text, "g.csv", format="matrix")
     assert edges == expected
     assert notices == ("run(...): g.csv: 'inf' is read as no edge" if layout == "distances" else "")
+
+
+@pytest.mark.parametrize("text", ["a,b,c\n0,?,0\n1,0,1\n0,1,0\n", "a,0,?,0\nb,1,0,1\nc,0,1,0\n"])
+def test_a_wrong_entry_is_named_by_its_nodes(text):
+    with pytest.raises(ScenarioError, match=r"'\?' between 'a' and 'b' is not a number"):
+        read(text, "g.csv", format="matrix")
 
 
 def test_a_bare_matrix_whose_first_row_and_column_could_be_names_keeps_them():
@@ -184,10 +203,8 @@ def test_a_header_that_became_an_island_can_be_skipped_in_both_ways():
     (notice,) = read(text, "g.csv")[1].splitlines()
     assert "2 islands {dst_ip, src_ip}" in notice
     assert 'g.csv was read as format = "edges", with the ends in columns 1 and 2' in notice
-    assert (
-        'may be a header: put # before it, or name the ends, as in topology.columns = ["src_ip", "dst_ip"]'
-        in notice
-    )
+    assert "may be a header: put # before it, or name the columns" in notice
+    assert 'topology.columns = ["src_ip", "dst_ip"]' in notice
     expected = ({"10.0.0.1 10.0.0.2", "10.0.0.2 10.0.0.3"}, "")
     assert read(text, "g.csv", columns=["src_ip", "dst_ip"]) == expected
     assert read("#" + text, "g.csv") == expected

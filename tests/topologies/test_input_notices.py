@@ -3,6 +3,7 @@
 import pytest
 
 from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 SCENARIO = """
 topology.edges = [["a", "b"]]
@@ -107,6 +108,14 @@ def test_a_column_that_changes_its_meaning_is_named_and_can_be_typed(
     value, notices = load(table, [setting])
     assert (value, type(value), notices) == (stated, type(stated), [])
     assert load(table, {"utilities.types.x": "text" if kind == "bool" else "number"}) == (default, [])
+
+
+def test_an_override_types_a_file_that_is_an_argument(tmp_path):
+    (tmp_path / "t.csv").write_text("agent,faulty\na,False\nb,True\n")
+    mechanism = {"name": "protocol", "function": "tests.runner.arrays.agents:echo"}
+    arguments = {"mechanism": mechanism, "utilities": tmp_path / "t.csv"}
+    loaded = scenario_from_arguments([("a", "b")], overrides="utilities.types.faulty=bool", **arguments)
+    assert (loaded.private["a"]["value"], loaded.notes) == (False, ())
 
 
 @pytest.mark.parametrize("name", ["Version", "v"])

@@ -7,6 +7,7 @@ from collections import UserList
 import pytest
 
 import vicinal
+from vicinal.agents import Simulation
 from vicinal.mechanisms import Say
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
@@ -160,6 +161,14 @@ def test_a_name_that_is_no_id_is_named_with_its_id(arguments, holder):
     assert '"10_0_0_1"' in notice
     loaded = scenario_from_arguments(ADDRESSES, protocol=echo, **arguments("10_0_0_1"))
     assert (loaded.agents[0], loaded.notes) == ("10_0_0_1", ())
+
+
+def test_a_simulation_names_it_too(caplog):
+    async def idle(node):
+        pass
+
+    Simulation(ADDRESSES, idle, rules={"root": "10.0.0.1"}).run()
+    assert 'by its id "10_0_0_1"' in caplog.text
 
 
 def test_an_agent_may_get_its_own_name():

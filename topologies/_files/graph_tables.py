@@ -29,6 +29,7 @@ from vicinal.topologies._files.matrix_layouts import (
     MISSING_ENTRIES,
     MatrixLayout,
     denotes_edge,
+    find_flawed_matrix,
     find_labelled_matrix,
     is_matrix_entry,
     number_rows_and_columns,
@@ -197,10 +198,10 @@ def read_adjacency_matrix(rows: Rows) -> GraphData:
 
 
 def _find_partial_matrix(rows: Rows) -> MatrixLayout:
-    """Return a matrix whose rows may be cut short. Either its rows and columns have names, or neither."""
+    """Return a matrix whose rows may be cut short, or hold something else than entries."""
     header_row = _find_matrix_header(rows)
     if header_row is None:
-        return number_rows_and_columns(rows)
+        return find_flawed_matrix(rows) or number_rows_and_columns(rows)
     line, (_, *columns) = rows[header_row]
     while columns and not columns[-1]:
         columns.pop()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.topologies._files.edge_lists import NUMBER_PATTERN, is_number
@@ -35,7 +36,7 @@ def is_matrix_entry(cell: str) -> bool:
 
 def denotes_edge(entry: str) -> bool:
     """Return whether an entry of a matrix is neither empty, false, missing nor any spelling of zero."""
-    word = entry.casefold()
+    word = unicodedata.normalize("NFKC", entry).casefold()  # full-width digits
     return word != "false" and word not in MISSING_ENTRIES and bool(word.partition("/")[0].strip("+-0.,e"))
 
 
@@ -89,6 +90,21 @@ def _find_matrix_below_names(rows: Rows) -> MatrixLayout | None:
     if any(all(map(is_matrix_entry, cells)) for _, cells in above):
         return None
     return MatrixLayout(names, [(k, name, row) for name, (k, row) in zip(names, rows[-size:], strict=True)])
+
+
+def find_flawed_matrix(rows: Rows) -> MatrixLayout | None:
+    """Return a table that has words as the names of only its columns or only its rows, whatever its entries
+    are, so that an error can name the wrong entry.
+    """
+    first_row = rows[0][1]
+    first_column = [cells[0] for _, cells in rows]
+    if len(rows) == len(first_row) + 1 and not any(map(is_matrix_entry, first_row)):
+        names, entries = first_row, rows[1:]
+    elif len(rows) + 1 == len(first_row) and not any(map(is_matrix_entry, first_column)):
+        names, entries = first_column, [(k, cells[1:]) for k, cells in rows]
+    else:
+        return None
+    return MatrixLayout(names, [(k, name, row) for name, (k, row) in zip(names, entries, strict=True)])
 
 
 def _are_distinct_names(names: Sequence[str]) -> bool:

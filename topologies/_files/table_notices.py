@@ -54,7 +54,8 @@ def list_table_notices(graph: GraphData, table: TableReading, key: str, *, is_st
         return []
     notices = [_describe_counts(graph, table), _describe_broken_name(graph), _describe_cut_name(graph, table)]
     if not is_stated:
-        notices.insert(0, _describe_matrix(graph, table, key) or _describe_ignored_cells(graph, table, key))
+        describe = _describe_ignored_cells if table.form == "edges" else _describe_odd_adjacency
+        notices.insert(0, _describe_matrix(graph, table, key) or describe(graph, table, key))
     return [notice for notice in notices if notice]
 
 
@@ -76,7 +77,8 @@ def advise_skipping_first_line(table: TableReading, key: str) -> str:
     line, cells = table.rows[0]
     advice = f"Line {line} forms an island, so it may be a header: put # before it"
     if table.form == "edges" and len(cells) > 1 and all(cells[:2]) and not any(map(is_number, cells[:2])):
-        advice += f", or name the ends, as in {key}.columns = {format_for_error(cells[:2])}"
+        ends = cells if len(cells) == 2 else ["FROM", "TO"]
+        advice += f", or name the columns of the ends, as in {key}.columns = {format_for_error(ends)}"
     return advice
 
 
@@ -87,7 +89,7 @@ def _quote_line(table: TableReading, line: int) -> str:
 
 def _describe_ignored_cells(graph: GraphData, table: TableReading, key: str) -> str | None:
     """Name the first line of an edge list that holds more than an edge with a weight or with attributes."""
-    if table.form != "edges" or table.columns.is_recognised:
+    if table.columns.is_recognised:
         return None
     lengths = {len(cells) for _, cells in table.rows}
     if max(lengths) < 3 or (
@@ -110,12 +112,30 @@ def _describe_ignored_cells(graph: GraphData, table: TableReading, key: str) -> 
         f'{key}.columns = ["FROM", "TO"] if a header line names other columns as the ends',
     ]
     notice = (
-        f"{_quote_line(table, link.line)} is read as the edge {link.a} -- {link.b}, and its other cells name "
-        f'no nodes. If that is right, set {key}.format = "edges". Otherwise set {", or ".join(remedies)}'
+        f"{_quote_line(table, link.line)} is read as the edge {link.a} -- {link.b}, and its other cells are "
+        f'not read as nodes. If that is right, set {key}.format = "edges". '
+        f"Otherwise set {', or '.join(remedies)}"
     )
     if len(table.rows) == 2 and len(widths) == 1:
         notice += ". If each column is an edge, transpose the table"
     return notice
+
+
+def _describe_odd_adjacency(graph: GraphData, table: TableReading, key: str) -> str | None:
+    """Name a table that was read as an adjacency list, although it has columns as a list of edges has: its
+    first column repeats, or is nobody's neighbour.
+    """
+    rows = [list(filter(None, cells)) for _, cells in table.rows]
+    if len(rows) < 2 or len({len(cells) for cells in rows}) > 1:
+        return None
+    heads = {cells[0] for cells in rows}
+    if len(heads) == len(rows) and any(link.b in heads for link in graph.links):
+        return None
+    return (
+        f"{_quote_line(table, table.rows[0][0])} is read as the node {rows[0][0]} and its neighbours. "
+        f'If that is right, set {key}.format = "adjacency". If each line is one edge, name the columns of '
+        f'its ends in a header line, and set {key}.columns = ["FROM", "TO"]'
+    )
 
 
 def _list_filled_cells(cells: Sequence[str]) -> list[str]:

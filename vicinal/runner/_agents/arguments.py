@@ -14,6 +14,7 @@ from vicinal.node.protocol._wire_format import wire_format_from_arguments
 from vicinal.runner._agents.setup import Setup, log_notice
 from vicinal.runner.testing import parts_of, to_directed_graph
 from vicinal.topologies._connectivity import describe_missing_paths
+from vicinal.topologies._node_names import describe_names_for_ids
 
 if TYPE_CHECKING:
     from vicinal.node._async.agent_function import Agent
@@ -122,6 +123,10 @@ def _configure_agents(
     if network.edges:  # tests of single agents leave out all edges on purpose
         for notice in describe_missing_paths(network):
             log_notice(notice)
+    names = {agent: str(node) for node, agent in ids.items()}
+    inputs = {ids.get(key, key): value for key, value in (private or {}).items()}
+    for notice in describe_names_for_ids(names, rules, inputs):
+        log_notice(notice)
     return configs, ids
 
 
