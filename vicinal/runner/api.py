@@ -565,15 +565,13 @@ def open_run(path: str | os.PathLike[str]) -> Result:
         (True, True)
     """
     from vicinal.runner._record.run_folder import resolve_newest_run
-    from vicinal.runner._show.figures.plotted_run import open_runs
+    from vicinal.runner._show.figures.plotted_run import read_stored_result
 
     run_dir = resolve_newest_run(Path(path))
-    directory.read_meta(run_dir)
-    directory.refuse_deviation_output(run_dir)
-    if not (run_dir / "result.json").is_file():
+    if (result := read_stored_result(run_dir)) is None:
         reason = "is in progress or was killed"
         if (run_dir / "failed.json").is_file():
             reason = f"failed: {directory.read_json_object(run_dir / 'failed.json').get('error')}"
         raise UserError(f"{run_dir}: no result, because the run {reason}")
     # Replace the path stored in the result, because the run directory may have been moved since the run.
-    return replace(open_runs([run_dir])[0].result, run_dir=str(run_dir))
+    return replace(result, run_dir=str(run_dir))

@@ -18,6 +18,9 @@ def run_and_lose_reports(out, scenario, lost, **altered):
     reports = [r for r in map(json.loads, path.read_text().splitlines()) if r["agent"] not in lost]
     reports[0]["result"].update(altered)
     path.write_text("".join(json.dumps(report) + "\n" for report in reports))
+    result = json.loads((out / "result.json").read_text())
+    result["components"][0]["unheard"] = lost  # or else the file would count as damaged
+    (out / "result.json").write_text(json.dumps(result))
     return verify_run_directory(out)
 
 

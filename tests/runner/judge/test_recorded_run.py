@@ -66,6 +66,9 @@ def directory(stored_run, tmp_path):
 def rewrite_reports(directory, **changes):
     reports = load_recorded_run(directory).accounts
     write_final_reports(directory, {agent: reports[agent] | change for agent, change in changes.items()})
+    result = json.loads((directory / "result.json").read_text())
+    result["components"][0]["unheard"] = sorted(reports.keys() - changes.keys())
+    (directory / "result.json").write_text(json.dumps(result))
 
 
 ALONE = {"neighbours": [], "absent": {"b": "left"}}

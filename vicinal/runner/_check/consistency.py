@@ -16,7 +16,10 @@ from vicinal.interface._missing_results import describe_unheard
 from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.interface.mechanism import get_protocol_guarantees
 from vicinal.node.protocol.errors import AgentError
+from vicinal.runner._check.convergence_keys import explain_incomparable_key, list_convergence_keys
 from vicinal.runner._judge.outcome_table import compute_utilities
+from vicinal.runner._notices import log_notice
+from vicinal.runner._record.damage import describe_missing_costs
 from vicinal.runner._record.directory import read_json_object, read_meta
 from vicinal.runner.errors import RunFailed
 
@@ -143,7 +146,7 @@ def check_stored_result(recorded_run: RecordedRun) -> Check:
     stored = read_json_object(recorded_run.directory / "result.json")
     reason = "outcome fields of result.json that differ from those recomputed from the final reports"
     try:
-        expected = _recompute_result(recorded_run)
+        expected = _recompute_result(recorded_run, stored)
     except MALFORMED_REPORT_ERRORS as error:
         flaws = [
             *list(find_unusual_fields(recorded_run))[:2],
@@ -151,6 +154,8 @@ def check_stored_result(recorded_run: RecordedRun) -> Check:
         ]
         return measured(STORED_RESULT_CHECK, math.inf, 0.0, reason, "; ".join(flaws))
 
+    if stored.get("bytes_to_tolerance") and (notice := describe_missing_costs(recorded_run.directory)):
+        log_notice(notice)
     differences = {}
     for name in _list_compared_keys(recorded_run, expected):
         if key_differences := list(_find_differences(name, stored.get(name), expected[name])):
@@ -169,14 +174,16 @@ def _list_departed_agents(recorded_run: RecordedRun) -> list[str]:
     return [agent for agent in recorded_run.whole.agents if agent not in recorded_run.accounts]
 
 
-def _recompute_result(recorded_run: RecordedRun) -> Any:
-    """Return what ``result.json`` should hold, according to the final reports."""
-    return json.loads(json.dumps(recorded_run._judge_whole_network().as_dict()))
+def _recompute_result(recorded_run: RecordedRun, stored: Mapping[str, Any]) -> Any:
+    """Return what ``result.json`` should hold, according to the final reports and the run's duration."""
+    result = recorded_run._judge_whole_network(stored.get("seconds", 0.0))
+    return json.loads(json.dumps(result.as_dict()))
 
 
 def _list_compared_keys(recorded_run: RecordedRun, expected: Mapping[str, Any]) -> list[str]:
     outcome_keys = sorted(recorded_run.loaded.family.plugin_hooks.outcome_keys)
-    keys = [key for key in (*_COUNTS, *outcome_keys) if key in expected]
+    candidates = dict.fromkeys([*_COUNTS, *outcome_keys, *list_convergence_keys(recorded_run)])
+    keys = [key for key in candidates if key in expected]
     # The verdict of a run with the defaults of version 0.1 rested on other tolerances. If results are
     # missing, it also depends on the reason for their absence.
     if recorded_run.loaded.spec.defaults != 1 and not _list_departed_agents(recorded_run):
@@ -195,11 +202,14 @@ def _find_incomparable_keys(
         return {}
     version = read_meta(recorded_run.directory).get("versions", {}).get("vicinal")
     is_older = recorded_run.loaded.spec.defaults == 1 or version != __version__
-    repeated = _recompute_result(recorded_run)
+    repeated = _recompute_result(recorded_run, stored)
+    on_convergence = list_convergence_keys(recorded_run)
     reasons = {}
     for key in differing:
         if is_older and key not in stored:
             reasons[key] = "not stored by the run's version"
+        elif key in on_convergence and (why := explain_incomparable_key(key, recorded_run, stored, expected)):
+            reasons[key] = why
         elif any(_find_differences(key, repeated.get(key), expected[key])):
             reasons[key] = "differs between two evaluations"
     return reasons

@@ -20,8 +20,10 @@ from vicinal.runner._judge.split_runs import (
     restrict_run_to_agents,
     split_run,
 )
+from vicinal.runner._notices import log_notice
 from vicinal.runner._record import final_reports
 from vicinal.runner._record import parquet as record
+from vicinal.runner._record.damage import describe_missing_record, require_own_record
 from vicinal.runner._record.directory import read_json_object, read_meta, refuse_deviation_output
 from vicinal.runner._record.sorted_scan import count_rows
 from vicinal.runner._record.stored_arrays import open_stored_arrays
@@ -29,6 +31,7 @@ from vicinal.runner._record.stored_code import load_for_display, load_with_code
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
     from pathlib import Path
 
     from numpy.typing import NDArray
@@ -106,14 +109,14 @@ class RecordedRun:
         """
         return self._evaluate(self.loaded, thorough=True)
 
-    def _judge_whole_network(self) -> Result:
-        """Evaluate the agents' final reports as the run itself did."""
-        return self._evaluate(self.whole, thorough=False)
+    def _judge_whole_network(self, seconds: float = 0.0) -> Result:
+        """Evaluate the agents' final reports as the run itself did, which took ``seconds``."""
+        return self._evaluate(self.whole, seconds, thorough=False)
 
-    def _evaluate(self, loaded: LoadedScenario, *, thorough: bool) -> Result:
+    def _evaluate(self, loaded: LoadedScenario, seconds: float = 0.0, *, thorough: bool) -> Result:
         membership = MembershipLog(died={i: 0.0 for i in loaded.agents if i not in self.accounts})
         run_reports = RunReports(
-            self.run, self.mode, self.accounts, 0.0, run_dir=str(self.directory), roll=membership
+            self.run, self.mode, self.accounts, seconds, run_dir=str(self.directory), roll=membership
         )
         return evaluate_reports(loaded, run_reports, self.record, thorough=thorough)
 
@@ -162,17 +165,13 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
         loaded, _limits.ExecutionMode("check", rows=count_rows(record.list_record_files(directory)))
     )
     recorded = _read_record(directory, loaded)
-    if recorded.run is not None and recorded.run != meta.get("run"):
-        raise UserError(
-            f"{directory / 'telemetry.parquet'}: belongs to run {recorded.run}; "
-            f"expected {meta.get('run')}, as in meta.json"
-        )
     departed = _read_departures(directory, result)
     may_lose = bool(departed) or loaded.spec.recovery.on_down == "continue"
     # Async agents that were down at the end have no report, and the others still count as one network.
     reports = final_reports.read_all_final_reports(
         directory, loaded.agents, some=may_lose or loaded._has_async_agents
     )
+    _require_reports_behind_result(directory, result, reports)
     if loaded._keeps_arrays:
         open_stored_arrays(loaded.resolved(), directory)
         for report in reports.values():
@@ -195,6 +194,21 @@ def _read_departures(directory: Path, result: dict[str, Any]) -> frozenset[str]:
             raise UserError(f"{directory / 'result.json'}: {key} = {times!r:.60}; expected a time per agent")
         departed.update(times)
     return frozenset(departed)
+
+
+def _require_reports_behind_result(directory: Path, result: dict[str, Any], reports: Collection[str]) -> None:
+    """Raise ``UserError`` if ``result.json`` rests on a final report that the directory no longer has."""
+    components = result.get("components")
+    lost = []
+    for component in components if isinstance(components, list) else ():
+        match component:
+            case {"agents": list(agents), "unheard": list(unheard)}:
+                lost += [str(i) for i in agents if str(i) not in reports and i not in unheard]
+    if lost:
+        raise UserError(
+            f"{directory / final_reports.REPORTS_FILE}: no report from {format_name_list(lost)}; expected "
+            "one, because result.json has used it: the file has lost lines"
+        )
 
 
 def _split_into_components(recorded_run: RecordedRun) -> RecordedRun:
@@ -233,11 +247,15 @@ def _read_result_file(directory: Path) -> dict[str, Any]:
 def _read_record(directory: Path, loaded: LoadedScenario) -> Record:
     recorded = record.read_record(directory)
     if recorded.unreadable:
-        raise UserError(f"{recorded.unreadable[0]}: not Parquet, or truncated; expected a complete record")
+        problem = "not Parquet, or truncated or damaged"
+        raise UserError(f"{recorded.unreadable[0]}: {problem}; expected a complete record")
+    require_own_record(directory, recorded)
     if loaded.spec.record.every and not (directory / "telemetry.parquet").exists():
         chunk_folder = directory / "telemetry"
         if not chunk_folder.is_dir():
             if loaded.family.may_skip_measurements(loaded.contract()) and not len(recorded):
+                if notice := describe_missing_record(directory, loaded):
+                    log_notice(notice)
                 return recorded
             raise UserError(f"{directory / 'telemetry.parquet'}: missing; expected the record of the run")
     return recorded

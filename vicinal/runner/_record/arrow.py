@@ -40,6 +40,7 @@ _OPTIONS = {
     "compression": "zstd",
     "use_dictionary": ["run", "agent", "name"],
     "write_statistics": ["epoch", "round"],
+    "write_page_checksum": True,
 }
 
 
@@ -85,15 +86,23 @@ def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = Fals
     return True
 
 
+def open_with_checksums(path: Path) -> pq.ParquetFile:
+    """Open any Parquet file, so that reading a page whose checksum is wrong raises ``OSError``.
+
+    Files without checksums, as from earlier versions or pandas, are read as they are.
+    """
+    import pyarrow.parquet as pq
+
+    return pq.ParquetFile(path.absolute(), page_checksum_verification=True)
+
+
 def open_parquet_file(path: Path) -> pq.ParquetFile:
     """Open a file of measurements as a ``pyarrow.parquet.ParquetFile``.
 
     Raises:
         OSError, ValueError: if the file is unreadable, is not Parquet or has other columns.
     """
-    import pyarrow.parquet as pq
-
-    file = pq.ParquetFile(path.absolute())
+    file = open_with_checksums(path)
     if file.schema_arrow.names != list(SCHEMA):
         raise ValueError(f"{path}: expected the columns {', '.join(SCHEMA)}")
     return file

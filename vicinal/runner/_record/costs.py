@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -17,6 +17,7 @@ from vicinal.runner._record.arrow import (
     category_column,
     column_to_numpy,
     number_column,
+    open_with_checksums,
     sorted_codes,
 )
 from vicinal.runner._record.directory import read_json_object
@@ -38,6 +39,8 @@ _OTHER_COSTS_FILE = "vicinal-costs.parquet"
 # Version of the file's format, stored under the Parquet metadata key ``_FORMAT_KEY``.
 FORMAT = 1
 _FORMAT_KEY = b"vicinal.costs_format"
+# The Parquet metadata key of the run's id. Files before version 0.9 and those of sweeps lack it.
+_RUN_KEY = b"vicinal.run"
 _COLUMNS = ["agent", "round", "messages", "bytes"]
 # The rows that are written or summed at a time. They take about 25 MB meanwhile.
 _PIECE_ROWS = 250_000
@@ -117,9 +120,11 @@ def _write_pieces(directory: Path, pieces: Iterable[Costs]) -> None:
 
     tables = map(_to_table, pieces)
     first = next(tables)
+    run = _read_meta(directory).get("run")
+    schema = first.schema.with_metadata(first.schema.metadata | ({_RUN_KEY: run} if run else {}))
     with (
         atomic_record_file(_locate_costs(directory)) as temporary,
-        pq.ParquetWriter(temporary, first.schema, compression="zstd") as writer,
+        pq.ParquetWriter(temporary, schema, compression="zstd", write_page_checksum=True) as writer,
     ):
         for table in chain([first], tables):
             writer.write_table(table)
@@ -137,7 +142,7 @@ def read_costs(directory: Path) -> Costs | None:
     """Read a run directory's ``costs.parquet``. Return None if the run has no such file.
 
     Raises:
-        UserError: if the file is damaged or has another format.
+        UserError: if the file is damaged, has another format or is another run's.
     """
     path = _locate_costs(directory)
     if not path.is_file():
@@ -170,6 +175,11 @@ def read_total_costs(directory: Path) -> Costs | None:
     return Costs(("",), np.zeros_like(rounds), rounds, totals[0], totals[1])
 
 
+def has_costs(directory: Path) -> bool:
+    """Return whether a run directory has a file of costs."""
+    return _locate_costs(directory).is_file()
+
+
 def count_sent_messages(directory: Path) -> int | None:
     """Return the messages that a run's function sent, or None if the run has no readable costs."""
     try:
@@ -181,14 +191,13 @@ def count_sent_messages(directory: Path) -> int | None:
 
 @contextmanager
 def _open_costs(path: Path) -> Iterator[pq.ParquetFile]:
-    """Open a file of costs. Raise UserError if it has another format, or cannot be read in the block."""
-    import pyarrow.parquet as pq
-
+    """Open a file of costs. Raise UserError if its format or run is wrong, or the block cannot read it."""
     try:
-        with pq.ParquetFile(path.absolute()) as file:
+        with open_with_checksums(path) as file:
             schema = file.schema_arrow
             written = (schema.metadata or {}).get(_FORMAT_KEY, b"none").decode(errors="replace")
             if written == str(FORMAT) and schema.names == _COLUMNS:
+                _require_own_costs(path, schema.metadata.get(_RUN_KEY))
                 yield file
                 return
     except (OSError, ValueError) as error:
@@ -199,7 +208,18 @@ def _open_costs(path: Path) -> Iterator[pq.ParquetFile]:
     )
 
 
+def _require_own_costs(path: Path, written_run: bytes | None) -> None:
+    run = _read_meta(path.parent).get("run")
+    if written_run is not None and run is not None and written_run.decode() != run:
+        raise UserError(f"{path}: belongs to run {written_run.decode()}; expected {run}, as in meta.json")
+
+
 def _locate_costs(directory: Path) -> Path:
-    meta = directory / "meta.json"
-    is_taken = meta.is_file() and COSTS_FILE in read_json_object(meta).get("code", ())
+    is_taken = COSTS_FILE in _read_meta(directory).get("code", ())
     return directory / (_OTHER_COSTS_FILE if is_taken else COSTS_FILE)
+
+
+def _read_meta(directory: Path) -> dict[str, Any]:
+    """Return the contents of ``meta.json``, or {} for the temporary folder of a sweep's run."""
+    path = directory / "meta.json"
+    return read_json_object(path) if path.is_file() else {}

@@ -74,8 +74,22 @@ def verify_archived_files(directory: Path) -> None:
         raise UserError(f"{directory / 'meta.json'}: code = {digests!r:.40}; expected hashes by file name")
     for name, digest in digests.items():
         file = directory / name
-        if not file.is_file() or hashlib.sha256(file.read_bytes()).hexdigest() != digest:
-            raise UserError(f"{file}: missing or changed; expected the file that was run, as in meta.json")
+        content = file.read_bytes() if file.is_file() else None
+        if content is not None and hashlib.sha256(content).hexdigest() == digest:
+            continue
+        if content is not None and (line_ends := _find_original_line_ends(content, digest)):
+            raise UserError(
+                f"{file}: only its line ends have changed, as git does on Windows; convert them back to "
+                f"{line_ends}, and keep git from changing them with a line `* -text` in .gitattributes"
+            )
+        raise UserError(f"{file}: missing or changed; expected the file that was run, as in meta.json")
+
+
+def _find_original_line_ends(content: bytes, digest: object) -> str | None:
+    """Return "LF" or "CRLF" if a file has the digest with these line ends."""
+    plain = content.replace(b"\r\n", b"\n")
+    versions = {"LF": plain, "CRLF": plain.replace(b"\n", b"\r\n")}
+    return next((name for name, text in versions.items() if hashlib.sha256(text).hexdigest() == digest), None)
 
 
 def _load_without_imports(path: Path) -> tuple[LoadedScenario | None, list[str]]:

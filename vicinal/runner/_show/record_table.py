@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.runner._notices import log_notice
 from vicinal.runner._record import parquet
+from vicinal.runner._record.damage import describe_missing_record, require_own_record
 from vicinal.runner._record.directory import read_json_object, read_meta
 from vicinal.runner._record.stored_view import VIEW_FILE
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -24,12 +25,13 @@ def read_record_columns(directory: Path, nodes: Mapping[str, object]) -> dict[st
         directory: the run directory.
         nodes: agent id -> what stands for it in the column ``agent``; by default the id.
     Raises:
-        UserError: if it is not a run directory, or the record is damaged.
+        UserError: if it is not a run directory, or the record is damaged or another run's.
     """
     read_meta(directory)
     record = parquet.read_record(directory)
-    if record.unreadable:
-        raise UserError(f"{record.unreadable[0]}: not a valid Parquet record")
+    require_own_record(directory, record)
+    if notice := describe_missing_record(directory):
+        log_notice(notice)
     position: dict[str, Any] = {"epoch": record.epoch, "round": record.round}
     view = directory / VIEW_FILE
     if view.is_file() and has_async_agents(rules := read_json_object(view).get("rules", {})):

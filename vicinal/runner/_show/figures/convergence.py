@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface._generic.estimate_errors import ERROR_LABEL, NEVER_FINITE, EstimateComparison
-from vicinal.runner._record.costs import read_total_costs
+from vicinal.runner._notices import log_notice
+from vicinal.runner._record.damage import describe_missing_costs
 from vicinal.runner._show.figures import series
 from vicinal.runner._show.figures.bands import RunLine, draw_bands
 from vicinal.runner._show.figures.canvas import (
@@ -247,8 +248,10 @@ def draw_error_against_messages(
     message per link and round, and in asynchronous mode spreads the total evenly over the ticks. Only the
     last epoch is drawn.
     """
-    stored = [read_total_costs(run.directory) for run in runs if run.directory is not None]
-    costs = [run_costs for run_costs in stored if run_costs is not None]
+    costs = [run_costs for run in runs if (run_costs := run.read_costs()) is not None]
+    for run in runs:
+        if run.directory is not None and (notice := describe_missing_costs(run.directory)):
+            log_notice(notice)
     has_costs = len(costs) == len(runs)
     all_errors = [error_per_round(run) for run in runs]
     _choose_y_scale(axes, all_errors, scale)

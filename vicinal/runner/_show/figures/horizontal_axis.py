@@ -9,7 +9,6 @@ import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._limits import LOCKSTEP_MIN_AGENTS
-from vicinal.runner._record.costs import read_total_costs
 from vicinal.runner._show.figures.canvas import is_narrow
 from vicinal.runner.errors import UserError
 
@@ -85,7 +84,7 @@ def place_on_axis(run: PlottedRun, x: str) -> PlottedRun:
 
 
 def _place_by_costs(run: PlottedRun, x: str) -> PlottedRun:
-    costs = None if run.directory is None else read_total_costs(run.directory)
+    costs = run.read_costs()
     if costs is None:
         raise MissingAxis(
             f"{run.label}: no {x}, because it has no costs.parquet; a run writes that file when it ends, "

@@ -15,8 +15,11 @@ from vicinal.interface.legend import Quantity
 from vicinal.runner._judge import result as results
 from vicinal.runner._judge.components import Component
 from vicinal.runner._judge.result import Result
+from vicinal.runner._notices import log_notice
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.columns import align_final_epochs
+from vicinal.runner._record.costs import COSTS_FILE, Costs, read_total_costs
+from vicinal.runner._record.damage import describe_missing_record, require_own_record
 from vicinal.runner._record.directory import (
     is_written_before,
     read_json_object,
@@ -108,6 +111,23 @@ class PlottedRun:
     def clock(self) -> RecordClock | None:
         """The clock of the record's times, or None if they are meaningless for this run."""
         return find_record_clock(self.directory, self.result.mode, self.loaded._tick_seconds, self.record)
+
+    def read_costs(self) -> Costs | None:
+        """Return what all agents' function sent in each round, or None if the run has no file of costs.
+
+        Raises:
+            UserError: if the file is damaged or another run's.
+        """
+        if self.directory is None or (costs := read_total_costs(self.directory)) is None:
+            return None
+        # Files before version 0.9 do not name their run, but this sum shows most mix-ups.
+        rounds, size = map(self.result.numbers.get, ("rounds_to_tolerance", "bytes_to_tolerance"))
+        if rounds and size is not None and (sent := costs.sent_until(np.array([rounds - 1]))[1][0]) != size:
+            raise UserError(
+                f"{self.directory / COSTS_FILE}: {sent:,} bytes in {rounds:,} rounds; expected {size:,}, "
+                "as in result.json: one of the files is damaged or another run's"
+            )
+        return costs
 
     @property
     def ending(self) -> RunEnding:
@@ -201,14 +221,23 @@ def open_runs(directories: Sequence[Path]) -> list[PlottedRun]:
     return named
 
 
+def read_stored_result(directory: Path) -> Result | None:
+    """Return a run's result without reading its record, or None if the run has none."""
+    read_meta(directory)
+    refuse_deviation_output(directory)
+    path = directory / "result.json"
+    if not path.is_file():
+        return None
+    return results.result_from_json(path, read_json_object(path), load_for_display(directory))
+
+
 def _open_run(directory: Path) -> PlottedRun:
     meta = read_meta(directory)
     refuse_deviation_output(directory)
     run_record = record.read_downsampled_record(directory)
-    if run_record.unreadable:
-        raise UserError(
-            f"{run_record.unreadable[0]}: not a valid Parquet record; the run's directory is damaged"
-        )
+    require_own_record(directory, run_record)
+    if notice := describe_missing_record(directory):
+        log_notice(notice)
     loaded = load_for_display(directory)
     path = directory / "result.json"
     if path.is_file():

@@ -28,6 +28,7 @@ from vicinal.runner._record import parquet as record
 from vicinal.runner._record.batch import decode_batch
 from vicinal.runner._record.columns import align_final_epochs
 from vicinal.runner._record.costs import count_sent_messages
+from vicinal.runner._record.damage import describe_missing_costs, describe_missing_record
 from vicinal.runner._record.estimate_targets import EstimateTargets, read_estimate_targets
 from vicinal.runner._record.message_diagram import DiagramEvent, read_diagram
 from vicinal.runner._show.figures.plotted_run import lacks_return_rounds, runs_users_function
@@ -135,6 +136,12 @@ class RunFollower:
         )
         if self.result is not None and self.result.mechanism == "protocol":
             self._result_summary["sent_messages"] = count_sent_messages(self.scene.run_dir)
+        if self.result is not None:
+            missing = (
+                describe_missing_record(self.scene.run_dir, self.scene.loaded),
+                describe_missing_costs(self.scene.run_dir),
+            )
+            self._result_summary["notices"] += filter(None, missing)
         if outcome is not None and self.scene.loaded._has_async_agents:
             self._diagram = read_diagram(self.scene.run_dir)
         if self.result is not None and (
@@ -161,11 +168,14 @@ class RunFollower:
         run_record = record.read_downsampled_record(run_dir)
         if run_record.unreadable and not self.live:
             raise UserError(
-                f"{run_record.unreadable[0]}: not a record of this version; expected Parquet with the "
-                f"columns {', '.join(record.SCHEMA)}"
+                f"{run_record.unreadable[0]}: damaged, or not a record of this version; expected Parquet "
+                f"with the columns {', '.join(record.SCHEMA)}"
             )
         if not len(run_record) and not self.live and not self._expects_no_measurements:
-            raise UserError(f"{run_dir}: no rounds were recorded; run the scenario with record.every > 0")
+            raise UserError(
+                describe_missing_record(run_dir, self.scene.loaded)
+                or f"{run_dir}: no rounds were recorded; run the scenario with record.every > 0"
+            )
         if run_record.run not in (None, self._run_id):
             raise UserError(f"{run_dir}: the record belongs to run {run_record.run}; expected {self._run_id}")
         self._load_record(self.frames, run_record)
