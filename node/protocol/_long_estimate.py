@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 # The measurement that is compared with the expected answer in every round.
 ESTIMATE = "estimate"
 INITIAL_ESTIMATE = "initial.estimate"
+# The field of a result with the entries of the estimate from before the agent heard a message, unless long.
+FIRST_ESTIMATE = "first_estimate"
 # The recorder stores the error of a long estimate under its name with this suffix.
 ERROR_SUFFIX = " error"
 ESTIMATE_ERROR = ESTIMATE + ERROR_SUFFIX
@@ -72,3 +74,13 @@ def split_long_estimate(record: Mapping[str, Any]) -> tuple[Mapping[str, float],
     if type(estimate) is not LongEstimate:
         return record, None
     return {name: value for name, value in record.items() if name != ESTIMATE}, estimate
+
+
+def list_estimate_entries(measurements: Mapping[str, Any]) -> list[float]:
+    """Return the estimate's entries among flattened measurements, or [] if there is none or it is long."""
+    if ESTIMATE in measurements:
+        return [] if isinstance(measurements[ESTIMATE], LongEstimate) else [measurements[ESTIMATE]]
+    entries: list[float] = []
+    while (name := f"{ESTIMATE}.{len(entries)}") in measurements:
+        entries.append(measurements[name])
+    return entries

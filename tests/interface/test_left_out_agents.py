@@ -67,7 +67,7 @@ def test_leaving_out_all_agents_is_not_checked(run):
 
 @pytest.mark.parametrize(
     ("expected", "excepted", "complaint"),
-    [(1.0, ["3"], r"expected_except\.3: no such agent"), (None, ["2"], "given alone")],
+    [(1.0, ["3"], r"expected_except\.3: no such agent"), (None, ["3"], "no such agent")],
 )
 def test_a_wrong_list_of_agents_is_refused(run, expected, excepted, complaint):
     with pytest.raises(ScenarioError, match=complaint):

@@ -111,6 +111,8 @@ class FinishedRun:
     environment: Environment | None = None
     # The operations of async agents, if their processes have kept a history.
     _history: list[Operation] | None = field(default=None, repr=False, compare=False, kw_only=True)
+    # Whether some agent has ended without a neighbour that it has in the game's graph.
+    _has_lost_links: bool = field(default=False, repr=False, compare=False, kw_only=True)
 
     @property
     def finished_components(self) -> list[Component]:

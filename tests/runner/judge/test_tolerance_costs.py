@@ -43,7 +43,7 @@ def read_in_pieces(record, rows):
 def measure(record, directory, mode="virtual", tick=None, **changes):
     numbers = {"expected": {"a": 0.0, "b": 0.0}, "error_scale": 1.0, "error": 1.0, "tolerance": 1.0}
     numbers |= {"rounds_to_tolerance": None, **changes}
-    result = SimpleNamespace(numbers=numbers, mode=mode, seconds=END)
+    result = SimpleNamespace(numbers=numbers, mode=mode, seconds=END, components=[None])
     add_costs_to_tolerance(result, SimpleNamespace(_expected=0.0, _tick_seconds=tick), record, directory)
     return numbers.get("seconds_to_tolerance"), numbers.get("bytes_to_tolerance")
 

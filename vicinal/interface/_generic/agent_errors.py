@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
@@ -10,6 +10,8 @@ import numpy as np
 from vicinal.interface._convergence_rate import fit_convergence_rate, fit_growth_rate
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from numpy.typing import NDArray
 
 _Float = TypeVar("_Float", np.float32, np.float64)
@@ -64,6 +66,19 @@ class AgentErrors:
     def is_partial(self) -> NDArray[np.bool_]:
         """Whether some entry has yet to begin, for each round. Such a round is outside any tolerance."""
         return np.asarray((self.rounds < self.begins.max(initial=-1)) | self.stays_partial)
+
+    def select(self, columns: Sequence[int]) -> AgentErrors:
+        """Return the errors of the agents at these positions, in the rounds in which any has a row."""
+        recorded = self.recorded[:, columns]
+        has_row = ~np.isnan(recorded).all(axis=1)
+        return replace(
+            self,
+            rounds=self.rounds[has_row],
+            agents=[self.agents[k] for k in columns],
+            recorded=recorded[has_row],
+            held=self.held[:, columns][has_row],
+            begins=self.begins[list(columns)],
+        )
 
     def count_proven_rounds(self, tolerance: float) -> int | None:
         """Return the number of rounds after which every latest value stays within the tolerance, if any."""

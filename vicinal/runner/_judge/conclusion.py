@@ -8,6 +8,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal.interface._generic.agent_sample import count_sample, describe_sample
+from vicinal.interface._generic.bare_protocol import BareProtocol
+from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._judge.finite_numbers import describe_not_finite_number
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.verdict_summary import list_gap_notices
@@ -54,10 +57,20 @@ def conclude_run(
             raise RunFailed(problem)
         warn(problem)
     result = replace(result, notices=warn.notices)
+    has_rows = record is not None and len(record) > 0
+    if has_rows and (sample := count_sample(loaded)) and _reads_record(loaded, result):
+        warn(describe_sample(sample))
     for notice in (*loaded.family._list_run_notices(result), *list_gap_notices(result)):
         warn(notice)
     warn.notices.extend(list_notices_in_table(result))
     return result
+
+
+def _reads_record(loaded: LoadedScenario, result: Result) -> bool:
+    """Return whether a run's numbers may come from its record. A bundled mechanism has only these two."""
+    if not is_bundled(loaded.family) or isinstance(loaded.family, BareProtocol):
+        return True
+    return result.numbers.get("observed_rate") is not None or "rounds_to_tolerance" in result.numbers
 
 
 def list_notices_in_table(result: Result) -> list[str]:

@@ -9,13 +9,15 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.interface._agent_dict import AgentDict
-from vicinal.interface.outcome import ColumnLayout, NamedColumn, OutcomeTable
+from vicinal.interface._generic.answer_check import JUDGED_ESTIMATES
+from vicinal.interface._generic.measurements import ESTIMATE
+from vicinal.interface.outcome import Column, ColumnLayout, NamedColumn, OutcomeTable
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._judge.units import read_declared_units
@@ -95,6 +97,8 @@ def describe_outcome(
     legend = loaded.environment.legend(game)
     names = {axis: list(entries) for axis, entries in legend.names.items()}
     names |= loaded.environment.name_outcome_entries(loaded.spec)
+    if loaded._has_async_agents and JUDGED_ESTIMATES in numbers:
+        outcome = replace(outcome, extra=(Column(ESTIMATE, JUDGED_ESTIMATES), *outcome.extra))
     presentation = describe_columns(outcome, next(iter(names.values()), ()))
     if outcome.table_layout:
         layout = import_object(outcome.table_layout)(game, [component.agents for component in components])

@@ -91,7 +91,8 @@ class Result(RunStatistics):
             the node of your graph. The ids are sorted as text, so "10" precedes "2".
         error: with ``expected``, the largest error of a return value, divided by ``error_scale``.
         rounds_to_tolerance: the rounds after which the agents stay within ``stopping.tolerance`` of the right
-            answer, or None. Your own protocol needs ``expected``, and must record an ``estimate``.
+            answer, or None. Your own protocol needs ``expected``, and must record an ``estimate``. Bundled
+            consensus counts until they are first within it.
         bytes_to_tolerance, seconds_to_tolerance: the bytes and the time that your protocol needed for that.
         observed_rate: the factor by which the error changes per round, or None if it cannot be fitted.
         mechanism: the mechanism's name.
@@ -446,6 +447,8 @@ def evaluate_reports(
     run = FinishedRun(
         loaded.game(), statistics["components"], results, free, record, thorough, loaded.environment
     )
+    if any(ended.reports[agent].get("absent") for agent in results):
+        run = replace(run, _has_lost_links=True)
     if loaded._has_async_agents:
         run = replace(run, _history=read_history_if_kept(loaded, ended))
     numbers = {**evaluate_with_mechanism(mechanism, run), **(foreseen or {})}

@@ -10,13 +10,14 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface._generic.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal.interface._generic.answer_check import collect_convergence_notices
 from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import read_total_costs
 from vicinal.runner._sweep.measurement import measure_scenario
-from vicinal.runner._sweep.options import CURVE_ERROR, EXPECTED_COLUMN, SENT_METRICS
+from vicinal.runner._sweep.options import CURVE_ERROR, EXPECTED_COLUMN, SAMPLE_COLUMN, SENT_METRICS
 from vicinal.runner._sweep.options import METRICS as METRICS
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
@@ -117,6 +118,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row["hash"] = loaded.hash
         if loaded._expected is not None:
             row[EXPECTED_COLUMN] = True
+        if plan.curves and (sample := count_sample(loaded)):
+            row[SAMPLE_COLUMN] = sample[0]
         gain = plan.gain and "gain" not in loaded.family.measures
         measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
         if plan.curves or plan.sent:
@@ -125,6 +128,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             result, metrics = measure(warn=notices.append)
         _require_whole_record(result)
         row |= metrics
+        if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
+            row[SAMPLE_COLUMN] = sample[0]
         # The verdict names what the run has not checked.
         gaps = [notice for notice in result.list_notices() if notice.startswith(NOT_CHECKED)]
         notices = [notice for notice in notices if notice not in gaps]

@@ -13,6 +13,7 @@ from vicinal.runner._show.figures.horizontal_axis import format_horizontal_axis
 from vicinal.runner._sweep.curves import has_curve, read_ending, read_line
 from vicinal.runner._sweep.options import CURVE_ERROR, CURVE_LABEL, CURVE_TOLERANCE
 from vicinal.runner._sweep.recorded_columns import find_recorded_name, list_recorded_names
+from vicinal.runner._sweep.statistics import describe_recorded_agents
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -71,6 +72,8 @@ def build_curve_figure(
             _draw_error(panel, inches, lines, rows, style.scale)
         else:
             _draw_recorded(panel, inches, lines, name, style.scale)
+        if sample := describe_recorded_agents(rows):
+            panel.set_ylabel(f"{panel.get_ylabel()}\n({sample})", parse_math=False)
         format_horizontal_axis([panel], x)
     if not style.headline:
         remove_captions(panels)

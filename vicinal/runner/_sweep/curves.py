@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from itertools import compress
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.interface._generic.agent_errors import fill_forward
+from vicinal.interface._generic.agent_sample import count_sample, describe_sample
+from vicinal.interface._generic.expected_answer import find_excepted_agents
+from vicinal.interface.errors import format_name_list
 from vicinal.runner._record.parquet import read_downsampled_record
 from vicinal.runner._show.figures.bands import RunLine
 from vicinal.runner._show.figures.convergence import error_axis_label, trace_error_line
@@ -30,7 +34,7 @@ from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX, MAX_RECORDED_NA
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.runner._judge.result import Result
@@ -75,12 +79,18 @@ def extract_curves(
     for x in X_AXES:
         with suppress(MissingAxis):
             placed[x] = place_on_axis(run, x)
+    if sample := count_sample(loaded):
+        warn(describe_sample(sample))
     if not runs_users_function(loaded):
         return _extract_error(run, placed)
     columns = _extract_error(run, placed) if loaded._expected is not None else {}
     names = _list_scalar_names(run.record)
+    # Released sweeps with an expected answer have the mean over all agents.
+    excepted = find_excepted_agents(loaded) if loaded._expected is None else set()
     for name in names[:MAX_RECORDED_NAMES]:
-        columns |= _extract_recorded(run, placed, name)
+        columns |= _extract_recorded(run, placed, name, excepted)
+    if notice := _describe_included_agents(run, names[:MAX_RECORDED_NAMES]):
+        warn(notice)
     if others := names[MAX_RECORDED_NAMES:]:
         warn(f"a sweep keeps {MAX_RECORDED_NAMES} recorded numbers, so it left out {', '.join(others)}")
     return columns
@@ -110,10 +120,36 @@ def _extract_error(run: PlottedRun, placed: Mapping[str, PlottedRun]) -> Metrics
     return columns
 
 
-def _extract_recorded(run: PlottedRun, placed: Mapping[str, PlottedRun], name: str) -> MetricsRow:
-    """Return the columns of one recorded number. A run that did not end has no final value."""
-    rounds, values, _ = run.record.series(name)
-    if not rounds.size:  # only an earlier epoch has it
+def _describe_included_agents(run: PlottedRun, names: Sequence[str]) -> str | None:
+    """Return a notice if the means of these names include agents that the expected answer leaves out."""
+    expected, record = run.loaded._expected, run.record
+    if expected is None or not (left_out := set(expected.left_out)):
+        return None
+    is_left_out = np.array([agent in left_out for agent in record.agents], bool)
+    has_rows = record._mark_recorded_names() & is_left_out[:, None] & np.isin(record.names, names)
+    if not has_rows.any():
+        return None
+    means = [FINAL_PREFIX + name for name in compress(record.names, has_rows.any(axis=0))]
+    agents = list(compress(record.agents, has_rows.any(axis=1)))
+    return (
+        f"the mean over the agents in {format_name_list(means)} includes agent {format_name_list(agents)}, "
+        "which the expected answer leaves out; to leave an agent out of a mean too, let it record nothing"
+    )
+
+
+def _extract_recorded(
+    run: PlottedRun, placed: Mapping[str, PlottedRun], name: str, excepted: Collection[str]
+) -> MetricsRow:
+    """Return the columns of one recorded number's mean over the agents that are not ``excepted``.
+
+    A run that did not end has no final value.
+    """
+    rounds, values, agents = run.record.series(name)
+    if excepted:
+        values = values[:, [agent not in excepted for agent in agents]]
+        has_value = ~np.isnan(values).all(axis=1)
+        rounds, values = rounds[has_value], values[has_value]
+    if not rounds.size:  # only an earlier epoch or an excepted agent has it
         return {}
     indices = _choose_points(rounds.size)
     rounds = rounds[indices]

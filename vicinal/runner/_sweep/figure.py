@@ -15,6 +15,7 @@ from vicinal.runner._show.figures.canvas import (
     figure_saved_on_exit,
 )
 from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX
+from vicinal.runner._sweep.statistics import comes_from_record
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -38,6 +39,7 @@ def save_sweep_figure(
     interval: str,
     path: Path,
     counts_empty: bool = False,
+    sample: str = "",
 ) -> None:
     """Plot each metric's mean against the first swept parameter, with one line for each combination of the
     other parameters.
@@ -50,12 +52,15 @@ def save_sweep_figure(
         interval: the kind of confidence interval that the error bars show.
         path: the output file, whose suffix selects the format.
         counts_empty: whether to say that ``messages`` includes empty ones.
+        sample: the result of ``statistics.describe_recorded_agents``.
     Raises:
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
     with figure_saved_on_exit(path, (WIDTH, 1.4 + 2.0 * len(metrics))) as figure:
-        draw_metric_panels(figure, name, summary, keys, metrics, interval, counts_empty=counts_empty)
+        draw_metric_panels(
+            figure, name, summary, keys, metrics, interval, counts_empty=counts_empty, sample=sample
+        )
 
 
 def draw_metric_panels(
@@ -68,15 +73,15 @@ def draw_metric_panels(
     scale: str = "auto",
     *,
     counts_empty: bool = False,
+    sample: str = "",
 ) -> None:
     """Draw one panel per metric on an empty figure. Add a title unless ``name`` is None."""
     x_axis = _ParameterAxis(keys[0] if keys else None, summary)
     lines = _group_into_lines(summary, keys[1:])
     panels = figure.subplots(len(metrics), 1, sharex=True, squeeze=False)[:, 0]
     for axes, metric in zip(panels, metrics, strict=True):
-        _draw_panel(axes, metric, lines, x_axis, scale)
-        if metric == "messages" and counts_empty:
-            axes.set_ylabel("messages,\nincluding empty ones")
+        label = _name_metric(metric, sample, counts_empty=counts_empty)
+        _draw_panel(axes, metric, label, lines, x_axis, scale)
     figure.align_ylabels()
     x_axis.draw(panels[-1])
     if name is not None:
@@ -136,15 +141,25 @@ def _group_into_lines(summary: Sequence[ParameterGroup], keys: Sequence[str]) ->
     return [_Line(_label(keys, values), members) for values, members in groups.items()]
 
 
-def _draw_panel(axes: Axes, metric: str, lines: Sequence[_Line], x_axis: _ParameterAxis, scale: str) -> None:
+def _name_metric(metric: str, sample: str, *, counts_empty: bool) -> str:
+    if metric.startswith(FINAL_PREFIX):
+        return f"last {metric.removeprefix(FINAL_PREFIX)}\n(mean over {sample or 'agents'})"
+    if sample and comes_from_record(metric):
+        return f"{metric}\n({sample})"
+    return "messages,\nincluding empty ones" if metric == "messages" and counts_empty else metric
+
+
+def _draw_panel(
+    axes: Axes, metric: str, label: str, lines: Sequence[_Line], x_axis: _ParameterAxis, scale: str
+) -> None:
     estimates = [group["metrics"][metric] for line in lines[:MAX_LINES] for group in line.groups]
     means = [estimate.mean for estimate in estimates if estimate.mean is not None]
     limit = find_divergence_limit(means)
     bounded = [mean for mean in means if abs(mean) <= limit]
     for k, line in enumerate(lines[:MAX_LINES]):
         _draw_metric_line(axes, k, line, metric, x_axis, limit)
-    is_recorded = metric.startswith(FINAL_PREFIX)
-    label = f"last {metric.removeprefix(FINAL_PREFIX)}\n(mean over agents)" if is_recorded else metric
+    if _mark_incomplete_means(axes, metric, lines[:MAX_LINES], x_axis):
+        label += "\n(×: runs left out)"
     if len(bounded) < len(means):
         label += "\n(★: diverged)"
         axes.margins(y=0.25)
@@ -159,20 +174,26 @@ def _draw_panel(axes: Axes, metric: str, lines: Sequence[_Line], x_axis: _Parame
         axes.set_yscale(scale)
     elif _needs_log_axis(bounded):
         axes.set_yscale("log")
-    if metric == "rounds_to_tolerance":
-        _mark_missed_tolerance(axes, metric, lines[:MAX_LINES], x_axis)
 
 
-def _mark_missed_tolerance(axes: Axes, metric: str, lines: Sequence[_Line], x_axis: _ParameterAxis) -> None:
-    """Put a cross at the top of the panel where some run failed, since the means leave those runs out."""
+def _mark_incomplete_means(axes: Axes, metric: str, lines: Sequence[_Line], x_axis: _ParameterAxis) -> bool:
+    """Put a cross at the top of the panel wherever some run lacks the metric. Return whether there is any."""
     style: dict[str, Any] = {"marker": "x", "linestyle": "none", "transform": axes.get_xaxis_transform()}
-    axes.margins(y=0.25)
+    has_any = any(group["metrics"][metric].runs for line in lines for group in line.groups)
+    is_marked = False
     for k, line in enumerate(lines):
-        if missed := [
-            x_axis.position_of(group) for group in line.groups if group["failed"] or group["broken"]
-        ]:
-            axes.plot(missed, [0.95 - 0.05 * k] * len(missed), color=PALETTE[k], **style)
-            axes.set_ylabel(f"{metric}\n(×: some run failed)")
+        incomplete = [
+            x_axis.position_of(group)
+            for group in line.groups
+            # A metric that no run has does not apply, unless the runs failed.
+            if group["metrics"][metric].runs < group["runs"]
+            and (has_any or group["failed"] or group["broken"])
+        ]
+        if incomplete:
+            axes.plot(incomplete, [0.95 - 0.05 * k] * len(incomplete), color=PALETTE[k], **style)
+            axes.margins(y=0.25)
+            is_marked = True
+    return is_marked
 
 
 def _describe_seeds(summary: Sequence[ParameterGroup], metrics: Sequence[str]) -> str:

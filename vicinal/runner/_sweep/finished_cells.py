@@ -37,6 +37,7 @@ from vicinal.runner._sweep.options import (
     CURVE_MEASUREMENTS,
     CURVE_TOLERANCE,
     EXPECTED_COLUMN,
+    SAMPLE_COLUMN,
     SENT_METRICS,
 )
 from vicinal.runner._sweep.recorded_columns import COUNT_PREFIXES, CURVE_PREFIXES, is_curve_column
@@ -435,7 +436,7 @@ class FinishedCells:
             NOTICES_KEY,
         )
         schema += [
-            (name, pa.int64() if name in SENT_METRICS else pa.float64())
+            (name, pa.int64() if name in (*SENT_METRICS, SAMPLE_COLUMN) else pa.float64())
             for name in extra_columns
             if name not in no_metrics and not is_curve_column(name)
         ]
@@ -458,5 +459,5 @@ class FinishedCells:
         columns = {name: pa.array([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with report_write_errors(self.directory), replace_atomically(path) as temporary:
-            pq.write_table(pa.table(columns), temporary)
+            pq.write_table(pa.table(columns), temporary, write_page_checksum=True)
         return path

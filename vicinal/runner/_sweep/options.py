@@ -40,6 +40,8 @@ ASYNC_AGENT_METRICS = ("messages", "bytes", "virtual_seconds")  # the default fo
 CONVERGENCE_METRICS = ("rounds_to_tolerance", "observed_rate", "distance")
 # Only sweeps with an expected answer have this column. A user's measures may have the names above.
 EXPECTED_COLUMN = "has expected answer"
+# The number of recorded agents. Only sweeps in which some count or curve rests on a sample have this column.
+SAMPLE_COLUMN = "recorded agents"
 # The columns that hold a run's error curve. A list for each axis has the positions of the errors.
 CURVE_ERROR = "curve.error"
 # The errors at ``curve.seconds`` in asynchronous mode, where the agents' ticks are not simultaneous.

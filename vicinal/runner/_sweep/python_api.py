@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
 import pyarrow as pa
-import pyarrow.parquet as pq
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node._arrays.array_file import copy_arrays_for_one_job
 from vicinal.node._arrays.references import list_files
+from vicinal.runner._record.arrow import open_with_checksums
 from vicinal.runner._show.figures import canvas
 from vicinal.runner._show.figures.horizontal_axis import X_AXES, parse_axes
 from vicinal.runner._show.figures.python_api import figure_to_png
@@ -43,6 +43,7 @@ from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX, is_curve_column
 from vicinal.runner._sweep.source import InlineScenario, SweepSource, locate_scenario
 from vicinal.runner._sweep.statistics import (
     INTERVAL_METHODS,
+    describe_recorded_agents,
     has_convergence_metrics,
     may_count_empty_messages,
     summarise_by_parameters,
@@ -169,7 +170,7 @@ def sweep(
     if failed := [row for row in rows if not row["kept"]]:
         reason = failed[0]["error"] or failed[0].get(PRINTED_VERDICT_KEY, failed[0]["verdict"])
         _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {reason}")
-    return arrow_to_frame(pq.ParquetFile(path).read(), chosen_library)
+    return arrow_to_frame(open_with_checksums(path).read(), chosen_library)
 
 
 def _warn(text: str) -> None:
@@ -377,6 +378,7 @@ def _build_metric_figure(
         interval,
         style.scale,
         counts_empty=may_count_empty_messages(rows),
+        sample=describe_recorded_agents(rows),
     )
     return figure
 
@@ -425,6 +427,8 @@ def _read_table(runs: object) -> pa.Table:
     if not isinstance(runs, str | Path):
         return runs.to_arrow() if hasattr(runs, "to_arrow") else pa.table(runs)
     try:
-        return pq.ParquetFile(Path(runs) / RESULT_FILE).read()
-    except (OSError, pa.ArrowInvalid):
-        raise UserError(f"{runs}: no readable {RESULT_FILE}; repeat the sweep to finish it") from None
+        return open_with_checksums(Path(runs) / RESULT_FILE).read()
+    except (OSError, ValueError):
+        raise UserError(
+            f"{runs}: no readable {RESULT_FILE}; repeat the sweep to finish or rewrite it"
+        ) from None

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 import numpy as np
 
-from vicinal.runner._sweep.options import EXPECTED_COLUMN
+from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
+from vicinal.runner._sweep.options import EXPECTED_COLUMN, SAMPLE_COLUMN
+from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -145,6 +147,27 @@ def may_count_empty_messages(rows: Sequence[dict[str, Any]]) -> bool:
         and row.get("sent.messages") != row.get("messages")
         for row in rows
     )
+
+
+def comes_from_record(metric: str) -> bool:
+    """Return whether a metric covers only the recorded agents."""
+    return metric in CONVERGENCE_MEASURES or metric.startswith(FINAL_PREFIX)
+
+
+def describe_recorded_agents(rows: Sequence[dict[str, Any]]) -> str:
+    """Return a text such as "1,000 of 2,000 agents" for the runs that record a sample, or "" if none does."""
+    sampled = [row for row in rows if row.get(SAMPLE_COLUMN)]
+    if not sampled:
+        return ""
+    recorded = _format_range([row[SAMPLE_COLUMN] for row in sampled])
+    # A run that failed has no count of its agents, and others count only those that stayed.
+    totals = [row["agents"] for row in sampled if (row["agents"] or 0) > row[SAMPLE_COLUMN]]
+    return f"{recorded} of {_format_range(totals) if totals else 'the'} agents"
+
+
+def _format_range(counts: Sequence[float]) -> str:
+    low, high = int(min(counts)), int(max(counts))
+    return f"{low:,}" if low == high else f"{low:,} to {high:,}"
 
 
 def summarise_by_parameters(

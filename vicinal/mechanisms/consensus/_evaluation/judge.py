@@ -55,7 +55,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         tolerance: the guaranteed bound on ``error``; 0 for exact primitives.
         scaled_error: for averages of vectors, the largest error relative to its own coordinate's tolerance.
         shape: the shape of inputs with several axes; ``values`` are flattened in row-major order.
-        second_eigenvalue: of the mixing matrix, if the run has a fixed one.
+        second_eigenvalue: of the mixing matrix, if the run has a fixed one and has lost no agent or link.
         bypassed: the silent edges that an asynchronous run did without, if any.
         diameters: the diameters that agents reported, if any of them is wrong.
         beyond: the largest distance of a recorded estimate from the range of the inputs, relative to the
@@ -63,6 +63,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         rounds_to_tolerance: the rounds of the primitive until all estimates were first within ``tolerance``
             of the mean. None without a complete record, or if the run does not average over all agents.
             Only recorded rounds count, so a thinned record gives a number up to about 2 % too large.
+        rounds_until_settled: the rounds after which all estimates stay within it, if some left it again.
     """
     primitive = typed_rules(run.game.rules)["primitive"]
     results = typed_results(run.results)
@@ -92,7 +93,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         numbers["scaled_error"] = min(max(scaled_errors), sys.float_info.max)
     numbers |= _describe_inputs_and_graph(run)
     if run.record is not None:
-        numbers["rounds_to_tolerance"] = _rounds_to_tolerance(run, numbers)
+        numbers |= _count_rounds_to_tolerance(run, numbers)
         numbers["beyond"] = _excess_beyond_input_range(run)
     return numbers
 
@@ -141,10 +142,10 @@ def _describe_inputs_and_graph(run: FinishedRun) -> dict[str, object]:
     numbers: dict[str, object] = {}
     if (shape := next(iter(run.game.private.values())).get("shape")) is not None:
         numbers["shape"] = shape
-    is_whole = run.finished_components[0].size == len(graph)
+    bypassed = sorted({tuple(edge) for result in results for edge in result.get("bypassed", ())})
+    is_whole = run.finished_components[0].size == len(graph) and not (run._has_lost_links or bypassed)
     if is_whole and (eigenvalue := second_eigenvalue(rules, graph)) is not None:
         numbers["second_eigenvalue"] = eigenvalue
-    bypassed = sorted({tuple(edge) for result in results for edge in result.get("bypassed", ())})
     if bypassed:
         numbers["bypassed"] = [list(edge) for edge in bypassed]
     if run.thorough and "diameter" not in rules:
@@ -207,7 +208,8 @@ def _excess_beyond_input_range(run: FinishedRun) -> float | None:
     return min(relative_error(excess, *inputs), sys.float_info.max)
 
 
-def _rounds_to_tolerance(run: FinishedRun, numbers: dict[str, Any]) -> int | None:
+def _count_rounds_to_tolerance(run: FinishedRun, numbers: dict[str, Any]) -> dict[str, int]:
+    """Return those of ``rounds_to_tolerance`` and ``rounds_until_settled`` that the run has."""
     assert run.record is not None
     if (
         numbers["exact"]
@@ -215,23 +217,32 @@ def _rounds_to_tolerance(run: FinishedRun, numbers: dict[str, Any]) -> int | Non
         or len(run.components) > 1
         or len(numbers["expected"]) > 1
     ):
-        return None
+        return {}
     if len(run.record.agents) != len(run.results):
-        return None
+        return {}
+    first = settled = None
     for piece in run.record._scan():
         rounds, values, _ = piece.series("estimate")
-        close = (np.abs(values - numbers["expected"][0]) <= numbers["tolerance"]).all(axis=1)
-        if close.any():
-            break
-    else:
-        return None
-    first = int(rounds[np.argmax(close)])
+        errors = np.abs(values - numbers["expected"][0])
+        inside = rounds[(errors <= numbers["tolerance"]).all(axis=1)]
+        outside = rounds[(errors > numbers["tolerance"]).any(axis=1)]
+        if first is None and inside.size:
+            first = int(inside[0])
+        if outside.size:
+            settled = None
+            inside = inside[inside > outside[-1]]
+        if settled is None and inside.size:
+            settled = int(inside[0])
+    if first is None:
+        return {}
     # An estimate is recorded in the round that computes it, but sent in the next. Add 1 to get the round in
     # which it was sent.
-    setup_rounds = max(component.rounds or 0 for component in run.finished_components) - int(
-        numbers["primitive_rounds"]
-    )
-    return first + 1 - setup_rounds
+    total = max(component.rounds or 0 for component in run.finished_components)
+    offset = 1 - (total - int(numbers["primitive_rounds"]))
+    counts = {"rounds_to_tolerance": first + offset}
+    if settled is not None and settled != first:
+        counts["rounds_until_settled"] = settled + offset
+    return counts
 
 
 def list_checks(found: Result) -> Iterator[Check]:
@@ -245,13 +256,10 @@ def list_checks(found: Result) -> Iterator[Check]:
         yield shown("bypassed", len(edges), f"silent edges: {names}", value=str(len(edges)), group=group)
     if found.rounds_to_tolerance is not None:
         rounds_text = f"{found.rounds_to_tolerance} rounds"
-        yield shown(
-            "converged",
-            found.rounds_to_tolerance,
-            f"to {found.tolerance:.1e}",
-            value=rounds_text,
-            group=group,
-        )
+        reason = f"first within {found.tolerance:.1e}"
+        if later := found.numbers.get("rounds_until_settled"):
+            reason += f"; stays within it after {later} rounds"
+        yield shown("converged", found.rounds_to_tolerance, reason, value=rounds_text, group=group)
     yield _check_values(found, group)
     if (beyond := found.numbers.get("beyond")) is not None:
         text = (

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface._comparison import relative_error
+from vicinal.interface._generic.agent_sample import AGENT_SAMPLE, note_sample
 from vicinal.interface._missing_results import needs_all_results
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, TAXES, Check, inapplicable, measured, shown
 from vicinal.mechanisms._components import label_first_component
@@ -56,6 +57,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         parameters: the agreed contract parameters.
         contraction_bound, norm, guaranteed: the factor per round, its norm, and whether it is proved.
         observed_rate: the measured factor per round, or None without a record.
+        agent_sample: the numbers of recorded agents and of all, if that rate rests on only some.
         tolerance: the limit on ``allocation_error``, which is only a target unless ``guaranteed``.
         floors, beyond_bounds: the agents' floors, and the largest violation of a bound relative to the
             largest share. Present only with floors or ceilings.
@@ -84,11 +86,14 @@ def judge(run: FinishedRun) -> dict[str, object]:
         for i, agent_prices in prices.items()
         for p, x in zip(agent_prices, allocation[i], strict=True)
     )
+    sample: dict[str, list[int]] = {}
     rate, searched = None, _price_search_metrics(comparisons)
     if run.record is not None and len(run.record) and not run.free and not searched:
         from vicinal.runner._show.figures.error_measures import observed_convergence_rate
 
         rate = observed_convergence_rate(run.record, optimal)
+        if rate is not None and len(run.record.agents) < len(run.results):
+            sample[AGENT_SAMPLE] = [len(run.record.agents), len(run.results)]
     return {
         "allocation": allocation,
         "prices": prices,
@@ -109,6 +114,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "guaranteed": all(r["guaranteed"] for r in first_results),
         "spectral_radius": None,
         "observed_rate": rate,
+        **sample,
         "tolerance": worst.tolerance,
         **_share_bound_metrics(
             goods_inputs(run.game.private), allocation, max(c.reference for c in comparisons)
@@ -277,7 +283,7 @@ def _contraction_check(result: Result) -> Iterator[Check]:
         yield shown(
             "observed rate",
             result.observed_rate,
-            "per round",
+            "per round" + note_sample(result.numbers),
             value=f"{result.observed_rate:.6g}",
             group=group,
         )

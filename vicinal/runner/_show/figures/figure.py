@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface._generic.agent_sample import count_sample, format_sample
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._show.figures import band_panels, convergence, graph, lines, outcome_panels
 from vicinal.runner._show.figures.bands import remove_captions
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from matplotlib.axes import Axes
+    from matplotlib.axis import Axis
     from matplotlib.figure import Figure
 
     from vicinal.runner._show.figures.plotted_run import PlottedRun
@@ -75,6 +77,7 @@ class FigurePanel:
         draw: callback that takes the axes and their height in inches.
         curves: whether the height may be scaled. False for graph drawings.
         x: the axis from ``X_AXES`` that shows that course, or None for the record's own numbering.
+        from_record: whether it shows recorded values although its x axis is not the course of the run.
     """
 
     title: str
@@ -83,6 +86,7 @@ class FigurePanel:
     draw: Callable[[Axes, float], None]
     curves: bool = True
     x: str | None = None
+    from_record: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -327,6 +331,13 @@ def _list_legend_entries(runs: Sequence[PlottedRun], panels: Sequence[FigurePane
     return [run.label for run in runs] if len(runs) > 1 else []
 
 
+def _label_sample(axis: Axis, runs: Sequence[PlottedRun]) -> None:
+    """Add to an axis' label how many agents its values cover, if some run has recorded only a sample."""
+    samples = sorted({tuple(sample) for run in runs if (sample := count_sample(run.loaded))})
+    if samples:
+        axis.set_label_text(f"{axis.get_label_text()}\n({'; '.join(map(format_sample, samples))})")
+
+
 def _draw_panels(
     all_axes: Sequence[Axes],
     panels: Sequence[FigurePanel],
@@ -339,6 +350,9 @@ def _draw_panels(
         panel.draw(axes, inches)
         if panel.title and titles:
             axes.set_title(panel.title, parse_math=False)
+        is_in_title = titles and len(runs) == 1 and " agents are recorded)" in panel.title
+        if (panel.rounds or panel.from_record) and not is_in_title:
+            _label_sample(axes.yaxis if panel.curves else axes.xaxis, runs)
     for x in dict.fromkeys(panel.x for panel in panels if panel.rounds):
         sharing = [
             axes for axes, panel in zip(all_axes, panels, strict=True) if panel.rounds and panel.x == x
@@ -449,7 +463,9 @@ def _messages_panel(runs: Sequence[PlottedRun], scale: str) -> FigurePanel:
     convergence.require_comparable_errors(runs)
     draw = convergence.draw_error_against_messages
     title = "Convergence over messages"
-    return FigurePanel(title, _TALL, False, lambda axes, inches: draw(axes, runs, inches, scale))
+    return FigurePanel(
+        title, _TALL, False, lambda axes, inches: draw(axes, runs, inches, scale), from_record=True
+    )
 
 
 def _rounds_panel(runs: Sequence[PlottedRun]) -> FigurePanel:
@@ -466,6 +482,7 @@ def _rounds_panel(runs: Sequence[PlottedRun]) -> FigurePanel:
         False,
         lambda axes, inches: draw_rounds_to_tolerance(axes, runs),
         False,
+        from_record=True,
     )
 
 

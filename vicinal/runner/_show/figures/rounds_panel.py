@@ -30,7 +30,7 @@ def draw_rounds_to_tolerance(axes: Axes, runs: Sequence[PlottedRun]) -> None:
     colours = [PALETTE[k % len(PALETTE)] for k in range(len(runs))]
     bars = axes.barh(range(len(runs)), counts, height=0.6, color=colours)
     texts = [
-        f"{count:,}" if count else f"not reached in {run.result.rounds:,} rounds"
+        f"{count:,}{_note_later_count(run)}" if count else f"not reached in {run.result.rounds:,} rounds"
         for run, count in zip(runs, counts, strict=True)
     ]
     axes.bar_label(bars, texts, padding=4)
@@ -38,4 +38,10 @@ def draw_rounds_to_tolerance(axes: Axes, runs: Sequence[PlottedRun]) -> None:
     axes.invert_yaxis()
     axes.set_xlim(0, 1.15 * max(1, *counts))
     axes.locator_params(axis="x", integer=True)
-    axes.set_xlabel("rounds until the error stays within the tolerance")
+    is_first = all(run.loaded.spec.mechanism.name == "consensus" for run in runs)
+    axes.set_xlabel(f"rounds until the error {'is first' if is_first else 'stays'} within the tolerance")
+
+
+def _note_later_count(run: PlottedRun) -> str:
+    later = run.result.numbers.get("rounds_until_settled")
+    return f" (stays after {later:,})" if later else ""
