@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import copy
+import functools
 import gc
 import os
 import signal
@@ -12,6 +14,7 @@ from collections import Counter
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.compiling import pytest_collection  # noqa: F401 (a hook)
 from tests.parts import pytest_pycollect_makeitem  # noqa: F401 (a hook)
 
 # Make the output independent of the user's colour and terminal size settings.
@@ -44,6 +47,34 @@ SHORT_FILE = 5
 def outside_the_checkout(tmp_path_factory: pytest.TempPathFactory):
     """Work in an empty folder, so that runs and sweeps without ``out`` leave nothing in the checkout."""
     with contextlib.chdir(tmp_path_factory.mktemp("cwd")):
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def share_the_command_line_parser():
+    """Build the parser of ``vicinal`` once, since that takes longer than most commands under test.
+
+    The parser holds the functions of the commands. After replacing one, use ``_build_parser.__wrapped__``.
+    """
+    from vicinal._cli import entry_point
+
+    build = entry_point._build_parser
+
+    @functools.cache
+    def build_once():
+        parser = build()
+        parse = parser.parse_args
+
+        def parse_with_own_defaults(*arguments):
+            parsed = parse(*arguments)
+            vars(parsed).update({key: copy.copy(x) for key, x in vars(parsed).items() if type(x) is list})
+            return parsed
+
+        parser.parse_args = parse_with_own_defaults
+        return parser
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(entry_point, "_build_parser", build_once)
         yield
 
 

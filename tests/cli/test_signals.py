@@ -45,6 +45,7 @@ def test_sigterm_ends_a_command_as_ctrl_c_does(monkeypatch, capsys):
             cleaned.append(True)
 
     monkeypatch.setattr(entry_point, "_run_show", command)
+    monkeypatch.setattr(entry_point, "_build_parser", entry_point._build_parser.__wrapped__)
     assert entry_point.main(["show", "star-9"]) == 130
     assert cleaned == [True]
     assert "vicinal: ended by SIGTERM" in capsys.readouterr().err
@@ -71,6 +72,7 @@ def test_a_signal_ends_a_command_also_where_python_drops_or_wraps_errors(number,
         threading.Event().wait(60)
 
     monkeypatch.setattr(entry_point, "_run_show", command)
+    monkeypatch.setattr(entry_point, "_build_parser", entry_point._build_parser.__wrapped__)
     assert entry_point.main(["show", "star-9"]) == 130
     assert capsys.readouterr().err.count("\n") == 1
 
@@ -88,6 +90,7 @@ def test_second_ctrl_c_is_ignored_and_the_third_reaches_the_caller(monkeypatch, 
             signal.raise_signal(signal.SIGINT)
 
     monkeypatch.setattr(entry_point, "_run_show", command)
+    monkeypatch.setattr(entry_point, "_build_parser", entry_point._build_parser.__wrapped__)
     assert entry_point.main(["show", "star-9"]) == 130
     assert "ended by SIGINT" in capsys.readouterr().err
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
