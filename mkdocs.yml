@@ -116,6 +116,7 @@ nav:
   - Guides:
       - Algorithms in rounds:
           - Write and test a protocol in rounds: guides/protocol.md
+          - Debug your algorithm: guides/debug.md
           - Compare algorithms for a paper: guides/experiments.md
           - Data sets and large models: guides/large-workloads.md
       - Async protocols:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -53,6 +55,20 @@ class _ProcessWideLimit:
 
 
 _LIMIT = _ProcessWideLimit()
+_torch_counts: ContextVar[list[int]] = ContextVar("torch_counts")
+
+
+@contextmanager
+def count_torch_threads_under_limit() -> Iterator[list[int]]:
+    """Yield a list that gets the number of threads which PyTorch, if it is loaded, has used under each limit
+    in the ``with`` block. A number that a program has set overrides the limit.
+    """
+    counts: list[int] = []
+    token = _torch_counts.set(counts)
+    try:
+        yield counts
+    finally:
+        _torch_counts.reset(token)
 
 
 @contextmanager
@@ -70,3 +86,7 @@ def limit_to_one_thread(wanted: bool = True) -> Iterator[None]:
     blas_libraries = controller.select(user_api="blas").lib_controllers
     with _LIMIT.apply(blas_libraries), controller.select(user_api="openmp").limit(limits=1):
         yield
+        # Ask only now, because the first question in a thread sets PyTorch's number for that thread.
+        count_threads = getattr(sys.modules.get("torch"), "get_num_threads", None)
+        if count_threads is not None:
+            _torch_counts.get([]).append(count_threads())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypedDict
+from typing import TYPE_CHECKING, NotRequired, TypedDict
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -105,3 +105,4 @@ class AsyncFinalReport(FinalReport, ReportedOutages):
 
     recent: Sequence[tuple[float, str, str, str]]
     floods: Sequence[str]
+    waits_in: NotRequired[str]  # the lines at which it was waiting when the run ended

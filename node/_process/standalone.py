@@ -11,7 +11,8 @@ neighbour that lost its state can still restart the computation. ``--part -`` re
 standard input and exits when that closes: the parent has then died, and the agents will run elsewhere.
 
 The exit code is 0 if every agent has a result, 1 after a failure or an early SIGTERM, and 2 if FILE or a
-certificate is invalid or the broker refuses the user. Errors are one line on standard error.
+certificate is invalid or the broker refuses the user. Errors are one line on standard error, after the
+traceback through the user's code if there is one.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ from vicinal.node._process.host import Host
 from vicinal.node._process.outages import describe_outages
 from vicinal.node._process.replay_publisher import ReplayPublisher
 from vicinal.node._process.wait_notices import WaitNotices
+from vicinal.node.protocol._user_traceback import advise_on_breakpoint, format_user_traceback
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
@@ -89,6 +91,9 @@ def main(arguments: Sequence[str]) -> int:
     except (InvalidStartFile, BadCertificate, BrokerRefused) as error:
         return _print_error(error, 2)
     except (AgentError, BrokerError) as error:
+        # A parent takes the end of standard error for the reason, and gets the traceback through the broker.
+        if options.part != _STDIN and (traceback := format_user_traceback(error)):
+            sys.stderr.write(f"{traceback}\n")
         return _print_error(error, 1)
     finally:
         # Restore the signal handlers, because a closed uvloop leaves inert ones installed.
@@ -381,7 +386,10 @@ class StandaloneHost:
             return  # the broker is unreachable; the error is still printed on standard error
         text = str(error) or type(error).__name__
         recent = {"recent": error.deliveries} if isinstance(error, AsyncAgentError) else {}
-        failure = report_format.encode_report(report_format.FAILED, {"error": text[:2000], **recent})
+        content = {"error": text[:2000] + advise_on_breakpoint(error), **recent}
+        if traceback := format_user_traceback(error):
+            content["traceback"] = traceback
+        failure = report_format.encode_report(report_format.FAILED, content)
         transport.publish(topics.report(self._start["run"], name), failure, retain=True)
         await transport.close()
 

@@ -132,7 +132,7 @@ def _format_report(report: _Report) -> str:
         return report.heading
     lines = [
         f"{report.heading}:" if is_undecided(failure) else f"{report.heading}; shrunk, it reads:",
-        f"{report.data['failure']['check']} at {failure.time:.3f} s: {failure.reason}",
+        f"{report.data['failure']['check']} at {failure.time:.3f} s: {failure.reason}{failure._waits}",
         "",
         *_format_faults(failure.faults),
         "",

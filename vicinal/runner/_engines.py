@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface.registry import protocol_of
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._threads.stacks import name_interrupted_step
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -46,6 +47,7 @@ class RunObservers:
     on_record: Callable[[Record], None] = lambda record: None
 
 
+@name_interrupted_step()
 def run_in_this_process(
     loaded: LoadedScenario,
     configs: Mapping[str, AgentConfig],

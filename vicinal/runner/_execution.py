@@ -16,7 +16,10 @@ from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._record import directory
 from vicinal.runner._record.events import RunEventLog
-from vicinal.runner._user_state import digest_agent_variables, watch_shared_state
+from vicinal.runner._run_at_import import require_guard_for_agents, require_guard_for_thread
+from vicinal.runner._threads.agent_thread import run_in_agent_thread
+from vicinal.runner._torch_settings import warn_of_default_type
+from vicinal.runner._user_state import digest_agent_variables, list_scenario_agent_code, watch_shared_state
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -92,15 +95,8 @@ async def _run_interruptibly(
 
     if loaded._has_async_agents and threading.current_thread() is threading.main_thread():
         return await _run_in_main_thread(run_agents, stop)
-    running = asyncio.create_task(asyncio.to_thread(run_agents))
-    try:
-        return await asyncio.shield(running)
-    except asyncio.CancelledError:
-        # A thread cannot be cancelled. Ask it to stop, or the interpreter would wait for it at exit.
-        stop.set()
-        await asyncio.wait({running})
-        running.exception()
-        raise
+    require_guard_for_thread(loaded)
+    return await run_in_agent_thread(run_agents, options.warn, stop.set)
 
 
 async def _run_in_main_thread(run_agents: Callable[[], T], stop: threading.Event) -> T:
@@ -130,6 +126,8 @@ async def _run_over_broker(
     loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, options: Options
 ) -> RunReports:
     """Run the agents in separate processes, over a broker."""
+    require_guard_for_agents(loaded, options._script)
+    warn_of_default_type(list_scenario_agent_code(loaded), options.warn)
     configs = loaded.parts(run_id)
     from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 

@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.broker._system.portability import limit_pool_size
 from vicinal.runner._scripts.main_guard import hide_unguarded_script
-from vicinal.runner.errors import RunFailed
+from vicinal.runner._threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
+from vicinal.runner.errors import Interrupted, RunFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator
@@ -80,14 +81,17 @@ def _map_in_one_pool(
     work: Callable[[Item], Outcome], remaining: Iterator[Item], jobs: int, on_progress: Callable[..., None]
 ) -> Generator[tuple[Item, Outcome], None, list[Item]]:
     """Yield outcomes until the items end or a worker is killed. Return the items that were lost."""
-    context = multiprocessing.get_context("spawn")
+    context = WorkerContext()
     stop, reports = context.Event(), context.Queue()
+    steps = StepRequests(context)
     # As an argument of a new process, large work would block this process forever if that one died early.
     deliveries = context.Queue()
     deliveries.cancel_join_thread()
     pickled_work = pickle.dumps(work)
     unstarted = limit_pool_size(jobs)
-    executor = futures.ProcessPoolExecutor(unstarted, context, _start_worker, (stop, reports, deliveries))
+    executor = futures.ProcessPoolExecutor(
+        unstarted, context, _start_worker, (stop, reports, deliveries, steps)
+    )
     waiting: dict[futures.Future[Outcome], Item] = {}
     lost: list[Item] = []
     try:
@@ -115,8 +119,12 @@ def _map_in_one_pool(
             else:
                 lost.append(item)
         return lost
+    except BaseException as error:
+        # Stop the work in progress promptly, after Ctrl-C or an error in the caller.
+        stop.set()
+        steps.wait_for_workers(context, waiting, error)
+        raise
     finally:
-        # Stop the work in progress promptly, also after Ctrl-C or an error in the caller.
         stop.set()
         executor.shutdown(cancel_futures=True)
         deliveries.close()
@@ -132,29 +140,35 @@ def report_progress(*progress: object) -> None:
     _report(*progress)
 
 
-def _start_worker(stop: Event, reports: Queue[tuple[object, ...]], deliveries: Queue[bytes]) -> None:
+def _start_worker(
+    stop: Event, reports: Queue[tuple[object, ...]], deliveries: Queue[bytes], steps: StepRequests
+) -> None:
     global _stop, _report, _work
     reports.cancel_join_thread()  # unread reports must not keep the worker alive
     _stop, _report = stop, lambda *progress: reports.put(progress)
-    initialise_pool_worker()
+    initialise_pool_worker(steps)
     _work = pickle.loads(deliveries.get())
 
 
 def _work_on(item: object) -> Any:
+    if is_stopping():
+        raise Interrupted("stopped")
     return _work(item)
 
 
-def initialise_pool_worker() -> None:
+def initialise_pool_worker(steps: StepRequests | None = None) -> None:
     """Set up a pool worker to ignore Ctrl-C, which the parent process handles, and to exit with its
     parent.
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    threading.Thread(target=_exit_with_parent, daemon=True).start()
+    threading.Thread(target=_exit_with_parent, args=(steps,), daemon=True).start()
 
 
-def _exit_with_parent() -> None:
-    """Wait for the parent to end, then exit. A killed parent cannot stop its workers itself."""
+def _exit_with_parent(steps: StepRequests | None) -> None:
+    """Answer the parent's requests until it ends, then exit. A killed parent cannot stop its workers."""
     parent = multiprocessing.parent_process()
     assert parent is not None
-    wait([parent.sentinel])
+    while not wait([parent.sentinel], REQUEST_POLL_SECONDS):
+        if steps is not None:
+            steps.answer()
     os._exit(1)

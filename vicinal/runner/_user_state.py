@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal.node._shared_state.entry_points import list_agent_code
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.runner._torch_settings import watch_torch_settings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -26,7 +27,8 @@ def watch_shared_state(
     stopped: Callable[[], bool],
     warn: Callable[[str], None],
 ) -> Iterator[Callable[[], bool]]:
-    """Give notice of the shared state that agents change in the ``with`` block, even if the run fails.
+    """Give notice of the shared state that agents change in the ``with`` block, even if the run fails, and
+    of the settings of PyTorch that they inherit here.
 
     Yield a replacement for ``stopped``. The run polls it from its first steps on, which lets the watch see a
     change that is later undone.
@@ -44,7 +46,8 @@ def watch_shared_state(
         return stopped()
 
     try:
-        yield poll
+        with watch_torch_settings(paths, warn):
+            yield poll
     finally:
         for notice in watch.finish().values():
             warn(notice)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, fields, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
@@ -37,6 +37,7 @@ from vicinal.runner._record.estimate_targets import remove_estimate_targets
 from vicinal.runner._record.send_logs import take_reported_logs
 from vicinal.runner._record.sorted_scan import count_rows
 from vicinal.runner._show.python_progress import show_run_progress
+from vicinal.runner._threads.agent_thread import run_in_agent_thread
 from vicinal.runner._user_state import copy_agent_code
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.topologies import LoadedScenario
@@ -312,9 +313,9 @@ async def _run_validated_scenario(
             watched = replace(options, watch=watch)
             run_reports = await execute_scenario(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
         with options._during_check():
-            return await asyncio.to_thread(
-                evaluate_and_save_run, loaded, run_reports, precheck_values, options
-            )
+            # The evaluation may call the user's code too.
+            evaluate = partial(evaluate_and_save_run, loaded, run_reports, precheck_values, options)
+            return await run_in_agent_thread(evaluate, options.warn)
     finally:
         directory.mark_run_ended(run_dir)
 
@@ -453,7 +454,7 @@ def _saving_failure(run_dir: Path, warn: Warn) -> Iterator[None]:
     """If the evaluation in the ``with`` block raises, write to the run's directory why it has no result."""
     try:
         yield
-    except Exception as error:
+    except (Exception, KeyboardInterrupt) as error:
         reason = (str(error) or type(error).__name__) + format_user_error_location(error)
         if isinstance(error, UtilityError):
             reason = f"the agents finished, but the optimum could not be computed: {reason}"

@@ -25,6 +25,7 @@ class Failure(AssertionError):
     """
 
     search_seed: int | None = None
+    _waits = ""  # the lines of the text that say where the unfinished agents wait
 
     def __init__(
         self,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from vicinal.node._async.waiting import locate_wait
 from vicinal.node._driver.traffic import MessageCounters
 
 if TYPE_CHECKING:
@@ -63,6 +64,11 @@ class Member:
     def find_held_exception(self) -> tuple[float, BaseException] | None:
         """Return the time and exception of a task whose ``TaskGroup`` still waits for a cancellation."""
         return None if self.incarnation is None else self.incarnation.loop.find_held_exception()
+
+    def locate_wait(self) -> str | None:
+        """Return the lines at which the agent's function waits, or None if it is down or has returned."""
+        task = None if self.incarnation is None else self.incarnation.task
+        return None if task is None else locate_wait(task.get_coro())
 
     def stop(self) -> None:
         """End the current incarnation, if any, and keep its store, measurements and counts."""

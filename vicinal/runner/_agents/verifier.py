@@ -16,6 +16,7 @@ from vicinal.node._async.agent_function import (
 from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.conditions import is_misled_by_json
 from vicinal.node._async.linearizability import CAUSE_TIME, Undecided
+from vicinal.node._async.waiting import describe_waits
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
 from vicinal.runner._agents.loop import OutsideSimulation, Spinning
@@ -66,8 +67,8 @@ class Verifier:
             evidence.count(gap, self._checker.has_evaluated(condition))
         return evidence
 
-    def check_conditions(self, conditions: Iterable[Condition]) -> None:
-        """Fail at the first condition that does not hold now."""
+    def check_conditions(self, conditions: Iterable[Condition], *, names_waits: bool = False) -> None:
+        """Fail at the first condition that does not hold now, and say on request where the agents wait."""
         world = self._world
         world.snapshot.now = world.clock.now
         for condition in conditions:
@@ -80,7 +81,9 @@ class Verifier:
                 error.add_note(f"{origin}\n{self._describe_replay()}")
                 raise
             if reason is not None:
-                self._fail(function_name(condition), reason + self._blame_pending_exceptions())
+                reason += self._blame_pending_exceptions()
+                waits = self._describe_waits() if names_waits else ""
+                self._fail(function_name(condition), reason, waits=waits)
 
     def check_background_tasks(self, members: Iterable[Member]) -> None:
         """Fail if a task has raised an exception that its agent has not retrieved."""
@@ -109,7 +112,7 @@ class Verifier:
         else:
             world.snapshot = final
             self._notice_if_misled_by_json(final, live)
-        self.check_conditions(world.setup.eventually)
+        self.check_conditions(world.setup.eventually, names_waits=True)
         return final
 
     def fail_with_exception(self, agent: AgentId, error: BaseException, where: str = "") -> NoReturn:
@@ -186,13 +189,18 @@ class Verifier:
                 lines += f"\nBefore, a task of agent {member.id} raised {describe_exception(error)}"
         return lines
 
+    def _describe_waits(self) -> str:
+        waits = {name: member.locate_wait() for name, member in self._world.members.items()}
+        return "".join(f"\n{sentence}" for sentence in describe_waits(waits))
+
     def _fail(
-        self, check: str, reason: str, cause: BaseException | None = None, remark: str = ""
+        self, check: str, reason: str, cause: BaseException | None = None, remark: str = "", waits: str = ""
     ) -> NoReturn:
         world = self._world
         diagram = draw_diagram(world.summarise(), list(world.members))
+        headline = f"{check} at {world.clock.now:.3f} s: {reason}{remark}{waits}"
         world.failure = Failure(
-            f"{check} at {world.clock.now:.3f} s: {reason}{remark}\n\n{self._describe_replay()}\n\n{diagram}",
+            f"{headline}\n\n{self._describe_replay()}\n\n{diagram}",
             check=check,
             reason=reason,
             time=world.clock.now,
@@ -201,6 +209,7 @@ class Verifier:
             digest=world.trace.digest(),
             diagram=diagram,
         )
+        world.failure._waits = waits
         raise world.failure from cause
 
     def _describe_replay(self) -> str:

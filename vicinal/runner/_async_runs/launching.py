@@ -20,6 +20,7 @@ from vicinal.node._arrays.references import find_parts, is_array, list_files
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.linearizability import NEEDS_SIMULATION, Linearizable, Undecided
+from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.runner._agents.arguments import build_setup
@@ -33,7 +34,9 @@ from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 from vicinal.runner._launch.platform_support import require_process_support
 from vicinal.runner._record.history_file import read_history
 from vicinal.runner._record.message_diagram import merge_deliveries
+from vicinal.runner._run_at_import import require_guard_for_agents
 from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.runner._torch_settings import warn_of_default_type
 from vicinal.runner._user_state import digest_agent_variables
 from vicinal.runner.testing import RUN
 from vicinal.topologies._files.array_files import keep_arrays_in
@@ -133,6 +136,8 @@ def launch(
     )
     require_process_support(loaded, embedded=True)
     script = copy_script_code([function], log_notice, [private])
+    require_guard_for_agents(loaded, script)
+    warn_of_default_type([function], log_notice)
     membership = MembershipLog()
     root = find_import_root(function)
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
@@ -169,8 +174,9 @@ def launch(
         if reason is not None:
             events = [TraceEvent(*event) for event in merge_deliveries(reports.values())]
             diagram = draw_diagram(events, list(setup.configs))
+            waits = "".join(f"\n{sentence}" for sentence in describe_reported_waits(reports))
             raise Failure(
-                f"{check} at {snapshot.now:.3f} s: {reason}\n\n{diagram}",
+                f"{check} at {snapshot.now:.3f} s: {reason}{waits}\n\n{diagram}",
                 check=check,
                 reason=reason,
                 time=snapshot.now,

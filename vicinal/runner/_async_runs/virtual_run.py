@@ -33,6 +33,7 @@ from vicinal.runner._agents.world import World
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._record.events import RunEventLog
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
+from vicinal.runner._threads.agent_thread import save_even_if_blocked
 from vicinal.runner._virtual.virtual_time import TELEMETRY_EVERY, WATCH_EVERY, DirectRecorder
 from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.topologies.faults import FaultsSection
@@ -136,27 +137,34 @@ def run_async_agents_virtually(
             raise Interrupted("stopped")
 
     final_verdicts: dict[str, str | None] = {}
+    waits: dict[str, str | None] = {}
     checker = ConditionChecker()
 
     def judge_all(snapshot: Snapshot) -> None:
         final_verdicts.update(judge_conditions(rules["eventually"], snapshot, checker))
+        if any(final_verdicts.values()):
+            waits.update((name, member.locate_wait()) for name, member in world.members.items())
 
     setup = replace(setup, eventually=(judge_all,))
     world = World(setup, rules["seed"], faults or FaultsSection(), audit=needs_audit(setup), on_note=note)
     world.call_every(max(STOP_CHECK_SECONDS, rules["duration"] / 100_000), stop_if_asked)
     recording = _Recording(world, configs, output) if output else None
+    save_record = save_even_if_blocked(recording.close if recording else lambda: None)
     try:
         verdicts: Verdicts = {"always": _run_and_judge_always(world, rules), "eventually": final_verdicts}
     finally:
-        if recording is not None:
-            recording.close()
+        save_record()
     if not any(flaw for kind in verdicts.values() for flaw in kind.values()):
         evidence = world.count_evidence()
         evidence.add(checker.count_evidence(world.snapshot))
         evidence.report(output.warn if output else on_gap)
     elif output:
         write_diagram(output.directory, world.summarise(), output.warn)
-    return _collect_reports(world, configs, verdicts, down_since, membership), world.clock.now
+    reports = _collect_reports(world, configs, verdicts, down_since, membership)
+    for name, report in reports.items():
+        if place := waits.get(name):
+            report["waits_in"] = place
+    return reports, world.clock.now
 
 
 def _collect_reports(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface._generic.agent_sample import count_sample, describe_sample
 from vicinal.interface._generic.bare_protocol import BareProtocol
+from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._judge.finite_numbers import describe_not_finite_number
 from vicinal.runner._judge.result import evaluate_reports
@@ -62,8 +63,16 @@ def conclude_run(
         warn(describe_sample(sample))
     for notice in (*loaded.family._list_run_notices(result), *list_gap_notices(result)):
         warn(notice)
+    if _has_failed_eventually(loaded, result):
+        for sentence in describe_reported_waits(run_reports.reports):
+            warn(sentence)
     warn.notices.extend(list_notices_in_table(result))
     return result
+
+
+def _has_failed_eventually(loaded: LoadedScenario, result: Result) -> bool:
+    conditions = result.numbers.get("conditions", ()) if loaded._has_async_agents else ()
+    return any(condition["kind"] == "eventually" and condition["flaw"] for condition in conditions)
 
 
 def _reads_record(loaded: LoadedScenario, result: Result) -> bool:

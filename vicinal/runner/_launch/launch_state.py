@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from vicinal.node.protocol._async_rules import ASYNC_KIND
+from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog, describe_report_conflict, valid_reports
 from vicinal.runner._launch.host_processes import ControlMessage
 from vicinal.runner._record.counters import IncarnationCounters
@@ -244,8 +245,8 @@ def _failure_from_message(message: ControlMessage) -> RunFailed:
     if not message["named"]:
         text = f"agent {abbreviate_agents(message['agents'])}: {text}"
     if "recent" in message:
-        return AsyncRunFailed(text, merge_deliveries([message]))
-    return RunFailed(f"{text} [{message['kind']}]")
+        return attach_traceback(AsyncRunFailed(text, merge_deliveries([message])), message)
+    return attach_traceback(RunFailed(f"{text} [{message['kind']}]"), message)
 
 
 def find_silent_agents(agents: Iterable[str], reported_at: Mapping[str, float], timeout: float) -> list[str]:

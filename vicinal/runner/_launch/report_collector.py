@@ -21,6 +21,7 @@ from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
 from vicinal.node._process import report_format
 from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.launch_state import (
     RestartStormDetector,
@@ -164,10 +165,11 @@ class ReportCollector:
         self._snapshot_notices.give_new(content.get("snapshot_notices", {}))
         match kind:
             case report_format.FAILED if "recent" in content and self.failure is None:
-                self.failure = AsyncRunFailed(content["error"], merge_deliveries([content]))
+                failure = AsyncRunFailed(content["error"], merge_deliveries([content]))
+                self.failure = attach_traceback(failure, content)
                 self._changed()
             case report_format.FAILED:
-                self._fail(content["error"])
+                self._fail(content["error"], content)
             case report_format.RESULT:
                 self._handle_result(agent, content)
             case report_format.PROGRESS:
@@ -227,7 +229,7 @@ class ReportCollector:
             self._counters.count_restart(agent)
         self._counters.update_counters(agent, counters)
 
-    def _fail(self, text: str) -> None:
+    def _fail(self, text: str, report: Mapping[str, object] | None = None) -> None:
         if self.failure is None:
-            self.failure = RunFailed(text)
+            self.failure = attach_traceback(RunFailed(text), report or {})
             self._changed()

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from vicinal.interface.suggestions import closest_name
+from vicinal.runner._agent_traceback import find_traceback
 from vicinal.runner._record.estimate_targets import write_estimate_targets
 from vicinal.runner._record.files import encode_json_fast, replace_atomically, write_file_atomically
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
@@ -186,17 +187,20 @@ def record_failure_on_error(directory: Path, warn: Callable[[str], None]) -> Ite
     except BaseException as error:
         reason = str(error) or type(error).__name__
         if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
-            reason = "interrupted by Ctrl-C, a signal or cancellation"
+            notes = getattr(error, "__notes__", ())  # they name the step that had to be interrupted
+            reason = "; ".join(["interrupted by Ctrl-C, a signal or cancellation", *notes])
         if isinstance(error, AsyncRunFailed):
             write_diagram(directory, error.events, warn)
-        write_failure(directory, reason, warn)
+        write_failure(directory, reason, warn, find_traceback(error))
         raise
 
 
-def write_failure(directory: Path, reason: str, warn: Callable[[str], None]) -> None:
+def write_failure(directory: Path, reason: str, warn: Callable[[str], None], traceback: str = "") -> None:
     """Write ``failed.json``. If that fails too, only warn, so that the run's own error is not masked."""
     try:
-        write_json(directory / "failed.json", {"error": reason})
+        write_json(
+            directory / "failed.json", {"error": reason, **({"traceback": traceback} if traceback else {})}
+        )
     except OSError as error:
         warn(f"could not write failed.json: {error}")
 

@@ -27,6 +27,7 @@ from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._garbage import collect_garbage_as_usual
 from vicinal.runner._record.lockstep_recorder import LockstepRecorder
 from vicinal.runner._record.send_logs import save_logged_costs
+from vicinal.runner._threads.agent_thread import save_even_if_blocked
 from vicinal.runner.errors import Interrupted, RunFailed
 
 if TYPE_CHECKING:
@@ -171,6 +172,15 @@ def run_scenario_in_lockstep(
     if inspects_messages and parts[first]._is_user_protocol:
         wire = LockstepWire(parts, exact=parts[first]._exact)
     has_arrays = wire is not None and keeps_arrays(parts[first].rules)
+
+    @save_even_if_blocked
+    def save_record() -> None:
+        recorder.close()
+        if wire is not None:
+            save_logged_costs(wire.logs, directory, warn)
+            for notice in wire.list_notices():
+                warn(notice)
+
     try:
         lockstep_result, rounds = _step_agents(
             parts, protocol, observe, Interrupted, wire, has_arrays=has_arrays
@@ -178,11 +188,7 @@ def run_scenario_in_lockstep(
         if has_arrays:
             release_freed_memory()  # or the record and the figure would come on top of the agents' arrays
     finally:
-        recorder.close()
-        if wire is not None:
-            save_logged_costs(wire.logs, directory, warn)
-            for notice in wire.list_notices():
-                warn(notice)
+        save_record()
     if recorder.merged is not None:
         _merged(recorder.merged)
     seconds = time.monotonic() - began

@@ -23,6 +23,7 @@ from vicinal.runner._record.parquet import ChunkWriter, RecordError
 from vicinal.runner._record.send_logs import save_logged_costs
 from vicinal.runner._record.snapshot_notices import SnapshotNotices
 from vicinal.runner._record.timeline import write_virtual_start
+from vicinal.runner._threads.agent_thread import save_even_if_blocked
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.runner._virtual.world import TIMER_CHECK_SECONDS, SimulatedWorld
 from vicinal.runner.errors import Interrupted, RunFailed
@@ -130,6 +131,18 @@ def run_virtual(
     monitor = _RunMonitor(world, recorder, watch, stopped, stall_timeout)
     if faults is not None and faults.latency is not None:
         monitor.events_per_collection = EVENTS_PER_AGENT_AND_COLLECTION * len(parts)
+
+    @save_even_if_blocked
+    def save_record() -> None:
+        recorder.collect_telemetry(world.agents, world.network.now, last=True)
+        recorder.close()
+        for agent in world.agents.values():
+            snapshot_notices.give_new(agent.protocol_instance.snapshot_notices)
+        logs = collector.list_send_logs(world)
+        save_logged_costs(logs, directory, warn)
+        if notice := find_first_stray_message(log.stray_message for log in logs.values()):
+            warn(notice)
+
     try:
         world.start(events)
         world.network.call_later(TELEMETRY_EVERY + TIMER_CHECK_SECONDS / 2, monitor.check_periodically)
@@ -139,14 +152,7 @@ def run_virtual(
         raise RunFailed(str(error)) from error
     finally:
         # Save the telemetry even if the run failed or was interrupted.
-        recorder.collect_telemetry(world.agents, world.network.now, last=True)
-        recorder.close()
-        for agent in world.agents.values():
-            snapshot_notices.give_new(agent.protocol_instance.snapshot_notices)
-        logs = collector.list_send_logs(world)
-        save_logged_costs(logs, directory, warn)
-        if notice := find_first_stray_message(log.stray_message for log in logs.values()):
-            warn(notice)
+        save_record()
     world.count_evidence().report(warn)
     return collector.finish(world, roll), world.network.now
 

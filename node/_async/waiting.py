@@ -1,0 +1,54 @@
+"""Say at which lines the async agents that have not returned are waiting."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+_MAX_NAMED_AGENTS = 20  # of those that wait at the same line
+_MAX_NAMED_CALLS = 5
+
+
+def locate_wait(coroutine: object) -> str | None:
+    """Return the user's functions and lines in which a coroutine is suspended, innermost first, or None."""
+    own_lines: list[str] = []
+    installed_lines: list[str] = []
+    while (frame := getattr(coroutine, "cr_frame", None)) is not None:
+        code = frame.f_code
+        line = code.co_name + format_location(code.co_filename, frame.f_lineno)
+        if is_user_file(code.co_filename):
+            own_lines.insert(0, line)
+        elif "site-packages" in code.co_filename and not is_vicinal_file(code.co_filename):
+            installed_lines.insert(0, line)
+        coroutine = getattr(coroutine, "cr_await", None)
+    return ", called from ".join((own_lines or installed_lines)[:_MAX_NAMED_CALLS]) or None
+
+
+def describe_waits(waits: Mapping[str, object]) -> list[str]:
+    """Return a sentence for each place at which agents wait.
+
+    Args:
+        waits: agent -> the result of ``locate_wait``.
+    """
+    agents_by_place: dict[str, list[str]] = {}
+    for agent, place in sorted(waits.items()):
+        if isinstance(place, str):
+            agents_by_place.setdefault(place, []).append(agent)
+    return [f"{_name_waiting(agents)} in {place}" for place, agents in agents_by_place.items()]
+
+
+def describe_reported_waits(reports: Mapping[str, Mapping[str, object]]) -> list[str]:
+    """Return the sentences of ``describe_waits`` for the agents' final reports."""
+    return describe_waits({agent: report.get("waits_in") for agent, report in reports.items()})
+
+
+def _name_waiting(agents: list[str]) -> str:
+    if len(agents) == 1:
+        return f"agent {agents[0]} waits"
+    if len(agents) > _MAX_NAMED_AGENTS:
+        agents = [*agents[:_MAX_NAMED_AGENTS], f"{len(agents) - _MAX_NAMED_AGENTS:,} more"]
+    return f"agents {', '.join(agents[:-1])} and {agents[-1]} wait"

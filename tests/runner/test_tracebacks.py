@@ -1,0 +1,146 @@
+"""Test that a failed run shows and stores where the user's code has failed, or is waiting."""
+
+from __future__ import annotations
+
+import asyncio
+import bdb
+import json
+import traceback
+from pathlib import Path
+
+import pytest
+
+import vicinal
+from vicinal._cli import entry_point
+from vicinal.agents import Failure, Simulation, launch
+from vicinal.mechanisms import Say
+from vicinal.node._process import report_format
+from vicinal.node.protocol._user_traceback import MAX_TRACEBACK_CHARACTERS, format_user_traceback
+
+PAIR = [("a", "b")]
+IN_PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts real processes")]
+
+
+@pytest.fixture(autouse=True)
+def _work_alone(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))  # a dependency also installs `tests`
+
+
+def row(rows, k):
+    return rows[k]
+
+
+def average(config):
+    yield Say(1.0)
+    row([1.0], 0)
+    row([1.0], 2 if config.agent == "b" else 0)
+    yield Say(1.0)
+
+
+async def look_up(node):
+    row([1.0], 2 if node.id == "b" else 0)
+
+
+def quit_debugger(config):
+    yield Say(1.0)
+    raise bdb.BdbQuit  # as `breakpoint()` does without a terminal
+
+
+def assert_shows_both_calls(text):
+    caller, callee = text.index("row([1.0], 2 if "), text.index("return rows[k]")
+    assert caller < callee < text.index("IndexError: list index out of range", callee)
+
+
+@pytest.mark.parametrize("flag", ["--lockstep", "--virtual", pytest.param("--quiet", marks=IN_PROCESSES)])
+def test_the_command_prints_and_stores_the_traceback(flag, capsys):
+    function = f"{__name__}:average"
+    scenario = {"topology": {"edges": PAIR}, "mechanism": {"name": "protocol", "function": function}}
+    Path("wrong.json").write_text(json.dumps(scenario))
+    assert entry_point.main(["run", "wrong.json", flag, "--out=run"]) == 1
+    stored = json.loads(Path("run/failed.json").read_text())
+    assert_shows_both_calls(stored["traceback"])
+    assert stored["traceback"].count('File "') == 2, "vicinal's own frames are left out"
+    assert "Traceback" not in stored["error"]
+    assert f"{stored['traceback']}\nvicinal: {stored['error']}\n" in capsys.readouterr().err
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_python_shows_the_traceback_of_an_async_agent_in_a_process():
+    with pytest.raises(vicinal.RunFailed) as raised:
+        launch(PAIR, look_up)
+    assert_shows_both_calls("".join(traceback.format_exception(raised.value)))
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_a_breakpoint_in_a_process_advises_lockstep():
+    with pytest.raises(vicinal.RunFailed, match=r"use breakpoint\(\) in lockstep"):
+        vicinal.run(PAIR, protocol=quit_debugger)
+
+
+def test_the_traceback_has_the_users_chain_and_fits_into_a_report():
+    def fail():
+        try:
+            row([], 0)
+        except IndexError as error:
+            raise ValueError("x" * 10**6) from error
+
+    with pytest.raises(ValueError, match="x") as raised:
+        fail()
+    text = format_user_traceback(raised.value)
+    assert text.index("return rows[k]") < text.index("direct cause") < text.index("ValueError: xxx")
+    assert len(text) < MAX_TRACEBACK_CHARACTERS + 10
+    payload = report_format.encode_report(report_format.FAILED, {"error": "", "traceback": text})
+    assert report_format.decode_report(payload, "a")[1]["traceback"] == text
+
+
+async def await_reply(node):
+    await node.receive()
+
+
+async def deadlock(node):
+    if node.id == "c":
+        await asyncio.Event().wait()
+    if node.id != "d":
+        await await_reply(node)
+
+
+def all_done(net):
+    return len(net.results) == 4
+
+
+PATH = [("a", "b"), ("b", "c"), ("c", "d")]
+FIRST = deadlock.__code__.co_firstlineno
+AWAIT_REPLY = f"await_reply ({__file__}, line {await_reply.__code__.co_firstlineno + 1})"
+WAITS = [
+    f"agents a and b wait in {AWAIT_REPLY}, called from deadlock ({__file__}, line {FIRST + 4})",
+    f"agent c waits in deadlock ({__file__}, line {FIRST + 2})",
+]
+
+
+@pytest.mark.parametrize(
+    "run",
+    [
+        pytest.param(lambda *given, **more: Simulation(*given, **more).run(), id="simulation"),
+        pytest.param(launch, id="processes", marks=IN_PROCESSES),
+    ],
+)
+def test_a_failed_eventually_says_where_each_unfinished_agent_waits(run):
+    with pytest.raises(Failure) as raised:
+        run(PATH, deadlock, duration=0.5, eventually=[all_done])
+    assert [line for line in str(raised.value).splitlines() if " wait" in line] == WAITS
+    assert " wait" not in raised.value.reason, "the reason does not depend on where the files lie"
+
+
+@pytest.mark.parametrize("virtual", [True, pytest.param(False, marks=IN_PROCESSES)])
+def test_a_scenario_gives_the_waits_as_notices(virtual):
+    mechanism = {"name": "async", "function": f"{__name__}:deadlock", "duration": 0.5}
+    scenario = {
+        "topology": {"edges": PATH},
+        "mechanism": mechanism | {"eventually": [f"{__name__}:all_done"]},
+    }
+    result = vicinal.run(scenario, virtual=virtual, plot=False)
+    assert not result.passed
+    assert [notice for notice in result.notices if " wait" in notice] == WAITS
