@@ -23,7 +23,7 @@ from vicinal.runner._judge import precheck
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._launch.broker_run import STALL_TIMEOUT
 from vicinal.runner._launch.report_collector import ReportCollector
-from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, StallTimer, describe_timeout
+from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, StallTimer
 from vicinal.runner._launch.workload import workload_with_reports
 from vicinal.runner._record import directory
 from vicinal.runner._record.files import read_json
@@ -205,9 +205,16 @@ async def _collect_final_reports(
         stack.push_async_callback(connection.close)
         opened = asyncio.Event()
         subscriptions = [topics.all_reports(access.run), topics.all_status(access.run)]
-        connection_task = asyncio.create_task(
-            connection.keep(subscriptions, opened.set, patient=access.patient), name="judge"
+        interruptions = collector.interruptions
+        interruptions.broker = address
+        interruptions.client = access.client
+        keeping = connection.keep(
+            subscriptions,
+            opened.set,
+            patient=access.patient,
+            on_loss=lambda reason: interruptions.note_lost_connection(),
         )
+        connection_task = asyncio.create_task(keeping, name="judge")
         stack.push_async_callback(_cancel_and_wait, connection_task)
         opening = asyncio.create_task(opened.wait(), name="opened")
         stack.push_async_callback(_cancel_and_wait, opening)
@@ -255,6 +262,8 @@ async def _collect_final_reports(
                 # error that names the agent.
                 raise RunFailed(description) from None
             raise
+        finally:
+            interruptions.warn_of_outages(loaded)
         if collector.failure is not None:
             raise collector.failure
         seconds = time.monotonic() - started
@@ -342,7 +351,10 @@ async def _wait_for_run_end(
             watch_disconnected(collector.disconnected_agents)
             collector.end_without_absent_agents()
             if stall_timer.has_expired(collector.moved):
-                raise RunFailed(describe_timeout(stall_timeout, collector.describe_stall(stall_timeout)))
+                cause = collector.describe_stall(stall_timeout)
+                raise RunFailed(
+                    await collector.interruptions.explain_timeout(stall_timeout, cause, collector.moved)
+                )
     finally:
         await _cancel_and_wait(ending)
 

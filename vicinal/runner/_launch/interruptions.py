@@ -99,10 +99,12 @@ class InterruptionLog:
             cause: whom the agents wait for.
             moved: the monotonic time of the last progress.
         """
+        # Progress from before a loss may be reported just after it. Decide this before connecting, because a
+        # broker that allows one connection for each user then drops the recorder's.
+        was_lost = self._connection_lost_at > moved - STALL_POLL_SECONDS
         if self.broker is not None and (error := await _find_unreachable(self.broker, self.client)):
             cause = f"the broker cannot be reached: {error}"
-        # Progress from before a loss may be reported just after it.
-        elif self._connection_lost_at > moved - STALL_POLL_SECONDS:
+        elif was_lost:
             cause = f"a connection to the broker {self.broker} was lost in that time, and {cause}"
         else:
             return describe_timeout(seconds, cause)

@@ -17,6 +17,7 @@ from vicinal.node.protocol._async_rules import ASYNC_KIND
 from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog, describe_report_conflict, valid_reports
 from vicinal.runner._launch.host_processes import ControlMessage
+from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._record.counters import IncarnationCounters
 from vicinal.runner._record.message_diagram import AsyncRunFailed, merge_deliveries
 from vicinal.runner._record.snapshot_notices import SnapshotNotices
@@ -74,6 +75,7 @@ class LaunchState:
         moved: monotonic time of the last progress. Asynchronous agents always tick, so their ticks do not
             count while any of them suspects a neighbour.
         lives: the agents' counters over all incarnations.
+        interruptions: the agents' replays and outages.
     """
 
     shares: Sequence[Sequence[str]]
@@ -95,12 +97,14 @@ class LaunchState:
     revive: Callable[[int, int], bool] = lambda host, code: False
     hosts_are_starting: Callable[[], bool] = lambda: False
     storms: RestartStormDetector = field(init=False)
+    interruptions: InterruptionLog = field(init=False)
     _reported_at: dict[str, float] = field(init=False, default_factory=dict)
     _snapshot_notices: SnapshotNotices = field(init=False)
     _warned: set[str] = field(init=False, default_factory=set)
 
     def __post_init__(self) -> None:
         self.storms = RestartStormDetector(self.warn)
+        self.interruptions = InterruptionLog(self.warn)
         self._snapshot_notices = SnapshotNotices(self.warn)
 
     def handle_host_message(self, host: int, message: ControlMessage) -> None:
@@ -109,7 +113,12 @@ class LaunchState:
             case "progress":
                 for agent, report in message["agents"].items():
                     self._handle_progress(agent, report)
+            case "replaying":
+                self._handle_replay(message)
+            case "disconnected":
+                self.interruptions.note_lost_connection()
             case "result":
+                self.interruptions.note_report(message["agent"], message)
                 self._snapshot_notices.give_new(message.get("snapshot_notices", {}))
                 self.reports[message["agent"]] = message
                 self.lives.update_counters(message["agent"], message)
@@ -128,7 +137,14 @@ class LaunchState:
             case "bye":
                 self.mark_host_left(host)
 
+    def _handle_replay(self, report: ControlMessage) -> None:
+        self.moved = time.monotonic()
+        self.interruptions.note_replay(report)
+        if (agent := report["agent"]) in self.progress:
+            self.watch(agent, add_replay_progress(self.progress[agent], report))
+
     def _handle_progress(self, agent: str, report: ControlMessage) -> None:
+        self.interruptions.note_report(agent, report)
         before = self.progress.get(agent)
         if report["free"]:
             if report["suspects"]:
@@ -185,6 +201,7 @@ class LaunchState:
             departure = "died" if died else "left"
             self.warn(f"agent {agent} has {departure} permanently; the others continue without it")
         self.stalled.discard(agent)
+        self.interruptions.end_replay(agent)
         if agent in self.progress:
             self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
             del self.progress[agent]  # An agent that is gone must not be named as the cause of a later stall.
@@ -219,6 +236,8 @@ class LaunchState:
 
     def describe_stall(self, timeout: float) -> str:
         """Describe which agents keep the run from progressing, after ``timeout`` seconds of that."""
+        if stuck := self.interruptions.describe_stuck_replay():
+            return stuck
         done = self.reports.keys() | self.roll.departure_times.keys()
         unfinished = [agent for share in self.shares for agent in share if agent not in done]
         return explain_stall(self.progress, find_silent_agents(unfinished, self._reported_at, timeout))
@@ -227,6 +246,11 @@ class LaunchState:
 def has_advanced(before: Mapping[str, Any] | None, report: Mapping[str, Any]) -> bool:
     """Return whether a progress report shows another round or state than the agent's previous one."""
     return before is None or (before["round"], before["state"]) != (report["round"], report["state"])
+
+
+def add_replay_progress(last: Mapping[str, Any], replay: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an agent's last progress report from before its crash, with how far its replay has come."""
+    return {**last, "replay": (replay["replayed"], replay["logged"])}
 
 
 def has_lost_durability(before: Mapping[str, Any] | None, report: Mapping[str, Any]) -> bool:

@@ -23,9 +23,11 @@ from vicinal.node._process import report_format
 from vicinal.node.protocol._async_rules import has_async_agents
 from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (
     RestartStormDetector,
     abbreviate_agents,
+    add_replay_progress,
     explain_stall,
     find_silent_agents,
     has_advanced,
@@ -57,6 +59,7 @@ class ReportCollector:
         moved: monotonic time of the last progress.
         rejected: counts of dropped messages by kind.
         roll: the async agents that were down at the end of the run.
+        interruptions: the agents' replays and outages.
     """
 
     def __init__(
@@ -89,6 +92,7 @@ class ReportCollector:
         self._storms = RestartStormDetector(warn)
         self._snapshot_notices = SnapshotNotices(warn)
         self._hosts = hosts
+        self.interruptions = InterruptionLog(warn)
 
     @property
     def reports(self) -> dict[str, dict[str, Any]]:
@@ -140,6 +144,8 @@ class ReportCollector:
 
     def describe_stall(self, timeout: float = math.inf) -> str:
         """Describe which agents keep the run from finishing, after ``timeout`` seconds without progress."""
+        if stuck := self.interruptions.describe_stuck_replay():
+            return stuck
         unreported = [agent for agent in self.unreported_agents if agent not in self._latest_progress]
         if unreported and self._latest_progress:
             return f"no report was received from agent {abbreviate_agents(unreported)}"
@@ -159,6 +165,8 @@ class ReportCollector:
         )
 
     def _handle_report(self, agent: str, kind: str, content: dict[str, Any]) -> None:
+        if kind == report_format.REPLAYING:
+            return self._handle_replay(content)
         if self._async_rules is not None and kind != report_format.FAILED and content.get("state") != JOINING:
             seconds = content.get("round", content.get("rounds", 1) - 1) * self._async_rules["tick"]
             self._began = min(self._began, time.monotonic() - seconds)
@@ -175,6 +183,15 @@ class ReportCollector:
             case report_format.PROGRESS:
                 self._handle_progress(agent, content)
 
+    def _handle_replay(self, report: dict[str, Any]) -> None:
+        agent = report["agent"]
+        if agent not in self._digests:
+            raise Malformed("report", f"{agent!r:.100} is no agent of this run")
+        self.moved = time.monotonic()
+        self.interruptions.note_replay(report)
+        if agent in self._latest_progress:
+            self._progress(agent, add_replay_progress(self._latest_progress[agent], report))
+
     def _handle_result(self, agent: str, report: dict[str, Any]) -> None:
         if self._keeps_arrays:
             try:
@@ -182,6 +199,7 @@ class ReportCollector:
             except ArrayFileError as error:
                 raise Malformed("report", f"{agent}: {error}") from None
         self._update_counters(agent, report)
+        self.interruptions.note_report(agent, report)
         if agent not in self._results:
             if self._async_rules is not None:
                 for warning in report.get("floods", ()):
@@ -195,6 +213,7 @@ class ReportCollector:
 
     def _handle_progress(self, agent: str, report: dict[str, Any]) -> None:
         self._update_counters(agent, report)
+        self.interruptions.note_report(agent, report)
         before = self._latest_progress.get(agent)
         if has_advanced(before, report):
             self.moved = time.monotonic()
