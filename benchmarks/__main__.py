@@ -19,6 +19,7 @@ PARTS = {
     "own": "own_protocol",
     "data": "real_data",
     "scale": "scale",
+    "groups": "host_groups",
     "gossip": "random_peers",
     "central": "beside_central",
     "meters": "meter_files",

@@ -9,7 +9,6 @@ import argparse
 import contextlib
 import json
 import os
-import resource
 import statistics
 import subprocess
 import sys
@@ -17,6 +16,8 @@ import tempfile
 import time
 from pathlib import Path
 from typing import NamedTuple
+
+from benchmarks.process_tree import count_cpu_seconds, list_processes, read_memory_mib
 
 SCENARIOS = ("transformer-8", "binary-tree-31")
 SAMPLE_SECONDS = 0.25
@@ -31,21 +32,6 @@ class Measurement(NamedTuple):
     peak_mib: float
 
 
-def measure_memory(pid: int) -> float:
-    """Return the MiB of a process and its descendants, in which a shared page counts once."""
-    mib = 0.0
-    with contextlib.suppress(OSError, IndexError):  # the process has exited
-        mib += int(Path(f"/proc/{pid}/smaps_rollup").read_text().split("\nPss:")[1].split()[0]) / 1024
-        for children in Path(f"/proc/{pid}/task").glob("*/children"):
-            mib += sum(measure_memory(int(child)) for child in children.read_text().split())
-    return mib
-
-
-def count_cpu_seconds() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
-
-
 def measure_run(python: str, launcher: str, scenario: str) -> Measurement:
     """Run a scenario as ``vicinal run`` does by default, with its record and plot."""
     environment = os.environ | {"VICINAL_START": launcher, "PYTHONDONTWRITEBYTECODE": ""}
@@ -58,7 +44,7 @@ def measure_run(python: str, launcher: str, scenario: str) -> Measurement:
         subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.DEVNULL) as process,
     ):
         while process.returncode is None:
-            peak_mib = max(peak_mib, measure_memory(process.pid))
+            peak_mib = max(peak_mib, read_memory_mib(list_processes(process.pid)))
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(SAMPLE_SECONDS)
         wall_seconds = time.monotonic() - began

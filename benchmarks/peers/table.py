@@ -1,7 +1,8 @@
 """Compare vicinal with other frameworks on the same workload: ``python -m benchmarks.peers.table``.
 
 On first use, the frameworks are installed into a separate virtual environment inside the current one. Runs
-are interleaved and ratios are taken within each repetition, to cancel drift in machine speed.
+are interleaved and ratios are taken within each repetition, to cancel drift in machine speed. All systems use
+asyncio's own event loop, as vicinal does after the README's install, except for the row with ``fast``.
 """
 
 from __future__ import annotations
@@ -15,55 +16,48 @@ import statistics
 import subprocess
 import sys
 import venv
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from benchmarks.rounds import measure
 from vicinal.broker.access import Grant, new_password
 from vicinal.broker.embedded import EmbeddedBroker
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping, Sequence
+
+    from benchmarks.peers.work import Job
 
 HERE = Path(__file__).parent
-PLACE = Path(sys.prefix) / "peers"
-ROUNDS = 600
+PEERS = Path(sys.prefix) / "peers"
+FAST_EXTRA = PEERS / "fast"  # a folder that holds only uvloop
 # Limit NumPy to one thread per process, because 31 processes share two cores and the arrays are small.
-_ALONE = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
+ENVIRONMENT = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1", "VICINAL_LOOP": "asyncio"}
 
 Figures = dict[str, float]
 
 
-def environment() -> Path:
-    """Return the Python interpreter that has the other frameworks, installing them if needed."""
-    python, wanted = PLACE / "bin" / "python", HERE / "requirements.txt"
-    there = PLACE / "requirements.txt"
-    if not there.exists() or there.read_text() != wanted.read_text():
-        print(f"installing {wanted} into {PLACE}", file=sys.stderr)
-        venv.create(PLACE, with_pip=True, clear=True)
-        install = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        subprocess.run([*install, "--requirement", wanted], check=True)
-        there.write_text(wanted.read_text())
-    return python
+def install_peers() -> None:
+    """Install the other frameworks, unless they are up to date."""
+    wanted, installed = HERE / "requirements.txt", PEERS / "requirements.txt"
+    if installed.exists() and installed.read_text() == wanted.read_text() and FAST_EXTRA.exists():
+        return
+    print(f"installing {wanted} into {PEERS}", file=sys.stderr)
+    venv.create(PEERS, with_pip=True, clear=True)
+    install = [PEERS / "bin" / "python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    subprocess.run([*install, "--requirement", wanted], check=True)
+    subprocess.run([*install, "--target", FAST_EXTRA, "uvloop"], check=True)
+    installed.write_text(wanted.read_text())
 
 
-def peer(name: str, *arguments: object) -> Figures:
-    """Run the benchmark of one framework and return its measurements."""
-    return run_script(environment(), name, ROUNDS, *arguments)
-
-
-def user_function(rounds: int, hosts: int, connections: str = "agent") -> Figures:
-    """Measure a user's protocol function through ``vicinal.run``."""
-    return run_script(Path(sys.executable), "vicinal", rounds, hosts, connections)
-
-
-def run_script(python: Path, name: str, *arguments: object) -> Figures:
-    """Run the script ``with_NAME`` in an interpreter, and return the measurements that it prints."""
-    command = [python, "-m", f"benchmarks.peers.with_{name}", *map(str, arguments)]
+def run_script(name: str, job: Job, variables: Mapping[str, str] | None = None, **options: Any) -> Figures:
+    """Run the script ``with_NAME`` on a job with these options, and return the figures that it prints."""
+    python = sys.executable if name == "vicinal" else PEERS / "bin" / "python"
     done = subprocess.run(
-        command,
+        [python, "-m", f"benchmarks.peers.with_{name}", json.dumps(job | options)],
         cwd=HERE.parent.parent,
-        env={**os.environ, **_ALONE},
+        env={**os.environ, **ENVIRONMENT, **(variables or {})},
         stdout=subprocess.PIPE,
         check=True,
     )
@@ -72,70 +66,148 @@ def run_script(python: Path, name: str, *arguments: object) -> Figures:
     return found
 
 
-def mango(placement: str, rounds: int) -> Figures:
-    """Run the benchmark in the mango-agents framework with two processes, and return its measurements."""
+def run_mango_over_tcp(job: Job, *, by_reference: bool = False) -> Figures:
+    """Measure mango in two processes."""
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         ports = [one.getsockname()[1], other.getsockname()[1]]
-    return run_script(environment(), "mango", rounds, placement, *ports)
+    return run_script("mango", job, ports=ports, by_reference=by_reference)
 
 
-def aiomqtt() -> Figures:
-    """Measure bare aiomqtt clients over vicinal's embedded broker."""
+def run_over_broker(name: str, job: Job) -> Figures:
+    """Measure another library's clients, together with vicinal's embedded broker."""
 
     async def play() -> Figures:
         user = Grant("peer", new_password(), ("peers/#",), ("peers/#",))
         async with EmbeddedBroker([user]) as broker:
-            place = broker.address
-            return await asyncio.to_thread(
-                peer, "aiomqtt", place.host, place.port, user.user, user.password, broker.pid
-            )
+            login = [broker.address.host, broker.address.port, user.user, user.password]
+            return await asyncio.to_thread(run_script, name, job, broker=login, processes=[broker.pid])
 
     return asyncio.run(play())
 
 
-OSBRAIN = "osBrain, 31 processes"
-MANGO = "mango, 2 processes"
-# Title -> the measurement, and the framework with which it is compared.
-SYSTEMS: dict[str, tuple[Callable[[], Figures], str]] = {
-    OSBRAIN: (lambda: peer("osbrain"), OSBRAIN),
-    "your function, 31 processes": (lambda: user_function(1500, 31), OSBRAIN),
-    "bundled protocol, 31 processes": (lambda: measure(None, 1500), OSBRAIN),
-    "the same, `durable = snapshot`": (lambda: measure(None, 1500, "recovery.durable=snapshot"), OSBRAIN),
-    "the same, `durable = round`": (lambda: measure(None, 1000, "recovery.durable=round"), OSBRAIN),
-    "bare aiomqtt, 31 processes": (aiomqtt, OSBRAIN),
-    MANGO: (lambda: mango("halves", 2000), MANGO),
-    "the same, agents placed round-robin": (lambda: mango("round-robin", ROUNDS), MANGO),
-    "your function, 2 processes": (lambda: user_function(2000, 2), MANGO),
-    "the same, shared connections": (lambda: user_function(3000, 2, "host"), MANGO),
-    "bundled protocol, 2 host groups": (lambda: measure(2, 8000), MANGO),
-    "the same, vectorised": (lambda: measure(2, 16000, arrays=True), MANGO),
-}
+@dataclass(frozen=True)
+class Row:
+    """One system of a table, with the rounds that take it about two seconds."""
+
+    title: str
+    measure: Callable[[Job], Figures]
+    rounds: int
 
 
-def ratio(above: list[Figures], below: list[Figures]) -> float:
+@dataclass(frozen=True)
+class Table:
+    """Systems that run the same agents in the same number of processes.
+
+    Attributes:
+        peers: how many of the first rows get a column with the speed relative to them.
+    """
+
+    title: str
+    agents: int
+    peers: int
+    rows: Sequence[Row]
+
+
+run_vicinal = partial(run_script, "vicinal")
+run_in_two_hosts = partial(run_vicinal, hosts=2)
+WITH_FAST = {"VICINAL_LOOP": "uvloop", "PYTHONPATH": str(FAST_EXTRA)}
+SHARED = {"broker.connections": "host"}
+GROUPS = {"broker.connections": "group"}
+DURABLE = {"recovery.durable": "snapshot"}
+TABLES = (
+    Table(
+        "31 agents, a process for each",
+        agents=31,
+        peers=3,
+        rows=[
+            Row("osBrain", partial(run_script, "osbrain", serializer="pickle"), 400),
+            Row("osBrain, raw bytes", partial(run_script, "osbrain", serializer="raw"), 400),
+            Row("mango over MQTT", partial(run_over_broker, "mango"), 200),
+            Row("bare aiomqtt", partial(run_over_broker, "aiomqtt"), 200),
+            Row("your function", run_vicinal, 500),
+            Row("your function, with `fast`", partial(run_vicinal, variables=WITH_FAST), 500),
+            Row("your function, with stores", partial(run_vicinal, overrides=DURABLE), 400),
+            Row("your async agents", partial(run_vicinal, is_async=True), 400),
+        ],
+    ),
+    Table(
+        "31 agents in two processes",
+        agents=31,
+        peers=2,
+        rows=[
+            Row("mango", run_mango_over_tcp, 2000),
+            Row("mango, arrays by reference", partial(run_mango_over_tcp, by_reference=True), 2500),
+            Row("your function, in groups", partial(run_in_two_hosts, overrides=GROUPS), 3000),
+            Row("your function, shared connections", partial(run_in_two_hosts, overrides=SHARED), 1500),
+            Row(
+                "your async agents, shared connections",
+                partial(run_in_two_hosts, overrides=SHARED, is_async=True),
+                1500,
+            ),
+        ],
+    ),
+    Table(
+        "511 agents in two processes",
+        agents=511,
+        peers=2,
+        rows=[
+            Row("mango", run_mango_over_tcp, 120),
+            Row("mango, arrays by reference", partial(run_mango_over_tcp, by_reference=True), 160),
+            Row("your function, in groups", partial(run_in_two_hosts, overrides=GROUPS), 300),
+            Row(
+                "your async agents, shared connections",
+                partial(run_in_two_hosts, overrides=SHARED, is_async=True),
+                80,
+            ),
+        ],
+    ),
+)
+
+
+def compute_speed_ratio(above: Sequence[Figures], below: Sequence[Figures]) -> float:
     """Return the median ratio of the speeds of two lists of runs, compared pairwise."""
     pairs = zip(above, below, strict=True)
     return statistics.median(a["rounds_per_second"] / b["rounds_per_second"] for a, b in pairs)
 
 
+def measure_table(table: Table, repeats: int, scale: float) -> list[list[Figures]]:
+    """Let the systems take turns, and return the runs of each."""
+    runs: list[list[Figures]] = [[] for _ in table.rows]
+    for turn in range(repeats):
+        for row, found in zip(table.rows, runs, strict=True):
+            found.append(row.measure({"agents": table.agents, "rounds": max(1, round(scale * row.rounds))}))
+            print(f"{table.title}, turn {turn + 1} of {repeats}: {row.title}: {found[-1]}", file=sys.stderr)
+    return runs
+
+
+def print_table(table: Table, runs: Sequence[Sequence[Figures]]) -> None:
+    """Print the medians in Markdown."""
+    columns = [table.title, "rounds/s", "range", "CPU per message, µs", "MiB"]
+    columns += [f"against {row.title}" for row in table.rows[: table.peers]]
+    print("|", " | ".join(columns), "|\n" + "|---" * len(columns) + "|")
+    for row, found in zip(table.rows, runs, strict=True):
+        speeds = [run["rounds_per_second"] for run in found]
+        cells = [
+            row.title,
+            f"{statistics.median(speeds):,.0f}",
+            f"{min(speeds):,.0f} to {max(speeds):,.0f}",
+            f"{statistics.median(run['us_per_message'] for run in found):.1f}",
+            f"{statistics.median(run['mib'] for run in found):,.0f}",
+            *(f"{compute_speed_ratio(found, theirs):.1f}" for theirs in runs[: table.peers]),
+        ]
+        print("|", " | ".join(cells), "|")
+    print(flush=True)
+
+
 def main() -> None:
-    """Measure all systems alternately, and print a Markdown table."""
+    """Measure and print each table."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--repeats", type=int, default=3)
-    repeats = parser.parse_args().repeats
-    runs: dict[str, list[Figures]] = {name: [] for name in SYSTEMS}
-    environment()
-    for turn in range(repeats):
-        for name, (play, _) in SYSTEMS.items():
-            print(f"turn {turn + 1} of {repeats}: {name}", file=sys.stderr)
-            runs[name].append(play())
-    print("| system | rounds/s | range | CPU per message, µs | relative speed |\n|---|---|---|---|---|")
-    for name, found in runs.items():
-        speeds = [run["rounds_per_second"] for run in found]
-        cpu = statistics.median(run["us_per_message"] for run in found)
-        relative_speed = ratio(found, runs[SYSTEMS[name][1]])
-        speed = f"{statistics.median(speeds):,.0f} | {min(speeds):,.0f} to {max(speeds):,.0f}"
-        print(f"| {name} | {speed} | {cpu:.1f} | {relative_speed:.1f} |")
+    parser.add_argument("--scale", type=float, default=1.0, help="multiplies the number of rounds")
+    chosen = parser.parse_args()
+    install_peers()
+    for table in TABLES:
+        print_table(table, measure_table(table, chosen.repeats, chosen.scale))
 
 
 if __name__ == "__main__":

@@ -1,52 +1,51 @@
 """The neighbour averaging benchmark, implemented with one plain aiomqtt client per agent.
 
-Arguments: ``ROUNDS``, then the broker's ``HOST PORT USER PASSWORD PID``. In each round, an agent publishes
-one binary message on a topic to which its neighbours subscribe.
+The job's option ``broker`` holds the host, the port, the user and the password. In each round, an agent
+publishes one binary message on a topic to which its neighbours subscribe.
 """
 
 from __future__ import annotations
 
 import asyncio
-import json
-import sys
+import socket
 
 import aiomqtt
-import numpy as np
 
-from benchmarks.peers.work import AGENTS, Node, cpu_of, figures, launch, ready
+from benchmarks.peers.work import (
+    Job,
+    Node,
+    launch,
+    pack,
+    print_figures,
+    print_results,
+    read_job,
+    ready,
+    unpack,
+)
 
 
-async def play(me: int, rounds: int, host: str, port: int, user: str, password: str) -> None:
+async def play(me: int, job: Job) -> None:
     """Run one agent and print its result."""
-    node = Node(me, rounds)
+    node = Node(me, job)
+    host, port, user, password = job["broker"]
+    no_delay = (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     async with aiomqtt.Client(
-        host, port, username=user, password=password, identifier=f"peer-{me}"
+        host, port, username=user, password=password, identifier=f"peer-{me}", socket_options=[no_delay]
     ) as client:
         await client.subscribe([(f"peers/{j}", 0) for j in node.neighbours])
         await asyncio.to_thread(ready)
-        words = node.start()
+        outgoing = node.start()
         messages = aiter(client.messages)
         while True:
-            for round_, x in words:
-                await client.publish(f"peers/{me}", np.array([me, round_, *x]).tobytes())
+            for round_, x in outgoing:
+                await client.publish(f"peers/{me}", pack(me, round_, x))
             if node.done:
                 break
-            src, round_, *vector = np.frombuffer((await anext(messages)).payload)
-            words = node.hear(int(src), int(round_), vector)
-        print(json.dumps(node.result()), end="\n\n", flush=True)
-        await asyncio.sleep(TIMELESS)
+            outgoing = node.hear(*unpack((await anext(messages)).payload))
+        print_results([node])
+        await asyncio.Event().wait()  # stay connected for the neighbours until the launcher kills the process
 
-
-# The seconds for which an agent stays connected after finishing, because its neighbours may not have finished
-# yet. The launcher kills the process before this time is up.
-TIMELESS = 600.0
 
 if __name__ == "__main__":
-    rounds, host, port, user, password, pid = sys.argv[1:]
-    before = []
-    results = launch(
-        lambda me: asyncio.run(play(me, int(rounds), host, int(port), user, password)),
-        range(AGENTS),
-        lambda: before.append(cpu_of(int(pid))),
-    )
-    figures(int(rounds), results, cpu_of(int(pid)) - before[0])
+    job = read_job()
+    print_figures(job, launch(lambda me: asyncio.run(play(me, job)), range(job["agents"])))

@@ -1,34 +1,36 @@
 """The neighbour averaging benchmark in the osBrain framework, with one process per agent and ZeroMQ PUB/SUB.
-The only command-line argument is the number of rounds.
+
+The job's option ``serializer`` is "pickle", which is osBrain's default, or "raw".
 """
 
 from __future__ import annotations
 
-import sys
 import time
 from typing import Any
 
 from osbrain import Agent, run_agent, run_nameserver
 
-from benchmarks.peers.work import AGENTS, Node, Words, figures
+from benchmarks.peers.work import Job, Node, Outgoing, list_neighbours, pack, print_figures, read_job, unpack
 
 
 class Averaging(Agent):
     """An osBrain agent that averages with its neighbours. Its methods are called remotely."""
 
-    def prepare(self, me: int, rounds: int) -> Any:
+    def prepare(self, me: int, job: Job) -> Any:
         """Initialise the agent and return the address to which its neighbours connect."""
-        self.work = Node(me, rounds)
-        return self.bind("PUB", alias="out")
+        self.work = Node(me, job)
+        self.sends_bytes = job["serializer"] == "raw"
+        return self.bind("PUB", alias="out", serializer=job["serializer"])
 
-    def tell(self, words: Words) -> None:
+    def tell(self, outgoing: Outgoing) -> None:
         """Publish these messages to all neighbours."""
-        for round_, x in words:
-            self.send("out", (self.work.me, round_, x))
+        me = self.work.me
+        for round_, x in outgoing:
+            self.send("out", pack(me, round_, x) if self.sends_bytes else (me, round_, x))
 
     def heard(self, message: Any) -> None:
         """Process a message delivered by osBrain."""
-        self.tell(self.work.hear(*message))
+        self.tell(self.work.hear(*(unpack(message) if self.sends_bytes else message)))
 
     def begin(self) -> None:
         """Send the first message."""
@@ -39,18 +41,18 @@ class Averaging(Agent):
         return self.work.done
 
     def outcome(self) -> Any:
-        """Return the agent's timings and final vector; see ``Node.result``."""
+        """Return the agent's final vector and measurements; see ``Node.result``."""
         return self.work.result()
 
 
 if __name__ == "__main__":
-    rounds = int(sys.argv[1])
+    job = read_job()
     names = run_nameserver()
     try:
-        agents = [run_agent(f"a{i}", base=Averaging) for i in range(AGENTS)]
-        addresses = [agent.prepare(i, rounds) for i, agent in enumerate(agents)]
+        agents = [run_agent(f"a{i}", base=Averaging) for i in range(job["agents"])]
+        addresses = [agent.prepare(i, job) for i, agent in enumerate(agents)]
         for i, agent in enumerate(agents):
-            for j in Node(i, rounds).neighbours:
+            for j in list_neighbours(i, len(agents)):
                 agent.connect(addresses[j], handler="heard")
         # Wait for the subscriptions to take effect. ZeroMQ does not confirm them, and drops earlier messages.
         time.sleep(1.0)
@@ -58,6 +60,6 @@ if __name__ == "__main__":
             agent.begin()
         while not all(agent.finished() for agent in agents):
             time.sleep(0.25)
-        figures(rounds, [agent.outcome() for agent in agents])
+        print_figures(job, [agent.outcome() for agent in agents])
     finally:
         names.shutdown()

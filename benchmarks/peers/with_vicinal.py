@@ -1,19 +1,15 @@
-"""The neighbour averaging benchmark as a user's protocol function, through ``vicinal.run``.
+"""The neighbour averaging benchmark as a user's protocol function, and as an async agent.
 
-Arguments: ``ROUNDS``, the number of processes, and the value of ``broker.connections``. The arithmetic, the
-timing and the check of the result are those of the other frameworks.
+The job's options are ``hosts``, the scenario keys in ``overrides``, and ``is_async``.
 """
 
 from __future__ import annotations
 
-import os
-import sys
 import tempfile
-import time
 from typing import TYPE_CHECKING, Any
 
 import vicinal
-from benchmarks.peers.work import AGENTS, EDGES, WARM, cpu_of, figures, find_processes, initial, weights
+from benchmarks.peers import work
 from vicinal.mechanisms import Say
 
 if TYPE_CHECKING:
@@ -22,41 +18,50 @@ if TYPE_CHECKING:
 
 def average(config: Any) -> Generator[Say, Any, dict[str, Any]]:
     """Average with the neighbours, and return the same data as ``Node.result``."""
-    me = config.private
-    broker = None
-    if me == 0:
-        _, [broker] = find_processes(config.rules["runner"])
-    row = weights()[me]
-    index = {j: int(j) for j in config.in_neighbours}
-    x = initial()[me]
-    for round_ in range(WARM + config.rules["rounds"]):
-        if round_ == WARM:
-            began = read_clocks(broker)
+    me, job = int(config.agent), config.rules
+    weights = {str(j): w for j, w in work.compute_weights(me, job["agents"]).items()}
+    own_weight = 1 - sum(weights.values())
+    x = work.initial_vector(me)
+    meter = work.Meter(job) if me == 0 else None
+    for round_ in range(work.count_all_rounds(job)):
+        if meter is not None:
+            meter.note_round(round_)
         heard = yield Say(x)
-        x = sum((row[index[j]] * theirs for j, theirs in heard.messages.items()), row[me] * x)
-    return {"agent": me, "pid": os.getpid(), "began": began, "ended": read_clocks(broker), "x": x.tolist()}
+        x = sum((weights[j] * theirs for j, theirs in heard.messages.items()), own_weight * x)
+    return {"agent": me, "x": x.tolist(), "figures": meter and meter.figures}
 
 
-def read_clocks(broker: int | None) -> tuple[float, float, float]:
-    """Return the wall time, the CPU time of this process, and that of the broker if it is given."""
-    return time.time(), time.process_time(), 0.0 if broker is None else cpu_of(broker)
+async def average_async(node: Any) -> None:
+    """Average with the neighbours, and leave the result in the agent's state."""
+    logic = work.Node(int(node.id), node.rules)
+    outgoing = logic.start()
+    while True:
+        for message in outgoing:
+            node.broadcast(message)
+        if logic.done:
+            break
+        sender, (round_, vector) = await node.receive()
+        outgoing = logic.hear(int(sender), round_, vector)
+    node.state["result"] = logic.result()
 
 
-def main(rounds: int, hosts: int, connections: str) -> None:
-    """Run the agents and print the measurements."""
+def run_agents(job: work.Job) -> list[dict[str, Any]]:
+    """Run the job, and return the agents' results."""
+    edges = work.list_edges(job["agents"])
+    overrides = job.get("overrides", {})
+    rules = {key: job[key] for key in ("agents", "rounds", "processes")}
+    if job.get("is_async"):
+        from vicinal.agents import launch
+
+        connections = overrides.get("broker.connections", "agent")
+        options = {"hosts": job.get("hosts"), "connections": connections, "duration": work.TIMEOUT}
+        states = launch(edges, average_async, rules=rules, **options).states
+        return [state["result"] for state in states.values()]
     with tempfile.TemporaryDirectory() as folder:
-        values = vicinal.run(
-            EDGES,
-            protocol=average,
-            private={i: i for i in range(AGENTS)},
-            rules={"rounds": rounds, "runner": os.getpid()},
-            hosts=hosts,
-            overrides={"broker.connections": connections},
-            plot=False,
-            out=f"{folder}/run",
-        ).values
-    figures(rounds, list(values.values()), broker_cpu=values[0]["ended"][2] - values[0]["began"][2])
+        options = {"hosts": job.get("hosts"), "overrides": overrides, "plot": False, "out": f"{folder}/run"}
+        return list(vicinal.run(edges, protocol=average, rules=rules, **options).values.values())
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]), int(sys.argv[2]), sys.argv[3])
+    job = work.read_job()
+    work.print_figures(job, run_agents(job))

@@ -1,8 +1,7 @@
-"""The workload, timing and result check shared by all compared frameworks.
+"""The workload, the measurement and the check of the result, which all compared frameworks share.
 
-31 agents on a full binary tree average 33 float64 with Metropolis weights. In each round, an agent sends its
-vector to its neighbours and waits for theirs, without a global barrier. Timing starts after ``WARM`` rounds.
-The result is compared with a power of the weight matrix.
+Agents on a binary tree average 33 float64 with Metropolis weights. In each round, an agent sends its vector
+to its neighbours and waits for theirs, without a global barrier. Agent 0, the root, measures all processes.
 
 This module imports only NumPy, because it runs in the other frameworks' environment.
 """
@@ -12,137 +11,167 @@ from __future__ import annotations
 import json
 import os
 import signal
+import struct
 import sys
 import time
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from benchmarks.process_tree import list_processes, read_cpu_seconds, read_memory_mib
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-AGENTS, NUMBERS, WARM = 31, 33, 10
-EDGES = [((i - 1) // 2, i) for i in range(1, AGENTS)]
+NUMBERS = 33
+# The rounds before and after the timed ones. They exceed the depth of the tree, so that all agents are at
+# work during the timed rounds, and none is timed while the memory is read.
+UNTIMED_ROUNDS = 12
 TIMEOUT = 240
-_TICK = os.sysconf("SC_CLK_TCK")
+_HEADER = struct.Struct("<II")  # the sender and the round
 
-Words = list[tuple[int, Any]]  # (round, vector) for each message to send
-
-
-def weights() -> np.ndarray:
-    """Return the Metropolis weight matrix, which is symmetric with rows that add up to 1."""
-    degree = np.bincount(np.ravel(EDGES))
-    matrix = np.zeros((AGENTS, AGENTS))
-    for i, j in EDGES:
-        matrix[i, j] = matrix[j, i] = 1.0 / (1 + max(degree[i], degree[j]))
-    return matrix + np.diag(1.0 - matrix.sum(axis=1))
+Job = dict[str, Any]  # `agents`, the timed `rounds`, the ids of the `processes` to measure, and any options
+Outgoing = list[tuple[int, Any]]  # (round, vector) for each message to send
 
 
-def initial() -> np.ndarray:
-    """Return the initial vectors of all agents."""
-    return np.random.default_rng(7).normal(size=(AGENTS, NUMBERS))
+def read_job() -> Job:
+    """Return the job that the command line holds as JSON. This process is among those to measure."""
+    job: Job = json.loads(sys.argv[1])
+    return job | {"processes": [os.getpid(), *job.get("processes", ())]}
+
+
+def list_edges(agents: int) -> list[tuple[int, int]]:
+    """Return each agent's edge to its parent."""
+    return [((i - 1) // 2, i) for i in range(1, agents)]
+
+
+def list_neighbours(agent: int, agents: int) -> list[int]:
+    """Return an agent's parent and children."""
+    return [j for j in ((agent - 1) // 2, 2 * agent + 1, 2 * agent + 2) if 0 <= j < agents]
+
+
+def compute_weights(agent: int, agents: int) -> dict[int, float]:
+    """Return the Metropolis weight of each neighbour."""
+    neighbours = list_neighbours(agent, agents)
+    return {j: 1 / (1 + max(len(neighbours), len(list_neighbours(j, agents)))) for j in neighbours}
+
+
+def initial_vector(agent: int) -> np.ndarray:
+    """Return the vector with which an agent starts."""
+    return np.sin(np.arange(NUMBERS) + 0.7 * agent)
+
+
+def pack(sender: int, round_: int, vector: np.ndarray) -> bytes:
+    """Encode a message for a transport that carries raw bytes."""
+    return _HEADER.pack(sender, round_) + vector.tobytes()
+
+
+def unpack(payload: bytes) -> tuple[int, int, np.ndarray]:
+    """Decode the output of ``pack``."""
+    sender, round_ = _HEADER.unpack_from(payload)
+    return sender, round_, np.frombuffer(payload, offset=_HEADER.size)
+
+
+def count_all_rounds(job: Job) -> int:
+    """Return the number of rounds that each agent runs."""
+    return int(job["rounds"]) + 2 * UNTIMED_ROUNDS
+
+
+class Meter:
+    """Measures a job's processes and their descendants. Only agent 0 has one.
+
+    Attributes:
+        figures: the speed, the CPU time per message and the memory, once the last round has begun.
+    """
+
+    def __init__(self, job: Job) -> None:
+        self.figures: dict[str, float] = {}
+        self._job = job
+        self._processes: list[int] = []
+        self._began_at = self._cpu_before = 0.0
+
+    def note_round(self, round_: int) -> None:
+        """Read the clocks or the memory, if that is due at the start of this round."""
+        rounds = self._job["rounds"]
+        if round_ == UNTIMED_ROUNDS:
+            self._processes = [pid for root in self._job["processes"] for pid in list_processes(root)]
+            self._cpu_before = read_cpu_seconds(self._processes)
+            self._began_at = time.monotonic()
+        elif round_ == UNTIMED_ROUNDS + rounds:
+            self.figures["rounds_per_second"] = rounds / (time.monotonic() - self._began_at)
+            messages = rounds * 2 * (self._job["agents"] - 1)
+            cpu_seconds = read_cpu_seconds(self._processes) - self._cpu_before
+            self.figures["us_per_message"] = 1e6 * cpu_seconds / messages
+        elif round_ == count_all_rounds(self._job) - 1:
+            self.figures["mib"] = read_memory_mib(self._processes)
 
 
 class Node:
     """The averaging logic of one agent, without I/O."""
 
-    def __init__(self, me: int, rounds: int) -> None:
-        row = weights()[me]
-        self.me, self.last, self.round = me, rounds + WARM, 0
-        self.neighbours = [int(j) for j in np.flatnonzero(row) if j != me]
-        self._weights, self._x = row, initial()[me]
+    def __init__(self, me: int, job: Job) -> None:
+        self.me = me
+        self._weights = compute_weights(me, job["agents"])
+        self.neighbours = list(self._weights)
+        self._own_weight = 1 - sum(self._weights.values())
+        self._x = initial_vector(me)
+        self._round = 0
+        self._rounds = count_all_rounds(job)
         self._heard: dict[int, dict[int, np.ndarray]] = {}
-        self._began = self._ended = (0.0, 0.0)
-        self._started = False
+        self._meter = Meter(job) if me == 0 else None
+        self._has_started = False
 
-    def start(self) -> Words:
+    def start(self) -> Outgoing:
         """Start the agent and return the messages to send.
 
         The first is for round 0. Messages for later rounds follow if the neighbours' messages have already
         arrived.
         """
-        self._started = True
+        self._has_started = True
         return [(0, self._x), *self._advance()]
 
     @property
     def done(self) -> bool:
         """Whether all rounds are complete."""
-        return self.round >= self.last
+        return self._round >= self._rounds
 
-    def hear(self, src: int, round_: int, vector: Any) -> Words:
+    def hear(self, src: int, round_: int, vector: Any) -> Outgoing:
         """Process a neighbour's message and return the messages to send now."""
         self._heard.setdefault(round_, {})[src] = np.asarray(vector, dtype=float)
-        return self._advance() if self._started else []
+        return self._advance() if self._has_started else []
 
-    def _advance(self) -> Words:
-        words = []
-        while not self.done and len(self._heard.get(self.round, ())) == len(self.neighbours):
-            heard = self._heard.pop(self.round)
-            mine = self._weights[self.me] * self._x
-            self._x = sum((self._weights[j] * heard[j] for j in self.neighbours), mine)
-            self.round += 1
-            if self.round == WARM:
-                self._began = time.time(), time.process_time()
-            if self.done:
-                self._ended = time.time(), time.process_time()
-            else:
-                words.append((self.round, self._x))
-        return words
+    def _advance(self) -> Outgoing:
+        outgoing = []
+        while len(self._heard.get(self._round, ())) == len(self.neighbours):
+            heard = self._heard.pop(self._round)
+            self._x = sum((w * heard[j] for j, w in self._weights.items()), self._own_weight * self._x)
+            self._round += 1
+            if self._meter is not None:
+                self._meter.note_round(self._round)
+            if not self.done:
+                outgoing.append((self._round, self._x))
+        return outgoing
 
     def result(self) -> dict[str, Any]:
-        """Return the agent's timings and final vector as plain data for ``figures``."""
-        return {
-            "agent": self.me,
-            "pid": os.getpid(),
-            "began": self._began,
-            "ended": self._ended,
-            "x": self._x.tolist(),
-        }
+        """Return the agent's final vector and measurements as plain data for ``print_figures``."""
+        return {"agent": self.me, "x": self._x.tolist(), "figures": self._meter and self._meter.figures}
 
 
-def figures(rounds: int, results: Sequence[dict[str, Any]], broker_cpu: float = 0.0) -> None:
-    """Print rounds per second and CPU time per message as a line of JSON.
+def print_figures(job: Job, results: Sequence[dict[str, Any]]) -> None:
+    """Print the measurements as a line of JSON.
 
     Raises:
-        AssertionError: if the final vectors are wrong.
+        AssertionError: if the final vectors differ from those that a power of the weight matrix gives.
     """
-    found = np.array([result["x"] for result in sorted(results, key=lambda result: result["agent"])])
-    assert np.allclose(found, np.linalg.matrix_power(weights(), rounds + WARM) @ initial(), atol=1e-9)
-    seconds = max(r["ended"][0] for r in results) - max(r["began"][0] for r in results)
-    cpu = broker_cpu
-    for pid in {result["pid"] for result in results}:
-        own = [result for result in results if result["pid"] == pid]
-        cpu += max(r["ended"][1] for r in own) - max(r["began"][1] for r in own)
-    messages = rounds * 2 * len(EDGES)
-    print(json.dumps({"rounds_per_second": rounds / seconds, "us_per_message": 1e6 * cpu / messages}))
-
-
-def cpu_of(pid: int) -> float:
-    """Return the CPU seconds that a process has used."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICK
-
-
-def find_processes(runner: int) -> tuple[list[int], list[int]]:
-    """Return the ids of the processes that run agents, and of the broker, among a runner's descendants."""
-    parents: dict[int, list[int]] = {}
-    names: dict[int, str] = {}
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            try:
-                stat = (entry / "stat").read_text()
-            except OSError:
-                continue  # the process has exited
-            name, rest = stat[stat.index("(") + 1 : stat.rindex(")")], stat[stat.rindex(")") + 2 :].split()
-            names[int(entry.name)] = name
-            parents.setdefault(int(rest[1]), []).append(int(entry.name))
-    hosts, broker = [], []
-    for child in parents.get(runner, []):
-        grandchildren = parents.get(child, [])
-        for pid in grandchildren:
-            (broker if names[pid] in ("nats-server", "mosquitto") else hosts).append(pid)
-    return hosts, broker
+    agents = job["agents"]
+    results = sorted(results, key=lambda result: result["agent"])
+    matrix = np.zeros((agents, agents))
+    for i in range(agents):
+        weights = compute_weights(i, agents)
+        matrix[i, [i, *weights]] = [1 - sum(weights.values()), *weights.values()]
+    expected = np.linalg.matrix_power(matrix, count_all_rounds(job)) @ [*map(initial_vector, range(agents))]
+    assert np.allclose([result["x"] for result in results], expected, atol=1e-9)
+    print(json.dumps(results[0]["figures"]))
 
 
 def ready() -> None:
@@ -151,13 +180,16 @@ def ready() -> None:
     sys.stdin.readline()
 
 
-def launch(
-    play: Callable[[int], None], processes: Iterable[int], all_ready: Callable[[], None] = lambda: None
-) -> list[dict[str, Any]]:
-    """Fork a process that calls ``play(k)`` for each k in ``processes``, and collect their results. ``play``
-    must call ``ready``, and then print its results as JSON.
+def print_results(nodes: Iterable[Node]) -> None:
+    """Hand the results of this process's agents to ``launch``."""
+    print(*(json.dumps(node.result()) for node in nodes), sep="\n", end="\n\n", flush=True)
 
-    The processes share the imported modules. They are killed once each has printed an empty line.
+
+def launch(play: Callable[[int], None], processes: Iterable[int]) -> list[dict[str, Any]]:
+    """Fork a process that calls ``play(k)`` for each k in ``processes``, and collect their results. ``play``
+    must call ``ready``, and later ``print_results``.
+
+    The processes share the imported modules. They are killed once all have printed their results.
     """
     started = []
     sys.stdout.flush()
@@ -181,7 +213,6 @@ def launch(
             started.append((pid, os.fdopen(mine, "w"), os.fdopen(heard)))
         for _, _, hear in started:
             hear.readline()
-        all_ready()
         for _, tell, _ in started:
             tell.write("go\n")
             tell.flush()
