@@ -7,6 +7,7 @@ once. None is no message, and the bytes are those of the encoded bodies alone.
 from __future__ import annotations
 
 import base64
+import functools
 import zlib
 from array import array
 from typing import TYPE_CHECKING
@@ -82,9 +83,7 @@ class SendLog:
 
     def pack_costs(self) -> str:
         """Return the costs as short text; ``unpack_costs`` is the inverse."""
-        spans = np.array([*self._spans, self._next_round, 0, 0], "<i8").reshape(-1, 3)
-        spans[:, 0] = np.diff(spans[:, 0], prepend=0)  # the differences repeat, so they compress well
-        return base64.b64encode(zlib.compress(spans.tobytes("F"))).decode()
+        return _pack_spans((*self._spans, self._next_round, 0, 0))
 
     def save(self) -> bytes:
         """Encode the log for a snapshot; ``restore`` is the inverse."""
@@ -119,8 +118,16 @@ def find_first_stray_message(stray_messages: Iterable[tuple[int, str] | None]) -
     return None if earliest is None else earliest[1]
 
 
+@functools.lru_cache(maxsize=16)  # in a large network, many agents have the same costs
+def _pack_spans(numbers: tuple[int, ...]) -> str:
+    spans = np.array(numbers, "<i8").reshape(-1, 3)
+    spans[1:, 0] = spans[1:, 0] - spans[:-1, 0]  # the differences repeat, so they compress well
+    return base64.b64encode(zlib.compress(spans.tobytes("F"))).decode()
+
+
 def _expand_spans(spans: NDArray[np.int64], end: int) -> NDArray[np.int64]:
-    rows = spans.repeat(np.diff(spans[:, 0], append=end), axis=0)
+    starts = spans[:, 0]
+    rows = spans.repeat(np.concatenate((starts[1:], [end])) - starts, axis=0)
     rows[:, 0] = np.arange(end - len(rows), end)
     return rows
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._send_log import find_first_stray_message, unpack_costs
@@ -57,11 +58,12 @@ def _read_stray_message(report: Mapping[str, Any]) -> tuple[int, str] | None:
 
 def _unpack_reported_costs(reports: Reports) -> Iterator[tuple[str, Integers]]:
     """Yield each agent's rows. Raise RecordError if they are missing or malformed."""
+    unpack = functools.lru_cache(maxsize=16)(unpack_costs)  # many agents have the same costs
     for agent, report in sorted(reports.items()):
         if report.get("costs") is None:
             raise RecordError(f"the report of agent {agent} had no room for them; --virtual would give them")
         try:
-            rows = unpack_costs(report["costs"], report["rounds"])
+            rows = unpack(str(report["costs"]), report["rounds"])
         except ValueError as error:
             raise RecordError(f"those of agent {agent} are malformed: {error}") from None
         yield agent, rows
