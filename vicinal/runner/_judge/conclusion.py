@@ -16,6 +16,7 @@ from vicinal.runner._judge.finite_numbers import describe_not_finite_number
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.verdict_summary import list_gap_notices
 from vicinal.runner.errors import RunFailed
+from vicinal.topologies._own_code_notices import describe_passed_round_limit
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -66,6 +67,8 @@ def conclude_run(
     if _has_failed_eventually(loaded, result):
         for sentence in describe_reported_waits(run_reports.reports):
             warn(sentence)
+    for notice in describe_passed_round_limit(loaded, result.rounds):
+        warn(notice)
     warn.notices.extend(list_notices_in_table(result))
     return result
 

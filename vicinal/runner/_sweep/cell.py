@@ -12,10 +12,13 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._generic.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal.interface._generic.answer_check import collect_convergence_notices
+from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import read_total_costs
+from vicinal.runner._sweep.grid import quote_literal_texts
+from vicinal.runner._sweep.idle_rules import RETURNED_KEY, digest_returned_values
 from vicinal.runner._sweep.measurement import measure_scenario
 from vicinal.runner._sweep.options import CURVE_ERROR, EXPECTED_COLUMN, SAMPLE_COLUMN, SENT_METRICS
 from vicinal.runner._sweep.options import METRICS as METRICS
@@ -58,6 +61,8 @@ class SweepPlan:
         inputs: the files as they were when the sweep began, or None to read them for each run.
         script_token: a random id if the sweep runs a script's code, which keeps it from resuming.
         sent: whether each row also holds the totals of what a protocol function sent.
+        literal_texts: the ``key=value`` of the overrides and the grid whose values were strings in Python.
+            They identify the sweep without quotes, but stay text whatever they spell.
     """
 
     source: SweepSource
@@ -70,6 +75,7 @@ class SweepPlan:
     inputs: InputSnapshot | None = field(default=None, compare=False, repr=False)
     script_token: str | None = None
     sent: bool = False
+    literal_texts: frozenset[str] = frozenset()
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -78,7 +84,8 @@ class SweepPlan:
         For a resumed sweep, the first is ``defaults=<version>``, which selects the default settings that the
         sweep was started with.
         """
-        return self.overrides if self.defaults is None else (f"defaults={self.defaults}", *self.overrides)
+        overrides = quote_literal_texts(self.overrides, self.literal_texts)
+        return overrides if self.defaults is None else (f"defaults={self.defaults}", *overrides)
 
     @property
     def _execution(self) -> _limits.ExecutionMode:
@@ -92,7 +99,8 @@ def load_cell(plan: SweepPlan, cell: SweepCell) -> LoadedScenario:
         InputChanged: if a module or a file in ``include`` is not as it was when the sweep began.
     """
     with use_snapshot(plan.inputs), _limits.enforce_limits_on_load(plan._execution, again=True):
-        return load_sweep_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed)
+        values = quote_literal_texts(cell.overrides, plan.literal_texts)
+        return load_sweep_scenario(plan.source, [*plan.settings, *values], cell.seed)
 
 
 def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lambda: False) -> MetricsRow:
@@ -128,6 +136,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             result, metrics = measure(warn=notices.append)
         _require_whole_record(result)
         row |= metrics
+        if isinstance(loaded.family, BareProtocol):
+            row[RETURNED_KEY] = digest_returned_values(result)
         if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
             row[SAMPLE_COLUMN] = sample[0]
         # The verdict names what the run has not checked.

@@ -28,6 +28,7 @@ from vicinal.runner._sweep.cell import (
     STATUS_COLUMNS,
 )
 from vicinal.runner._sweep.grid import SweepCell, convert_grid_values
+from vicinal.runner._sweep.idle_rules import RETURNED_KEY
 from vicinal.runner._sweep.options import (
     COUNTS,
     CURVE_COLUMNS,
@@ -432,6 +433,7 @@ class FinishedCells:
             *STATUS_COLUMNS,
             INCONCLUSIVE_KEY,
             PRINTED_VERDICT_KEY,
+            RETURNED_KEY,
             CONVERGENCE_NOTICES_KEY,
             NOTICES_KEY,
         )

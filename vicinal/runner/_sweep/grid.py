@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import ast
 import itertools
+import json
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._sections.override_notices import read_spelled_value
 from vicinal.topologies._sections.overrides import parse_toml_value
 from vicinal.topologies._validation_errors import fields_by_key, list_settable_keys
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
     from vicinal.topologies import LoadedScenario
 
@@ -49,8 +51,18 @@ class SweepCell:
         """This run's parameter values as ``key=value`` overrides of the scenario. An override of a whole
         section (``a``) comes first, so that it cannot undo an override of one of its keys (``a.b``).
         """
-        ordered = sorted(self.values, key=lambda pair: pair[0].count("."))
+        ordered = sorted(self.values, key=lambda pair: pair[0].count(".") + pair[0].count("["))
         return tuple(f"{key}={value}" for key, value in ordered)
+
+
+def quote_literal_texts(overrides: Iterable[str], literal_texts: Container[str]) -> tuple[str, ...]:
+    """Return ``key=value`` overrides, with quotes around the values of those in ``literal_texts``."""
+    return tuple(_quote_value(override) if override in literal_texts else override for override in overrides)
+
+
+def _quote_value(override: str) -> str:
+    key, _, text = override.partition("=")
+    return f"{key}={json.dumps(text, ensure_ascii=False)}"
 
 
 def overwritten_set_warnings(overrides: Sequence[str], grid: Grid) -> Iterator[str]:
@@ -61,7 +73,7 @@ def overwritten_set_warnings(overrides: Sequence[str], grid: Grid) -> Iterator[s
         key = ".".join(part.strip() for part in override.partition("=")[0].split("."))
         if key in grid:
             yield f"--set {override} has no effect: --grid {key} overwrites it"
-        elif table := next((axis for axis in grid if key.startswith(f"{axis}.")), None):
+        elif table := next((axis for axis in grid if key.startswith((f"{axis}.", f"{axis}["))), None):
             yield f"--set {override} has no effect: --grid {table} overwrites it; use --grid {override}"
 
 
@@ -86,7 +98,7 @@ def parse_grid(
             raise UserError(f"--grid {option}: expected key=value,value,..., as in environment.eta=10.0,25.0")
         if key == "seed":
             raise UserError("--grid seed: seeds have their own option; use --seeds A-B")
-        section_key = ".".join(key.split(".")[:2])
+        section_key = ".".join(key.partition("[")[0].split(".")[:2])
         if section_key not in known and not _is_custom_key(section_key, source, overrides, options):
             hint = did_you_mean(key, known) or did_you_mean(key.rpartition(".")[2], known)
             raise UserError(f"--grid {key}: not a scenario key; see docs/guides/scenarios.md{hint}")
@@ -178,12 +190,13 @@ def validate_grid_values(
 
 
 def load_grid_variants(
-    source: SweepSource, overrides: Sequence[str], grid: Grid, seed: int
+    source: SweepSource, overrides: Sequence[str], grid: Grid, seed: int, literal_texts: Container[str] = ()
 ) -> list[LoadedScenario]:
     """Check that each value in the grid gives a valid scenario in at least one combination with the other
     parameters.
 
     Individual invalid combinations are allowed. Their errors are recorded when the sweep reaches them.
+    ``literal_texts`` is as in ``SweepPlan``.
 
     Returns:
         The scenarios of valid combinations, in which every value of the grid occurs.
@@ -195,13 +208,17 @@ def load_grid_variants(
         first_error = ""
         for combination in itertools.islice(_combinations_with_value(grid, key, value), MAX_VALIDATION_TRIES):
             if combination not in tried:
-                tried[combination] = _load_cell_scenario(source, overrides, SweepCell(combination, seed))
+                tried[combination] = _load_cell_scenario(
+                    source, overrides, SweepCell(combination, seed), literal_texts
+                )
             outcome = tried[combination]
             if not isinstance(outcome, str):
                 break
             first_error = first_error or outcome
         else:
-            raise UserError(first_error.replace("(from --set ", "(from --grid "))
+            for axis in grid:
+                first_error = first_error.replace(f"(from --set {axis})", f"(from --grid {axis})")
+            raise UserError(first_error)
     return [loaded for loaded in tried.values() if not isinstance(loaded, str)]
 
 
@@ -256,12 +273,20 @@ def _combinations_with_value(
 
 
 def _load_cell_scenario(
-    source: SweepSource, overrides: Sequence[str], cell: SweepCell
+    source: SweepSource, overrides: Sequence[str], cell: SweepCell, literal_texts: Container[str] = ()
 ) -> LoadedScenario | str:
     try:
-        return load_sweep_scenario(source, [*overrides, *cell.overrides], cell.seed)
+        return load_sweep_scenario(
+            source, [*overrides, *quote_literal_texts(cell.overrides, literal_texts)], cell.seed
+        )
     except ScenarioError as error:
         return str(error)
+
+
+def _parse_grid_value(text: str) -> Any:
+    """Parse a value for the result table, in which ``.5`` is a number too."""
+    parsed = parse_toml_value(text)
+    return number if parsed == text and isinstance(number := read_spelled_value(text), float) else parsed
 
 
 def convert_grid_values(grid: Grid) -> dict[str, dict[str, float | int | str]]:
@@ -270,7 +295,7 @@ def convert_grid_values(grid: Grid) -> dict[str, dict[str, float | int | str]]:
     """
     table: dict[str, dict[str, float | int | str]] = {}
     for key, values in grid.items():
-        parsed = [parse_toml_value(value) for value in values]
+        parsed = [_parse_grid_value(value) for value in values]
         if all(type(v) is int for v in parsed):
             table[key] = dict(zip(values, parsed, strict=True))
         elif all(type(v) in (int, float) for v in parsed):

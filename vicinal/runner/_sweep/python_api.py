@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import logging
 import secrets
@@ -26,7 +25,7 @@ from vicinal.runner._sweep.cell import PRINTED_VERDICT_KEY, STATUS_COLUMNS, Swee
 from vicinal.runner._sweep.curve_figure import build_curve_figure
 from vicinal.runner._sweep.figure import draw_metric_panels
 from vicinal.runner._sweep.finished_cells import RESULT_FILE
-from vicinal.runner._sweep.grid import parse_grid
+from vicinal.runner._sweep.grid import parse_grid, quote_literal_texts
 from vicinal.runner._sweep.grid_functions import NamedGrid
 from vicinal.runner._sweep.options import (
     ASYNC_AGENT_METRICS,
@@ -52,9 +51,13 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies._python_api import from_python
 from vicinal.topologies._python_api.array_arguments import ArrayArguments
-from vicinal.topologies._python_api.graph_file_overrides import FILE_KEYS, is_usable_as_saved, key_of
+from vicinal.topologies._python_api.graph_file_overrides import (
+    FILE_KEYS,
+    apply_table_overrides,
+    is_usable_as_saved,
+)
 from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object
-from vicinal.topologies._sections.overrides import Overrides, parse_toml_value, to_builtin_types
+from vicinal.topologies._sections.overrides import Overrides, key_of, parse_toml_value, to_builtin_types
 from vicinal.topologies._user_code.user_objects import is_local_function
 
 if TYPE_CHECKING:
@@ -149,16 +152,22 @@ def sweep(
     if is_local_function(problem.get("expected")):
         # `run` would compute its answer once, but the grid and the seeds may change the inputs.
         problem["expected"] = named.add_function("mechanism.expected", problem["expected"])
+    if "utilities" in problem:
+        problem["utilities"], overrides = apply_table_overrides(problem["utilities"], overrides)
     given = ArrayArguments(source, overrides, problem, named.values).with_references()
     settings = _format_overrides(given.overrides)
-    warn_once = functools.cache(_warn)  # the scenario is loaded again for the grid
-    scenario = _make_base_scenario(given, settings, warn_once)
+    grid_values = {key: _list_axis(key, values) for key, values in given.grid.items()}
+    literal_texts = _list_literal_texts(given.overrides, grid_values)
+    warn_once = _make_warn_once()  # the scenario is loaded again for the grid
+    scenario = _make_base_scenario(given, quote_literal_texts(settings, literal_texts), warn_once)
     if isinstance(scenario, InlineScenario):
         scenario = replace(
             scenario, code_folders=tuple(dict.fromkeys([*scenario.code_folders, *named.code_folders]))
         )
-    axes = parse_grid([_format_axis(key, values) for key, values in given.grid.items()], scenario, settings)
-    plan = SweepPlan(scenario, settings, lockstep, gain=gain, curves=curves, sent=sent)
+    axes = parse_grid([_format_axis(key, values) for key, values in grid_values.items()], scenario, settings)
+    plan = SweepPlan(
+        scenario, settings, lockstep, gain=gain, curves=curves, sent=sent, literal_texts=literal_texts
+    )
     if named.script_code or (isinstance(scenario, InlineScenario) and '"__main__:' in scenario.text):
         plan = replace(plan, script_token=secrets.token_hex())
     prepared = prepare_sweep(plan, axes, _list_seeds(seeds), None if out is None else Path(out))
@@ -175,6 +184,28 @@ def sweep(
 
 def _warn(text: str) -> None:
     logging.getLogger("vicinal").warning("%s", text)
+
+
+def _make_warn_once() -> Callable[[str], None]:
+    """Return a function that logs a notice, unless an earlier one has said the same or more."""
+    logged: list[str] = []
+
+    def warn_once(text: str) -> None:
+        if not any(f"{earlier}. ".startswith(f"{text}. ") for earlier in logged):
+            logged.append(text)
+            _warn(text)
+
+    return warn_once
+
+
+def _list_literal_texts(overrides: Overrides, grid: Mapping[str, Sequence[object]]) -> frozenset[str]:
+    """Return ``key=value`` for the strings among the values, as far as they are written without quotes."""
+    pairs = [(key, value) for key, values in grid.items() for value in values]
+    if isinstance(overrides, Mapping):
+        pairs += overrides.items()
+    return frozenset(
+        f"{key}={x}" for key, x in pairs if isinstance(x, str) and _format_as_argument(key, x) == x
+    )
 
 
 def _format_overrides(overrides: Overrides) -> tuple[str, ...]:
@@ -264,9 +295,13 @@ def _format_as_argument(key: str, value: object) -> str:
         ) from None
 
 
-def _format_axis(key: str, values: object) -> str:
+def _list_axis(key: str, values: object) -> list[object]:
     if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
         raise UserError(f"grid[{key!r}]: got {values!r}; expected a list of values")
+    return list(values)
+
+
+def _format_axis(key: str, values: Sequence[object]) -> str:
     return f"{key}={','.join(_format_as_argument(key, value) for value in values)}"
 
 

@@ -46,10 +46,13 @@ def load_sweep_scenario(
     """Load a sweep's scenario, as ``load_scenario`` does."""
     if isinstance(source, InlineScenario):
         data = json.loads(source.text)
-        origins = apply_overrides(data, overrides)
+        notices: dict[str, str] = {}
+        origins = apply_overrides(data, overrides, notices=notices)
         if source.arrays:
             data = bind_references(data, source.arrays)
-        loaded = resolve_scenario(source.path, source.text, data, origins, seed)
+        loaded = resolve_scenario(
+            source.path, source.text, data, origins, seed, override_notices=notices.values()
+        )
         loaded.graph.graph["code_folders"] = list(source.code_folders)
         return loaded
     # A folder of runs may get a newer run during the sweep.

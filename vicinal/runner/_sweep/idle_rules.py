@@ -1,0 +1,81 @@
+"""Notice the values of a swept rule that give the same runs, whatever the cause."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import format_name_list
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._sweep.grid import Grid, SweepCell
+
+# The key of a row that holds the digest of what a user's function returned. It is no column.
+RETURNED_KEY = "digest of the returned values"
+
+
+def _is_rule(key: str) -> bool:
+    """Return whether a key of the grid sets rules of a user's function."""
+    return f"{key}.".startswith("mechanism.rules.")
+
+
+def digest_returned_values(result: Result) -> str:
+    """Return a digest of what the agents returned, and of the last states of async agents."""
+    returned = [result.numbers.get("values"), result.numbers.get("states")]
+    return hashlib.sha256(json.dumps(returned, default=repr).encode()).hexdigest()[:16]
+
+
+def describe_idle_rules(
+    grid: Grid, cells: Sequence[SweepCell], rows: Mapping[SweepCell, Mapping[str, Any]]
+) -> Iterator[str]:
+    """Yield a notice for each rule of which several values agree for every seed and all other keys."""
+    for position, key in enumerate(grid):
+        if not _is_rule(key):
+            continue
+        groups = _group_equal_values(position, cells, rows)
+        same = "give the same measured numbers and returned values for every seed"
+        if groups and len(groups[0]) == len(grid[key]):
+            yield (
+                f"{key} changes nothing: its values {format_name_list(groups[0])} {same}. Check that your "
+                "code reads the rule by this name, and gets the type that it expects"
+            )
+        elif groups:
+            values = format_name_list([f"{{{format_name_list(group)}}}" for group in groups])
+            yield f"{key}: the values {values} {same}"
+
+
+def _is_outcome(name: str, value: object) -> bool:
+    """Return whether an entry of a row is a measured number, a curve, an error or the returned values."""
+    if name in (RETURNED_KEY, "error"):
+        return value is not None
+    if isinstance(value, list):
+        return not any(isinstance(item, str) for item in value)
+    return isinstance(value, int | float) and name != "cpu_seconds"
+
+
+def _group_equal_values(
+    position: int, cells: Sequence[SweepCell], rows: Mapping[SweepCell, Mapping[str, Any]]
+) -> list[list[str]]:
+    """Return the groups of two or more values of one key whose runs are equal, in the order of ``cells``."""
+    digests: dict[str, list[bytes]] = defaultdict(list)
+    finished = set[str]()
+    unknown = set[str]()
+    for cell in cells:
+        value = cell.values[position][1]
+        row = rows[cell]
+        if RETURNED_KEY in row:
+            finished.add(value)
+        elif row["error"] is None:
+            unknown.add(value)  # an earlier version stored this row
+        measured = {name: x for name, x in row.items() if _is_outcome(name, x)}
+        digests[value].append(hashlib.sha256(json.dumps(measured, sort_keys=True).encode()).digest())
+    groups: dict[tuple[bytes, ...], list[str]] = defaultdict(list)
+    for value, of_runs in digests.items():
+        if value in finished and value not in unknown:
+            groups[tuple(of_runs)].append(value)
+    return [group for group in groups.values() if len(group) > 1]
