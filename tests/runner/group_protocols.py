@@ -4,6 +4,7 @@ import math
 import os
 import random
 import signal
+import time
 from pathlib import Path
 
 import numpy as np
@@ -43,6 +44,9 @@ def misbehave(config):
             raise KeyError("price")
         case "returns":
             return None
+        case "sleeps":
+            Path(config.rules["folder"], "asleep").touch()
+            time.sleep(600)
         case "not finite":
             yield Say(math.nan)
         case "not encodable":

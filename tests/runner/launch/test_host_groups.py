@@ -9,6 +9,7 @@ import vicinal
 from tests.runner import group_protocols
 from vicinal._cli.entry_point import main
 from vicinal.agents import launch
+from vicinal.runner._launch.stall_timer import StallTimer
 from vicinal.runner._record.costs import read_costs
 
 GROUPS = {"broker.connections": "group"}
@@ -22,7 +23,7 @@ def _agents_find_the_tests(monkeypatch):
 def read_rows(result):
     """Return a run's costs and its record, without the times."""
     costs = read_costs(Path(result.run_dir))
-    record = result.to_frame("pandas", of="record").drop(columns="seconds", errors="ignore")
+    record = result.to_frame("pandas", of="record").drop(columns="time")
     return costs.messages.tolist(), costs.bytes.tolist(), record.to_dict("list")
 
 
@@ -49,6 +50,28 @@ def test_a_killed_host_restarts_the_computation_and_changes_no_value(tmp_path):
     assert killed.restarts == 3
     assert killed.values == calm.values
     assert read_costs(Path(killed.run_dir)).bytes.tolist() == read_costs(Path(calm.run_dir)).bytes.tolist()
+
+
+@pytest.mark.extended("starts real processes")
+def test_the_other_hosts_go_on_without_a_killed_one(tmp_path):
+    options = {"protocol": group_protocols.average_and_die_once, "private": {i: i for i in range(6)}}
+    options |= {"rules": {"mark": str(tmp_path / "mark")}, "plot": False}
+    overrides = GROUPS | {"recovery.on_down": "continue", "recovery.grace": 2}
+    killed = vicinal.run(nx.path_graph(6), **options, hosts=3, overrides=overrides, out=tmp_path / "killed")
+    options["private"] = {i: i for i in range(2, 6)}
+    survivors = vicinal.run(nx.path_graph(range(2, 6)), **options, lockstep=True, out=tmp_path / "survivors")
+    assert {i: killed.values[i] for i in range(2, 6)} == {i: survivors.values[i] for i in range(2, 6)}
+
+
+@pytest.mark.extended("waits for a stall")
+def test_a_member_that_never_yields_is_named_with_its_line(monkeypatch, tmp_path):
+    monkeypatch.setattr(StallTimer, "has_expired", lambda timer, moved: (tmp_path / "asleep").exists())
+    options = {"private": {"a": "", "b": "sleeps", "c": "", "d": ""}, "rules": {"folder": str(tmp_path)}}
+    options |= {"hosts": 2, "overrides": GROUPS | {"record.every": 0}, "out": tmp_path / "run"}
+    with pytest.raises(
+        vicinal.RunFailed, match=r"^agent b, round 0: StepTimeout: .*group_protocols.py, line"
+    ):
+        vicinal.run(nx.path_graph("abcd"), protocol=group_protocols.misbehave, **options)
 
 
 async def greet(node):

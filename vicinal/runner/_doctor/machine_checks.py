@@ -58,7 +58,7 @@ def check_open_file_limit(connections: int, processes: int) -> Diagnosis:
         return Diagnosis("open files", "ok", observed)
     if open_files.limit_allows(hard, needed):
         return Diagnosis("open files", "ok", f"{observed}; a run raises the limit automatically")
-    remedy = f'the hard limit is {hard:,}: use --hosts 2 with broker.connections = "host"'
+    remedy = f'the hard limit is {hard:,}: use --hosts 2 with broker.connections = "group"'
     return Diagnosis("open files", "broken", observed, remedy)
 
 

@@ -58,7 +58,7 @@ async def check_broker_features(
         raise BrokerError(
             f"{address}: accepted only {accepted:,} connections, and the run needs {connections:,}; raise "
             "the broker's limit (Mosquitto: max_connections), or share connections with --hosts 2 "
-            "--set broker.connections=host"
+            "--set broker.connections=group"
         )
     if not await probe.delivers_messages():
         raise BrokerError(

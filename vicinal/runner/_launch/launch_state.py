@@ -210,11 +210,12 @@ class LaunchState:
 
     def _complete_if_all_reported(self) -> None:
         """Complete the run if all remaining agents have reported consistent results."""
-        if self.outcome.done():
+        agents = sum(map(len, self.shares))
+        departed = self.roll.departure_times
+        # This runs for each result, so only the last ones may take time that grows with the network.
+        if self.outcome.done() or len(self.reports) + len(departed) < agents:
             return
-        expected_reports = sum(map(len, self.shares)) - len(
-            self.roll.departure_times.keys() - self.reports.keys()
-        )
+        expected_reports = agents - len(departed.keys() - self.reports.keys())
         if not expected_reports:
             self.fail(RunFailed(f"every agent is gone: {', '.join(sorted(self.roll.departure_times)[:5])}"))
         elif (
@@ -240,7 +241,11 @@ class LaunchState:
             return stuck
         done = self.reports.keys() | self.roll.departure_times.keys()
         unfinished = [agent for share in self.shares for agent in share if agent not in done]
-        return explain_stall(self.progress, find_silent_agents(unfinished, self._reported_at, timeout))
+        reported_at: dict[str, float] = {}
+        for share in self.shares:  # a large host reports on its agents in turns
+            latest = max(self._reported_at.get(agent, -math.inf) for agent in share)
+            reported_at |= dict.fromkeys(share, latest)
+        return explain_stall(self.progress, find_silent_agents(unfinished, reported_at, timeout))
 
 
 def has_advanced(before: Mapping[str, Any] | None, report: Mapping[str, Any]) -> bool:

@@ -45,7 +45,7 @@ def raise_open_file_limit(connections: int, processes: int) -> None:
     if not limit_allows(hard, wanted):
         raise UserError(
             f"{processes:,} processes with {connections:,} connections need {wanted:,} open files, and the "
-            f'hard limit is {hard:,}; use fewer processes: --hosts 2, with broker.connections = "host"'
+            f'hard limit is {hard:,}; use fewer processes: --hosts 2, with broker.connections = "group"'
         )
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
