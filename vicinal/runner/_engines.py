@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface.registry import protocol_of
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._notices import log_notice
 from vicinal.runner._threads.stacks import name_interrupted_step
 
 if TYPE_CHECKING:
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, kw_only=True)
 class RunObservers:
-    """Where a run reports. By default nothing is kept.
+    """Where a run reports. By default nothing is kept, and notices are logged.
 
     Attributes:
         record_in: the folder for the record, and for the events of async agents.
@@ -41,7 +42,7 @@ class RunObservers:
     may_thin: bool = False
     inspects_messages: bool = True
     watch: Callable[[str, dict[str, Any]], None] | None = None
-    warn: Callable[[str], None] = lambda text: None
+    warn: Callable[[str], None] = log_notice
     on_fault: Callable[[AnyEvent], None] = lambda event: None
     on_round: Callable[[Mapping[str, Say]], None] = lambda says: None
     on_record: Callable[[Record], None] = lambda record: None
@@ -89,7 +90,7 @@ def run_in_this_process(
             watch = observers.watch or (lambda agent, progress: None)
             output = RunOutput(observers.record_in, watch, observers.warn)
         reports, seconds = run_async_agents_virtually(
-            configs, scenario.faults, membership, output, stopped=stopped, on_gap=observers.warn
+            configs, scenario.faults, membership, output, stopped=stopped, warn=observers.warn
         )
     else:
         from vicinal.runner._virtual.virtual_time import run_virtual

@@ -31,6 +31,7 @@ class Member:
         self.down_until = 0.0
         self.stored: dict[str, bytes] = {}
         self._measurements: dict[str, float] = {}
+        self._first_estimate: list[float] = []
         self._traffic = MessageCounters()
         self._dropped: Counter[str] = Counter()
 
@@ -38,6 +39,13 @@ class Member:
     def measurements(self) -> dict[str, float]:
         """The latest values that the current incarnation has recorded, or else the last one."""
         return self._measurements if self.incarnation is None else self.incarnation.port.measurements
+
+    @property
+    def first_estimate(self) -> list[float]:
+        """The ``Port.first_estimate`` of the first incarnation."""
+        if self._first_estimate or self.incarnation is None:
+            return self._first_estimate
+        return self.incarnation.port.first_estimate
 
     def count_traffic(self) -> MessageCounters:
         """Return the messages that all incarnations have sent and received."""
@@ -75,6 +83,7 @@ class Member:
         if (incarnation := self.incarnation) is not None:
             self._traffic = self.count_traffic()
             self._dropped = self.count_dropped()
+            self._first_estimate = self.first_estimate
             self.incarnation = None
             incarnation.close()
             self.stored = incarnation.port.stored

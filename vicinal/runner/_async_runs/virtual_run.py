@@ -24,13 +24,14 @@ from vicinal.node._process.async_agents.reports import (
     sample_number,
 )
 from vicinal.node.protocol._async_rules import ASYNC_KIND, to_user_config
-from vicinal.node.protocol._long_estimate import split_long_estimate
+from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE, split_long_estimate
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import Failure, Nondeterministic
 from vicinal.runner._agents.setup import Setup
 from vicinal.runner._agents.world import World
 from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._notices import log_notice
 from vicinal.runner._record.events import RunEventLog
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._threads.agent_thread import save_even_if_blocked
@@ -108,7 +109,7 @@ def run_async_agents_virtually(
     output: RunOutput | None = None,
     *,
     stopped: Callable[[], bool] = lambda: False,
-    on_gap: Callable[[str], None] = lambda text: None,
+    warn: Callable[[str], None] = log_notice,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Run the agents until they return, their duration is over, or a condition under ``always`` fails.
 
@@ -116,7 +117,7 @@ def run_async_agents_virtually(
         membership: filled in with the agents that are down at the end.
         output: where to record and report the run, or None.
         stopped: polled many times per second; True interrupts the run.
-        on_gap: receives the notices "not checked" of a run without ``output``.
+        warn: receives the notices of a run without ``output``.
     Returns:
         The final reports of the agents that are not down, and the virtual seconds. Each result has the
             ``verdicts`` on the conditions.
@@ -126,7 +127,8 @@ def run_async_agents_virtually(
     """
     rules = next(iter(configs.values())).rules
     down_since: dict[str, float] = {}
-    setup = build_scenario_setup(configs, output.warn if output else lambda text: None)
+    warn = output.warn if output else warn
+    setup = build_scenario_setup(configs, warn)
 
     def note(at: float, kind: str, agent: str | None, text: str) -> None:
         if agent is not None and kind in ("crash", "amnesia", "leave"):
@@ -157,7 +159,7 @@ def run_async_agents_virtually(
     if not any(flaw for kind in verdicts.values() for flaw in kind.values()):
         evidence = world.count_evidence()
         evidence.add(checker.count_evidence(world.snapshot))
-        evidence.report(output.warn if output else on_gap)
+        evidence.report(warn)
     elif output:
         write_diagram(output.directory, world.summarise(), output.warn)
     reports = _collect_reports(world, configs, verdicts, down_since, membership)
@@ -194,7 +196,7 @@ def _collect_reports(
             returned=name in snapshot.results,
             value=value,
         )
-        result |= report_estimate(configs[name].rules, member.measurements)
+        result |= report_estimate(configs[name].rules, member.measurements, member.first_estimate)
         report = build_async_report(configs[name], result | {"verdicts": verdicts}, counters)
         reports[name] = {**report, **restarts}
     return reports
@@ -303,7 +305,10 @@ def check_by_replay(recorded_run: RecordedRun) -> Check:
     reason, flaws = "reported fields that differ from a replay of the simulation", []
     try:
         reports, _ = run_async_agents_virtually(
-            recorded_run.whole.parts(recorded_run.run), recorded_run.whole.spec.faults, MembershipLog()
+            recorded_run.whole.parts(recorded_run.run),
+            recorded_run.whole.spec.faults,
+            MembershipLog(),
+            warn=lambda text: None,  # the run itself has given these notices
         )
     except RunFailed as error:
         return measured(REPLAY_CHECK, 1.0, 0.0, reason, f"the replay failed: {error}")
@@ -313,6 +318,8 @@ def check_by_replay(recorded_run: RecordedRun) -> Check:
             flaws.append(f"agent {agent} is down at the end of only one of the run and the replay")
             continue
         for name, value in reports[agent]["result"].items():
+            if name == FIRST_ESTIMATE and name not in reported[agent]:  # versions before 0.9 lack it
+                continue
             actual, expected = (json.dumps(x, sort_keys=True) for x in (reported[agent].get(name), value))
             if actual != expected:
                 flaws.append(f"agent {agent} reports {name} = {actual:.60}; the replay gives {expected:.60}")

@@ -124,6 +124,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
     try:
         loaded = load_cell(plan, cell)
         row["hash"] = loaded.hash
+        notices += list_input_notices(loaded)
         if loaded._expected is not None:
             row[EXPECTED_COLUMN] = True
         if plan.curves and (sample := count_sample(loaded)):
