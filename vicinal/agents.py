@@ -5,6 +5,7 @@ An agent is an ``async def`` function of a ``Node``, and a condition is a functi
 - ``Simulation`` is one run in virtual time, which you can control step by step.
 - ``explore`` looks for faults under which a condition fails, and ``search`` tries faults that you specify.
 - ``linearizable`` is the condition for a replicated object.
+- ``mqtt_broker`` is a simulated broker, for testing programs that use an MQTT client.
 - ``launch`` runs the same agents in real processes.
 
 A generator that yields ``Say`` in rounds belongs to ``vicinal.run`` instead.
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.exploration_summary import Exploration as Exploration
     from vicinal.runner._agents.hold_handle import HeldMessage as HeldMessage
     from vicinal.runner._agents.hold_handle import Hold as Hold
+    from vicinal.runner._agents.interception.mqtt_server import mqtt_broker as mqtt_broker
     from vicinal.runner._agents.simulation import Simulation as Simulation
     from vicinal.runner._agents.simulation import search as search
     from vicinal.runner._async_runs.launching import launch as launch
@@ -62,6 +64,7 @@ _MODULES = {
     "explore": "vicinal.runner._agents.exploration",
     "launch": "vicinal.runner._async_runs.launching",
     "linearizable": "vicinal.node._async.linearizability",
+    "mqtt_broker": "vicinal.runner._agents.interception.mqtt_server",
     "search": "vicinal.runner._agents.simulation",
 }
 __all__ = [
@@ -82,6 +85,7 @@ __all__ = [
     "explore",
     "launch",
     "linearizable",
+    "mqtt_broker",
     "search",
 ]
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 if TYPE_CHECKING:
     import os
@@ -101,7 +101,7 @@ class ExploreKeywords(TypedDict, total=False):
     keep_arrays: bool
     max_message_mib: int
     step_timeout: float | None
-    intercept: bool
+    intercept: bool | Literal["full"]
     datagram_kind: Callable[[bytes], str | None] | None
 
 

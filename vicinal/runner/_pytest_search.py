@@ -1,4 +1,4 @@
-"""The pytest options that give every ``explore`` another seed or more time, for example in a nightly job."""
+"""The pytest options that give every ``explore`` another seed, more time or more faults."""
 
 from __future__ import annotations
 
@@ -6,14 +6,24 @@ import argparse
 import math
 import secrets
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from vicinal.runner._agents.search_defaults import SEARCH_DEFAULTS
+from vicinal.runner._agents.search_defaults import (
+    OPTIONS_LEFT_OFF,
+    SEARCH_DEFAULTS,
+    THOROUGH_OPTIONS,
+    SearchDefaults,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
 
 _RANDOM_SEEDS = 10**9  # so many that two nights share no seed
 _WORKER_KEY = "vicinal_seed"
+# The attribute of a report that holds `OPTIONS_LEFT_OFF`. Reports keep it on their way from xdist's workers.
+_LEFT_OFF = "vicinal_options_left_off"
 
 
 def add_search_options(group: pytest.OptionGroup) -> None:
@@ -29,6 +39,11 @@ def add_search_options(group: pytest.OptionGroup) -> None:
         type=_parse_seconds,
         metavar="S",
         help="the time of each explore that sets none; it then goes on with further seeds",
+    )
+    group.addoption(
+        "--vicinal-thorough",
+        action="store_true",
+        help="turn on hold, stall and, with intercept, short_reads in each explore that does not set them",
     )
 
 
@@ -56,17 +71,46 @@ def apply_search_options(config: pytest.Config) -> None:
     # A worker of pytest-xdist parses the command line again, and would draw another random seed.
     seed = getattr(config, "workerinput", {}).get(_WORKER_KEY, config.getoption("vicinal_seed", None))
     seconds = config.getoption("vicinal_seconds", None)
-    if seed is None and seconds is None:
+    is_thorough = config.getoption("vicinal_thorough", False)
+    if not is_thorough:
+        config.pluginmanager.register(_OptionsLeftOff())
+    if seed is None and seconds is None and not is_thorough:
         return
     before = replace(SEARCH_DEFAULTS)
-    config.add_cleanup(lambda: _set_defaults(before.seed, before.seconds))
-    _set_defaults(before.seed if seed is None else seed, seconds)
+    config.add_cleanup(lambda: _set_defaults(before))
+    _set_defaults(SearchDefaults(before.seed if seed is None else seed, seconds, is_thorough))
     config.pluginmanager.register(_SearchHooks())
 
 
-def _set_defaults(seed: int, seconds: float | None) -> None:
-    SEARCH_DEFAULTS.seed = seed
-    SEARCH_DEFAULTS.seconds = seconds
+def _set_defaults(values: SearchDefaults) -> None:
+    vars(SEARCH_DEFAULTS).update(vars(values))
+
+
+class _OptionsLeftOff:
+    """Names once, in the closing summary, the options that ``--vicinal-thorough`` would have turned on."""
+
+    def __init__(self) -> None:
+        self._names: set[str] = set()
+
+    def pytest_runtest_logstart(self) -> None:
+        OPTIONS_LEFT_OFF.clear()
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+        report = (yield).get_result()
+        if OPTIONS_LEFT_OFF:
+            setattr(report, _LEFT_OFF, sorted(OPTIONS_LEFT_OFF))
+            OPTIONS_LEFT_OFF.clear()
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self._names.update(getattr(report, _LEFT_OFF, ()))
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        if names := [name for name in THOROUGH_OPTIONS if name in self._names]:
+            terminalreporter.line(
+                f"vicinal: explore passed with these options off: {', '.join(names)}. "
+                "--vicinal-thorough turns them on."
+            )
 
 
 class _SearchHooks:
@@ -74,6 +118,8 @@ class _SearchHooks:
         header = f"vicinal: --vicinal-seed {SEARCH_DEFAULTS.seed}"
         if SEARCH_DEFAULTS.seconds is not None:
             header += f" --vicinal-seconds {SEARCH_DEFAULTS.seconds:g}"
+        if SEARCH_DEFAULTS.is_thorough:
+            header += " --vicinal-thorough"
         return header
 
     @pytest.hookimpl(optionalhook=True)

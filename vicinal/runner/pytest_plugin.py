@@ -8,7 +8,8 @@ Fixtures:
 The closing summary lists the tests that passed although something was not checked. ``--vicinal-strict`` fails
 them, unless they have the marker ``vicinal_unchecked``.
 
-``--vicinal-seed`` and ``--vicinal-seconds`` apply to every ``explore`` that does not set them itself.
+``--vicinal-seed``, ``--vicinal-seconds`` and ``--vicinal-thorough`` apply to every ``explore`` that does not
+set their arguments itself.
 
 Imports are deferred, so the plugin does not slow down projects that never use the fixtures.
 """

@@ -6,7 +6,7 @@ import functools
 import operator
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.node._async.agent_function import function_name, require_agent, require_seconds
 from vicinal.node._async.conditions import require_conditions
@@ -41,7 +41,7 @@ def build_setup(
     keep_arrays: bool = False,
     max_message_mib: int = 1,
     step_timeout: float | None = None,
-    intercept: bool = False,
+    intercept: bool | Literal["full"] = False,
     datagram_kind: Callable[[bytes], str | None] | None = None,
 ) -> tuple[Setup, dict[Hashable, str]]:
     """Validate the arguments of ``Simulation``. Return its setup, and the agent id of each graph node."""
@@ -93,8 +93,8 @@ def build_setup(
 
 
 def _require_interception(intercept: object, datagram_kind: object) -> None:
-    if not isinstance(intercept, bool):
-        raise ValueError(f"intercept: got {intercept!r:.100}; expected True or False")
+    if not isinstance(intercept, bool) and intercept != "full":
+        raise ValueError(f"intercept: got {intercept!r:.100}; expected True or False, or 'full'")
     if datagram_kind is not None and not callable(datagram_kind):
         raise TypeError(
             f"datagram_kind: got {datagram_kind!r:.100}; expected a function that takes the bytes of a "

@@ -17,7 +17,7 @@ from vicinal.node._async.agent_function import require_seconds
 from vicinal.runner._agents.arguments import build_setup, to_seed
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
 from vicinal.runner._agents.exploration_summary import PERMANENT_CRASH, Exploration, add_explorations
-from vicinal.runner._agents.search_defaults import SEARCH_DEFAULTS
+from vicinal.runner._agents.search_defaults import OPTIONS_LEFT_OFF, SEARCH_DEFAULTS
 from vicinal.runner._agents.search_options import DEFAULT_STEPS, build_search_options
 from vicinal.runner._agents.seed_pool import SeedSchedule, search_seeds
 from vicinal.runner._agents.seed_search import (
@@ -60,9 +60,9 @@ def explore(
     without: Collection[str] = (),
     quiet: float | None = None,
     drift: float = 0.0,
-    hold: bool = False,
-    stall: bool = False,
-    short_reads: bool = False,
+    hold: bool | None = None,
+    stall: bool | None = None,
+    short_reads: bool | None = None,
     minority: Collection[Hashable] = (),
     spare: Collection[Hashable] = (),
     sometimes: Iterable[Condition] = (),
@@ -94,7 +94,8 @@ def explore(
             otherwise a tenth.
         drift: the fraction by which an agent's clock may run fast or slow, such as 0.05.
         hold: whether to hold chosen messages back, for any time up to the quiet period. Use it unless the
-            protocol assumes a bound on the age of a message.
+            protocol assumes a bound on the age of a message. By default this and the next two options are
+            off, except under the pytest option ``--vicinal-thorough``.
         stall: whether an agent may also pause in the middle of its work, as on a busy machine, so that a
             timeout can strike between two turns of its event loop. ``without=["pause"]`` turns this off.
         short_reads: whether a read of TCP may return any part of a write. It needs ``intercept``.
@@ -139,6 +140,7 @@ def explore(
     """
     _reject_unknown_options(options)
     setup, ids = build_setup(graph, agent, live_states=True, **options)
+    is_thorough = SEARCH_DEFAULTS.is_thorough
     search_options = build_search_options(
         setup,
         ids,
@@ -146,13 +148,20 @@ def explore(
         without=without,
         quiet=quiet,
         drift=drift,
-        hold=hold,
-        stall=stall,
-        short_reads=short_reads,
+        hold=is_thorough if hold is None else hold,
+        stall=is_thorough if stall is None else stall,
+        short_reads=is_thorough and bool(setup.intercept) if short_reads is None else short_reads,
         minority=minority,
         sometimes=sometimes,
         spare=spare,
     )
+    # The options that the caller has left to the default, and that can have an effect
+    unset = {
+        "hold": hold is None,
+        "stall": stall is None and "pause" not in without,
+        "short_reads": short_reads is None and setup.intercept,
+    }
+    by_default = [name for name, is_unset in unset.items() if is_unset]
     search = Search(
         replace(setup, warn=log_notice),
         search_options,
@@ -163,10 +172,13 @@ def explore(
     failure = search.find_failure(shrink=shrink, progress=progress)
     if failure is None:
         search.count_evidence().report()
+        if not is_thorough:
+            OPTIONS_LEFT_OFF.update(by_default)
         return search.tried
     caller_knows_seed = not search.has_many_seeds and (seed is not None or SEARCH_DEFAULTS.seed == 0)
-    if failure.search_seed is not None and not caller_knows_seed:
-        _name_search_seed(failure)
+    turned_on = by_default if is_thorough else []
+    if failure.search_seed is not None and (turned_on or not caller_knows_seed):
+        _name_search(failure, turned_on)
     raise failure.with_traceback(None)
 
 
@@ -182,10 +194,11 @@ def _reject_unknown_options(options: Mapping[str, object]) -> None:
     raise TypeError(message)
 
 
-def _name_search_seed(failure: Failure) -> None:
-    """Add the seed of the search to the text of a failure, for a caller who cannot know it."""
+def _name_search(failure: Failure, turned_on: list[str]) -> None:
+    """Add to the text of a failure the arguments that repeat its search, which its call does not show."""
+    arguments = ", ".join([f"seed={failure.search_seed}", *(f"{name}=True" for name in turned_on)])
     verdict, gap, rest = str(failure).partition("\n\n")
-    failure.args = (f"{verdict}\n\nFound by explore with seed={failure.search_seed}.{gap}{rest}",)
+    failure.args = (f"{verdict}\n\nFound by explore with {arguments}.{gap}{rest}",)
 
 
 class Search:

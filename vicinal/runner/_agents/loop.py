@@ -11,7 +11,7 @@ import contextvars
 import itertools
 import math
 import sys
-from collections import deque
+from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.node._async.asyncio_internals import (
@@ -26,6 +26,7 @@ from vicinal.node._async.asyncio_internals import (
 from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
 from vicinal.runner._agents.call_sites import locate_agent_code
 from vicinal.runner._agents.errors import is_verdict
+from vicinal.runner._agents.spins import is_asyncio_helper, name_callback
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator
@@ -43,6 +44,7 @@ _CANCEL_ATTEMPTS = 20  # a task may catch its cancellation, or await in `finally
 _MAX_EMPTY_WAITS = 100  # in one instant, before the loop's time is moved on
 _MAX_TIMERS_FOR_NOW = 1000  # one after another in one instant, which takes only milliseconds
 _MIN_FAILED_TASKS_TO_PRUNE = 64
+_SAMPLED_CALLBACKS = 100  # the last ones before a spin is declared, among which the most frequent is named
 _REFUSED_METHODS = {
     "a thread": "run_in_executor call_soon_threadsafe",
     "a subprocess": "subprocess_exec subprocess_shell",
@@ -55,7 +57,13 @@ _REFUSED_METHODS = {
 
 
 class Spinning(BaseException):
-    """The agent keeps virtual time from passing. ``except Exception`` in the agent does not catch this."""
+    """The agent keeps virtual time from passing. ``except Exception`` in the agent does not catch this.
+
+    Attributes:
+        culprit: describes the callback that repeats, if that is the cause.
+    """
+
+    culprit: str | None = None
 
 
 class OutsideSimulation(BaseException):
@@ -150,6 +158,7 @@ class VirtualLoop(_BaseLoop):
         self._timers: dict[_Timer, ScheduledEvent] = {}
         self._instant = -1.0  # the time of the simulation at which callbacks last ran
         self._callbacks_before_instant = 0
+        self._repeats = Counter[str]()  # the descriptions of the sampled callbacks
         self._empty_waits = 0  # in this instant
         self._timers_for_now = 0  # in this instant
         self._has_counted_timer = False  # in this call of `run_ready`
@@ -203,13 +212,31 @@ class VirtualLoop(_BaseLoop):
         self.ready = deque(sorted(self.ready, key=lambda handle: isinstance(handle, _Timer)))
 
     def _check_for_spin(self, handle: CallbackHandle) -> None:
-        if self.callbacks_run > self._callbacks_before_instant + MAX_CALLBACKS_PER_INSTANT:
-            raise Spinning(f"ran {MAX_CALLBACKS_PER_INSTANT:,} callbacks")
+        callbacks_left = self._callbacks_before_instant + MAX_CALLBACKS_PER_INSTANT - self.callbacks_run
+        if callbacks_left < _SAMPLED_CALLBACKS:
+            self._sample_callback(handle, callbacks_left)
         # `asyncio.timeout` sets no timer if its delay is lost in rounding.
         if type(handle) is CallbackHandle and isinstance(
             getattr(handle.callback, "__self__", None), asyncio.Timeout
         ):
             self._count_empty_wait()
+
+    def _sample_callback(self, handle: CallbackHandle, callbacks_left: int) -> None:
+        """Count one of the last callbacks that an instant allows, and raise ``Spinning`` after them."""
+        if callbacks_left == _SAMPLED_CALLBACKS - 1:
+            self._repeats.clear()
+        if (description := self.describe_callback(handle)) is not None:
+            self._repeats[description] += 1
+        if callbacks_left < 0:
+            error = Spinning(f"ran {MAX_CALLBACKS_PER_INSTANT:,} callbacks")
+            error.culprit = max(self._repeats, key=self._repeats.__getitem__, default=None)
+            raise error
+
+    def describe_callback(self, handle: CallbackHandle) -> str | None:
+        """Return the words for a callback in the report of a spin, or None if it is not the program's."""
+        if handle.callback == self._forget_task or is_asyncio_helper(handle.callback):
+            return None
+        return name_callback(handle.callback)
 
     def _count_empty_wait(self) -> None:
         """Note a wait too short to move the clock. After many, move the loop's own time by the least amount.

@@ -1,16 +1,25 @@
-"""The seed and the time of every ``explore`` that does not set them. The pytest plugin changes these."""
+"""The arguments of every ``explore`` that does not set them. The pytest plugin changes these."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
+THOROUGH_OPTIONS = ("hold", "stall", "short_reads")
+
 
 @dataclass
 class SearchDefaults:
-    """Values for the arguments of ``explore`` with the same names."""
+    """Values for the arguments of ``explore``.
+
+    Attributes:
+        is_thorough: whether those of ``THOROUGH_OPTIONS`` that apply to a search are on.
+    """
 
     seed: int = 0
     seconds: float | None = None
+    is_thorough: bool = False
 
 
 SEARCH_DEFAULTS = SearchDefaults()
+# Those of `THOROUGH_OPTIONS` that were off by default in a search that has passed. pytest reports them.
+OPTIONS_LEFT_OFF: set[str] = set()

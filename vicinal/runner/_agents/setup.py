@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import warnings
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ValidationError
 
@@ -61,7 +61,7 @@ class Setup:
     fifo: bool = False
     live_states: bool = False
     step_timeout: float | None = None
-    intercept: bool = False
+    intercept: bool | Literal["full"] = False
     datagram_kind: Callable[[bytes], str | None] | None = None
     noticed: set[str] = field(default_factory=set)
 
@@ -98,7 +98,11 @@ class _OnlyFaults(BaseModel):
 
 
 def parse_faults(
-    faults: object, configs: Mapping[AgentId, AgentConfig], *, fifo: bool = False, intercept: bool = False
+    faults: object,
+    configs: Mapping[AgentId, AgentConfig],
+    *,
+    fifo: bool = False,
+    intercept: bool | Literal["full"] = False,
 ) -> FaultsSection:
     """Validate a ``[faults]`` table, or None for no faults, as in a scenario.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Self, Unpack
+from typing import TYPE_CHECKING, Any, Literal, Self, Unpack
 
 from vicinal.broker._faults.virtual_links import LinkOutage
 from vicinal.node._async.agent_function import require_seconds
@@ -61,7 +61,8 @@ class Simulation:
         step_timeout: the CPU seconds for which an agent may compute without waiting; by default 10.
         intercept: whether to lead TCP and UDP sockets to the neighbours, with agents' ids as hosts, and the
             clocks of ``time``, the global ``random`` and ``os.urandom`` to the node. An asyncio library that
-            uses them then runs unmodified. This implies ``audit``, except under a profiler.
+            uses them then runs unmodified. This implies ``audit``, except under a profiler. ``"full"``
+            also answers ``select`` and ``poll``, which connection pools need in order to reuse a connection.
         datagram_kind: with ``intercept``, a function that takes the bytes of a datagram or of a write to a
             connection, and returns a word such as ``"vote"`` for ``hold`` and the diagram, or None.
 
@@ -105,7 +106,7 @@ class Simulation:
         keep_arrays: bool = False,
         max_message_mib: int = 1,
         step_timeout: float | None = None,
-        intercept: bool = False,
+        intercept: bool | Literal["full"] = False,
         datagram_kind: Callable[[bytes], str | None] | None = None,
     ) -> None:
         setup, self._ids = build_setup(

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import math
 import re
 from collections import Counter, deque
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.broker import codec
 from vicinal.runner._agents.interception.segments import SEGMENT, read_segment
 from vicinal.runner._agents.interception.short_reads import SHORT_READ
 from vicinal.runner._agents.interception.udp import DATAGRAM_KINDS, describe_datagram
+from vicinal.runner._agents.mqtt.narration import Weight
+
+if TYPE_CHECKING:
+    from vicinal.runner._agents.mqtt.narration import Caption
 
 DELIVERED = "delivered"
 LOST = "lost"
@@ -27,6 +32,7 @@ _EVENTS_BEFORE_FAULT = 2  # these usually show the step that the fault was aimed
 # many more after each fault.
 _KEPT_DISTURBED_AFTER_FAULT = 100
 _DISTURBED_ROWS = 12  # for lost and held messages, and as many again for late ones
+_SESSION_ROWS = 24  # the latest packets of MQTT that begin or end a session or a subscription
 _NUMBERS = re.compile(r"[\d.]+")
 _WORDS = re.compile(r"[^\W\d]{2,}")
 
@@ -74,23 +80,104 @@ class _Outline:
             self.first.append((hashlib.sha256(packed).digest(), entry))
 
 
+class _KeptEvents:
+    """The events of a run that a summary may need. Its memory does not grow with their number, ``length``."""
+
+    def __init__(self) -> None:
+        self.length = 0
+        self.first: list[_Entry] = []
+        self.last: deque[_Entry] = deque(maxlen=KEPT_EVENTS)
+        self._faults: dict[int, _Entry] = {}  # the first faults and the events just before them, by number
+        self._fault_count = 0
+        self._disturbed: dict[int, _Entry] = {}  # by number
+        self._room_for_disturbed = KEPT_EVENTS
+        self._sessions: deque[tuple[int, _Entry]] = deque(maxlen=_SESSION_ROWS)  # with their numbers
+
+    def copy(self) -> _KeptEvents:
+        """Return an independent object with the same events."""
+        twin = _KeptEvents()
+        vars(twin).update({name: copy.copy(value) for name, value in vars(self).items()})
+        return twin
+
+    def add(self, entry: _Entry, concerns_session: bool = False) -> None:
+        """Append an event."""
+        time, kind, _, sender, _, sent = entry
+        self.last.append(entry)
+        if self.length < KEPT_EVENTS:
+            self.first.append(entry)
+        if sender is None:
+            if kind not in ("return", "flood"):
+                self._keep_fault(kind)
+        elif self._room_for_disturbed and (kind != DELIVERED or _is_late(time, sent)):
+            self._disturbed[self.length] = entry
+            self._room_for_disturbed -= 1
+        if concerns_session:
+            self._sessions.append((self.length, entry))
+        self.length += 1
+
+    def _keep_fault(self, kind: str) -> None:
+        """Keep the latest event, which is a fault, with the events just before it."""
+        if self._fault_count >= _SHOWN_FAULTS:
+            return
+        if kind != "drift":  # every agent has one
+            self._fault_count += 1
+        self._room_for_disturbed = max(self._room_for_disturbed, _KEPT_DISTURBED_AFTER_FAULT)
+        count = 1 if kind in ("restart", "release") else min(1 + _EVENTS_BEFORE_FAULT, len(self.last))
+        for back in range(count):
+            self._faults[self.length - back] = self.last[-1 - back]
+
+    def summarise(self, rows: int, until: float = math.inf) -> list[TraceEvent]:
+        """Return the events that are likely to explain a failure.
+
+        These are the faults with the events just before them, the lost, late and held messages, the changes
+        of MQTT's sessions, and the latest ``rows`` different events. A message that repeats between two
+        faults stands once, with a count. The latest events end at ``until``, if those of that time are kept.
+        """
+        entries, end = self._list_entries_until(until)
+        latest, folded_count = _fold_latest(entries, rows)
+        start = end - folded_count
+        marked = self._faults | dict(self._sessions)
+        faults = {number: _to_event(entry) for number, entry in sorted(marked.items())}
+        earlier = {number: event for number, event in faults.items() if number < start}
+        later = [event for number, event in faults.items() if number >= end and event.sender is None]
+        disturbed = {
+            number: entry
+            for number, entry in self._disturbed.items()
+            if number < start and number not in faults and entry[0] <= until
+        }
+        return _merge(earlier | dict(enumerate(latest, start)), _select_disturbed(disturbed)) + later
+
+    def _list_entries_until(self, until: float) -> tuple[list[_Entry], int]:
+        """Return consecutive entries that end at ``until`` if possible, and the number of the next entry."""
+        if self.first and until < self.first[-1][0]:
+            entries = list(self.first)
+            end = len(self.first)
+        else:
+            entries = list(self.last)
+            end = self.length
+        while entries and entries[0][0] <= until < entries[-1][0]:
+            entries.pop()
+            end -= 1
+        return entries, end
+
+
 class Trace:
-    """The events of one run. Its memory does not grow with their number, which is ``length``.
+    """The events of one run.
 
     Args:
         with_outline: whether comparisons ignore the bytes that sockets carry. This decodes every message.
     """
 
     def __init__(self, *, with_outline: bool = False) -> None:
-        self.length = 0
         self._outline = _Outline() if with_outline else None
         self._hash = hashlib.sha256()
-        self._first: list[_Entry] = []
-        self._last: deque[_Entry] = deque(maxlen=KEPT_EVENTS)
-        self._faults: dict[int, _Entry] = {}  # the first faults and the events just before them, by number
-        self._fault_count = 0
-        self._disturbed: dict[int, _Entry] = {}  # by number
-        self._room_for_disturbed = KEPT_EVENTS
+        self._events = _KeptEvents()
+        self._without_pings: _KeptEvents | None = None  # from the first ping on
+
+    @property
+    def length(self) -> int:
+        """The number of events so far."""
+        return self._events.length
 
     def add(
         self,
@@ -101,41 +188,36 @@ class Trace:
         data: bytes | str,
         sent: float | None = None,
         remark: str = "",
+        caption: Caption | None = None,
     ) -> None:
         """Append an event. ``data`` is an encoded message, or the text of another event.
 
-        A ``remark`` is shown after it, and does not change the digest.
+        A ``caption`` is shown in its place, and a ``remark`` after it. Neither changes the digest.
         """
         self._hash.update(codec.pack((time, kind, agent, sender, data)))
-        kept = data
+        kept = data if caption is None else caption.text
         if remark:
-            kept = f"{_describe(data)} ({remark})"
-        elif len(data) > _KEPT_PAYLOAD_BYTES:
-            kept = _describe(data)
+            kept = f"{_describe(kept)} ({remark})"
+        elif len(kept) > _KEPT_PAYLOAD_BYTES:
+            kept = _describe(kept)
         entry = (time, kind, agent, sender, kept, sent)
         if self._outline is not None:
             self._outline.add(entry, data)
-        self._last.append(entry)
-        if self.length < KEPT_EVENTS:
-            self._first.append(entry)
-        if sender is None:
-            if kind not in ("return", "flood"):
-                self._keep_fault(kind)
-        elif self._room_for_disturbed and (kind != DELIVERED or _is_late(time, sent)):
-            self._disturbed[self.length] = entry
-            self._room_for_disturbed -= 1
-        self.length += 1
+        if caption is None and self._without_pings is None:
+            self._events.add(entry)
+        else:
+            self._add_weighed(entry, Weight.ORDINARY if caption is None else caption.weight)
 
-    def _keep_fault(self, kind: str) -> None:
-        """Keep the latest event, which is a fault, with the events just before it."""
-        if self._fault_count >= _SHOWN_FAULTS:
-            return
-        if kind != "drift":  # every agent has one
-            self._fault_count += 1
-        self._room_for_disturbed = max(self._room_for_disturbed, _KEPT_DISTURBED_AFTER_FAULT)
-        count = 1 if kind in ("restart", "release") else min(1 + _EVENTS_BEFORE_FAULT, len(self._last))
-        for back in range(count):
-            self._faults[self.length - back] = self._last[-1 - back]
+    def _add_weighed(self, entry: _Entry, weight: Weight) -> None:
+        time, kind, *_, sent = entry
+        concerns_session = weight == Weight.SESSION
+        # A ping that is lost, late or held is the effect of a fault, and may be why a connection ends.
+        if weight == Weight.PING and kind == DELIVERED and not _is_late(time, sent):
+            if self._without_pings is None:
+                self._without_pings = self._events.copy()
+        elif self._without_pings is not None:
+            self._without_pings.add(entry, concerns_session)
+        self._events.add(entry, concerns_session)
 
     def add_to_digest(self, text: str) -> None:
         """Make the digest depend on a text that is no event, such as a final state."""
@@ -153,40 +235,17 @@ class Trace:
 
     def last_events(self, count: int) -> list[TraceEvent]:
         """Return the latest ``count`` events, but at most ``KEPT_EVENTS``, oldest first."""
-        return [_to_event(entry) for entry in list(self._last)[max(0, len(self._last) - count) :]]
+        last = list(self._events.last)
+        return [_to_event(entry) for entry in last[max(0, len(last) - count) :]]
 
     def summarise(self, rows: int, until: float = math.inf) -> list[TraceEvent]:
-        """Return the events that are likely to explain a failure.
-
-        These are the faults with the events just before them, the lost, late and held messages, and the
-        latest ``rows`` different events. A message that repeats between two faults stands once, with a count.
-        The latest events end at ``until``, if those of that time are kept.
-        """
-        entries, end = self._list_entries_until(until)
-        latest, folded_count = _fold_latest(entries, rows)
-        start = end - folded_count
-        faults = {number: _to_event(entry) for number, entry in sorted(self._faults.items())}
-        earlier = {number: event for number, event in faults.items() if number < start}
-        later = [event for number, event in faults.items() if number >= end and event.sender is None]
-        disturbed = {
-            number: entry
-            for number, entry in self._disturbed.items()
-            if number < start and number not in faults and entry[0] <= until
-        }
-        return _merge(earlier | dict(enumerate(latest, start)), _select_disturbed(disturbed)) + later
-
-    def _list_entries_until(self, until: float) -> tuple[list[_Entry], int]:
-        """Return consecutive entries that end at ``until`` if possible, and the number of the next entry."""
-        if self._first and until < self._first[-1][0]:
-            entries = list(self._first)
-            end = len(self._first)
-        else:
-            entries = list(self._last)
-            end = self.length
-        while entries and entries[0][0] <= until < entries[-1][0]:
-            entries.pop()
-            end -= 1
-        return entries, end
+        """Return the events that are likely to explain a failure. If not all fit, pings are omitted first."""
+        events = self._events.summarise(rows, until)
+        if self._without_pings is None or all(event.kind != "omitted" for event in events):
+            return events
+        pings = self.length - self._without_pings.length
+        heading = TraceEvent(0.0, "omitted", None, None, f"{pings:,} pings and their answers, throughout")
+        return [heading, *self._without_pings.summarise(rows, until)]
 
     def first_difference(self, other: Trace) -> tuple[TraceEvent, TraceEvent] | None:
         """Return the first pair of events in which two runs differ, if it is among those that are kept."""
@@ -194,7 +253,7 @@ class Trace:
             rows = zip(self._outline.first, other._outline.first, strict=False)
             pairs = ((a, b) for (hash_a, a), (hash_b, b) in rows if hash_a != hash_b)
         else:
-            pairs = ((a, b) for a, b in zip(self._first, other._first, strict=False) if a != b)
+            pairs = ((a, b) for a, b in zip(self._events.first, other._events.first, strict=False) if a != b)
         return next(((_to_event(a), _to_event(b)) for a, b in pairs), None)
 
 

@@ -36,7 +36,7 @@ from vicinal.runner._agents.member import Member
 from vicinal.runner._agents.setup import list_edges
 from vicinal.runner._agents.stalls import PendingStalls, describe_unfinished_work
 from vicinal.runner._agents.trace import DELIVERED, HELD, KEPT_EVENTS, LOST, Trace, TraceEvent, shorten
-from vicinal.runner._agents.verifier import REMEDIES, Verifier
+from vicinal.runner._agents.verifier import Verifier
 from vicinal.runner._agents.watchdog import watch_for_endless_steps
 from vicinal.runner._garbage import collect_garbage_rarely
 from vicinal.topologies._sections.fault_effects import OutageEvent
@@ -341,10 +341,13 @@ class World:
 
     def _lose(self, sender: AgentId, receiver: AgentId, payload: bytes) -> None:
         segment = self.tcp.find_segment(payload)
-        if segment is None or self.tcp.is_news(receiver, segment):
+        if segment is None:
             self.trace.add(self.clock.now, LOST, receiver, sender, payload)
-        if segment is not None:
-            self.tcp.repeat_later(sender, segment, payload)
+            return
+        if self.tcp.is_news(receiver, segment):
+            caption = self.tcp.mqtt.find_caption(sender, segment)
+            self.trace.add(self.clock.now, LOST, receiver, sender, payload, caption=caption)
+        self.tcp.repeat_later(sender, segment, payload)
 
     def _send(self, sender: AgentId, receiver: AgentId, payload: bytes, sent: float, delay: float) -> None:
         arrival = self.clock.now + delay
@@ -367,7 +370,8 @@ class World:
         elif self.tcp.is_news(member.id, segment):
             waits = kind == DELIVERED and self.tcp.is_early(member.id, segment)
             remark = "waits for an earlier segment" if waits else ""
-            self.trace.add(self.clock.now, kind, member.id, sender, payload, sent, remark)
+            caption = self.tcp.mqtt.find_caption(sender, segment, has_arrived=True)
+            self.trace.add(self.clock.now, kind, member.id, sender, payload, sent, remark, caption)
         if segment is not None:
             self._deliver_segment(member, segment, payload)
         elif incarnation is not None:
@@ -389,7 +393,11 @@ class World:
         return trap
 
     def _trace_held(self, message: Transit) -> None:
-        self.trace.add(self.clock.now, HELD, message.receiver, message.sender, message.payload)
+        segment = self.tcp.find_segment(message.payload)
+        caption = None if segment is None else self.tcp.mqtt.find_caption(message.sender, segment)
+        self.trace.add(
+            self.clock.now, HELD, message.receiver, message.sender, message.payload, caption=caption
+        )
 
     def release(self, trap: Trap) -> None:
         """End a hold. Each message then takes its ordinary delay, and reaches whichever incarnation is up."""
@@ -428,8 +436,8 @@ class World:
         self._verifier.notice_once(
             "polling",
             f"agent {agent} passes a simulated socket to select or poll{location}, and the system calls it "
-            "invalid. A pool then never reuses a connection, so bugs of reuse stay hidden; patch that check, "
-            f"as in {REMEDIES}",
+            "invalid. A pool then never reuses a connection, so bugs of reuse stay hidden; "
+            'set intercept="full"',
         )
 
     def report_connection_error(self, error: BaseException) -> None:

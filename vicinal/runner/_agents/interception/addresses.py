@@ -57,7 +57,7 @@ class Resolver:
 
     def to_id(self, address: Address) -> Address:
         """Return an address with an agent's id in place of its IP address, or of a name for this machine."""
-        host = _to_text(address[0])
+        host = self._to_name(address[0])
         if host in _LOCAL_HOSTS and host not in self._config.out_neighbours:
             host = self._config.agent
         return self._ids.get(host, host), int(address[1])
@@ -73,7 +73,7 @@ class Resolver:
         return self._config.agent
 
     def gethostbyname(self, host: str | bytes) -> str:
-        name = _to_text(host)
+        name = self._to_name(host)
         try:
             return self._ips.get(name) or _SPECIAL_IPS.get(name) or str(ipaddress.IPv4Address(name))
         except ValueError:
@@ -119,6 +119,12 @@ class Resolver:
             for kind, protocol in kinds
             if type in (0, kind) and proto in (0, protocol)
         ]
+
+    def _to_name(self, host: str | bytes) -> str:
+        """Return a host as text, or the id of the neighbour that has its name. Ids have "_" for each dot."""
+        text = _to_text(host)
+        name = text.replace(".", "_")
+        return name if name in self._config.out_neighbours and text not in self._ids else text
 
     def _find_name(self, ip: str) -> str | None:
         return "localhost" if ip == _SPECIAL_IPS["localhost"] else self._ids.get(ip)

@@ -15,6 +15,8 @@ from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.interception.selector_internals import LoopWithoutSelector
 from vicinal.runner._agents.interception.socket_table import SocketTable
 from vicinal.runner._agents.loop import CallbackHandle, OutsideSimulation, VirtualLoop
+from vicinal.runner._agents.setup import notice_once
+from vicinal.runner._agents.spins import name_callback
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -23,12 +25,14 @@ if TYPE_CHECKING:
     from vicinal.node._async.port import Port
     from vicinal.runner._agents.incarnation import Surroundings
     from vicinal.runner._agents.interception.addresses import Address
+    from vicinal.runner._agents.interception.sockets import SimulatedSocket
 
     _ExceptionHandler = Callable[[object, dict[str, object]], object]
 
 __tracebackhide__ = is_verdict
 
 _IPV6 = "a socket with IPv6"
+_REFUSAL_SECONDS = 0.02  # about a round trip
 _ASYNCIO: Any = BaseSelectorEventLoop  # its methods, which `VirtualLoop` overrides with refusals
 _UNCHANGED_METHODS = (
     "add_reader add_writer remove_reader remove_writer getnameinfo is_closed sendfile sock_accept "
@@ -43,6 +47,8 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
 
     Attributes:
         is_in_executor: whether a function of ``run_in_executor`` is running.
+        refused_connects: the number of blocking calls of ``connect`` that have been refused at once.
+        answers_polls: whether ``select`` and ``poll`` know the simulated sockets.
     """
 
     def __init__(self, world: Surroundings, port: Port, on_timer: Callable[[], None], rate: float) -> None:
@@ -50,15 +56,20 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         LoopWithoutSelector.__init__(self)
         self.sockets = SocketTable(world, port, self)
         self.is_in_executor = False
+        self.refused_connects = 0
+        self.answers_polls = world.setup.intercept == "full"
         self._world = world
         self._watchers: dict[tuple[int, bool], CallbackHandle] = {}  # by descriptor, and whether for writing
         self._polled: set[tuple[int, bool]] = set()
+        self._idle_writers: list[int] = []  # their descriptors; see `_call_writer`
         self._handler: _ExceptionHandler | None = None
 
     # Called by the simulation
 
     def run_ready(self, after_each: Callable[[], None] | None = None) -> None:
         before = self.callbacks_run
+        while self._idle_writers and self.ready:
+            self.poll_soon(self._idle_writers.pop())
         super().run_ready(after_each)
         self.sockets.collector.count_callbacks(self.callbacks_run - before)
 
@@ -75,13 +86,35 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         """Give a notice, because the agent has started a thread."""
         self._world.report_thread(self.sockets.host, locate_agent_code())
 
-    def report_polling(self, file: int | socket.socket) -> None:
-        """Give a notice if what the agent has passed to ``select`` is a simulated socket."""
+    def report_polling(self) -> None:
+        """Give a notice, because the system is asked about a simulated socket."""
+        self._world.report_polling(self.sockets.host, locate_agent_code())
+
+    def notice_once(self, text: str) -> None:
+        """Give a notice, unless the same search has already given it."""
+        notice_once(self._world.setup, text, text)
+
+    def find_socket(self, file: int | socket.socket) -> SimulatedSocket | None:
+        """Return the simulated socket that the agent has passed to ``select`` or ``poll``, if it is one."""
         if not (isinstance(file, int) or hasattr(file, "fileno")):
-            return  # `select` raises its own error
+            return None  # `select` raises its own error
         is_real = type(file) in (socket.socket, ssl.SSLSocket)  # the audit would refuse its `fileno`
-        if not is_real and _to_descriptor(file) in self.sockets.open:
-            self._world.report_polling(self.sockets.host, locate_agent_code())
+        return None if is_real else self.sockets.open.get(_to_descriptor(file))
+
+    def describe_callback(self, handle: CallbackHandle) -> str | None:
+        if handle.callback == self._poll_in_next_turn:
+            return None
+        if handle.callback != self._poll:
+            return super().describe_callback(handle)
+        key: Any = handle.args
+        if key not in self._watchers:
+            return None
+        _, writing = key
+        state, remedy = ("writing", "remove_writer") if writing else ("reading", "remove_reader")
+        return (
+            f"{name_callback(self._watchers[key].callback)}, because its socket stays ready for {state}. "
+            f"A real loop would go on, but keep a core busy; call loop.{remedy} while there is nothing to do"
+        )
 
     def interrupt(self, error: BaseException) -> NoReturn:
         if self.sockets.port.closed and isinstance(error, OutsideSimulation):
@@ -148,8 +181,30 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         if self._is_due(descriptor, writing):
             handle = self._watchers[descriptor, writing]
             assert handle.callback is not None
+            if writing and self.sockets.open[descriptor].has_connected_at_once:
+                self._call_writer(descriptor, handle)
+                return
             handle.context.run(handle.callback)
             self.poll_soon(descriptor)
+
+    def _call_writer(self, descriptor: int, handle: CallbackHandle) -> None:
+        """Call a writer. If it writes nothing in an idle loop, let it rest until the agent's next step.
+
+        Clients that connect in an executor can leave such a writer behind. A real loop calls it in every turn
+        while time passes, which here would stop the clock. On other sockets that is reported as a spin.
+        """
+        assert handle.callback is not None
+        sock = self.sockets.open[descriptor]
+        writes_before = sock.writes
+        handle.context.run(handle.callback)
+        is_idle = sock.writes == writes_before and self._watchers.get((descriptor, True)) is handle
+        if is_idle and all(map(self._is_poll_for_writing, self.ready)):
+            self._idle_writers.append(descriptor)
+        else:
+            self.poll_soon(descriptor)
+
+    def _is_poll_for_writing(self, handle: CallbackHandle) -> bool:
+        return handle.callback in (self._poll, self._poll_in_next_turn) and bool(handle.args[1])
 
     # Connections and endpoints
 
@@ -215,11 +270,14 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         return self.create_task(self._execute(func, args))
 
     async def _execute(self, function: Callable[..., object], args: tuple[object, ...]) -> object:
+        refused_before = self.refused_connects
         self.is_in_executor = True
         try:
             return function(*args)
         finally:
             self.is_in_executor = False
+            if self.refused_connects > refused_before:  # a program that retries at once must let time pass
+                await asyncio.sleep(_REFUSAL_SECONDS)
 
     def set_default_executor(self, executor: object) -> None:
         """Do nothing, because no executor is used."""

@@ -1,10 +1,11 @@
-"""What ``socket.socket()`` returns inside an agent: a non-blocking socket on the simulated network."""
+"""What ``socket.socket()`` returns inside an agent: a socket on the simulated network that never waits."""
 
 from __future__ import annotations
 
 import errno
 import functools
 import os
+import select
 import socket
 from collections import deque
 from typing import TYPE_CHECKING, NoReturn
@@ -41,6 +42,8 @@ class SimulatedSocket(_BaseSocket):
     family = socket.AF_INET
     type: socket.SocketKind
     proto = 0
+    has_connected_at_once = False  # through a `connect` that would block
+    writes = 0  # the calls that have sent bytes over TCP
 
     def __init__(self, *args: object, **kwargs: object) -> None:
         """Do nothing, so that the operating system opens nothing."""
@@ -59,6 +62,11 @@ class SimulatedSocket(_BaseSocket):
     def is_ready(self, *, writing: bool) -> bool:
         """Return whether a selector would report the socket."""
         raise NotImplementedError
+
+    def list_poll_events(self) -> int:
+        """Return the flags that ``select.poll`` can report for the socket now."""
+        readable = select.POLLIN | select.POLLRDNORM if self.is_ready(writing=False) else 0
+        return readable | (select.POLLOUT | select.POLLWRNORM if self.is_ready(writing=True) else 0)
 
     def crash(self) -> None:
         """Close the socket, because its agent has crashed."""
@@ -316,7 +324,6 @@ class StreamSocket(SimulatedSocket):
         return accepted, self._table.resolver.to_ip(end.peer)
 
     def connect(self, address: Address) -> None:
-        self._refuse_if_blocking()
         if self._end is not None:
             state = self._end.state
             raise _error(state.take_error() or (errno.EISCONN if state.established else errno.EALREADY))
@@ -331,8 +338,34 @@ class StreamSocket(SimulatedSocket):
             table.port.dropped["unreachable"] += 1
             table.on_unreachable(f"connects to {address!r:.100}, but has no link to it in both directions")
             raise _error(errno.EHOSTUNREACH)
+        if self.getblocking():
+            self._connect_at_once(peer)
+            return
         self._adopt(table.tcp.connect(self._local, peer))
         raise BlockingIOError(errno.EINPROGRESS, os.strerror(errno.EINPROGRESS))
+
+    def _connect_at_once(self, peer: Address) -> None:
+        """Answer a ``connect`` that would block. The handshake follows, and its faults reach later calls."""
+        table = self._table
+        # All agents start at time zero, so a server may yet open its port in that instant.
+        if peer not in table.tcp.listeners and table.loop.time() > 0:
+            table.loop.refused_connects += 1
+            raise _error(errno.ECONNREFUSED)
+        self._adopt(table.tcp.connect(self._local, peer))
+        self.has_connected_at_once = True
+
+    def list_poll_events(self) -> int:
+        events = super().list_poll_events()
+        if self._end is None:
+            return events
+        state = self._end.state
+        if state.error:
+            events |= select.POLLERR
+        if state.broken or (state.received_eof and state.sent_eof):
+            events |= select.POLLHUP
+        if state.broken or state.received_eof:
+            events |= getattr(select, "POLLRDHUP", 0)  # only Linux has it
+        return events
 
     def getpeername(self) -> Address:
         return self._table.resolver.to_ip(self._get_end().peer)
@@ -361,6 +394,7 @@ class StreamSocket(SimulatedSocket):
         word = self._table.udp.find_word(b"".join(buffers)) if data and not self._was_full else None
         room_before = state.room
         state.write(data, word)
+        self.writes += 1
         self._was_full = not state.room
         self._table.tcp.flush(end)
         self._table.collector.count_bytes(room_before - state.room)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from vicinal.broker import codec
 from vicinal.node._async.asyncio_internals import get_running_loop_or_none
 from vicinal.runner._agents.errors import is_verdict
+from vicinal.runner._agents.interception.mqtt_watch import MqttWatch
 from vicinal.runner._agents.interception.segments import SEGMENT, read_segment
 from vicinal.runner._agents.interception.short_reads import ShortReads
 from vicinal.runner._agents.interception.tcp_state import TcpState
@@ -67,6 +68,7 @@ class TcpNetwork:
         self.listeners: dict[Address, Callable[[TcpEnd], None]] = {}
         self.connections: dict[int, tuple[TcpEnd, TcpEnd]] = {}
         self.short_reads = ShortReads(world)
+        self.mqtt = MqttWatch()
         self._world = world
         self._clock = world.clock
         self._opened = 0
@@ -101,6 +103,7 @@ class TcpNetwork:
         ends = self.connections.get(state.connection)
         if ends is not None and _is_finished(ends[0].state, ends[1].state):
             del self.connections[state.connection]
+            self.mqtt.forget(state.connection)
 
     # Called by the world
 
@@ -148,6 +151,8 @@ class TcpNetwork:
         receiver = end.peer[0]
         member = self._world.members[sender]
         running_loop: object = get_running_loop_or_none()
+        if segment.data and sender != receiver:
+            self.mqtt.follow(sender, segment)
         if sender == receiver:
             self._clock.call_at(self._clock.now + _LOOPBACK_SECONDS, self.deliver, receiver, segment)
         elif member.incarnation is not None and member.incarnation.loop is running_loop:

@@ -1,0 +1,220 @@
+"""``mqtt_broker``: the sockets, timers and store through which the broker runs as a simulated agent."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from typing import TYPE_CHECKING, cast
+
+from vicinal.broker._faults.packets import MalformedPacketStream, PacketSplitter
+from vicinal.runner._agents.interception.socket_loop import SocketLoop
+from vicinal.runner._agents.mqtt.broker import Broker
+from vicinal.runner._agents.mqtt.connection import Connection
+from vicinal.runner._agents.mqtt.packets import Connect, parse_packet
+from vicinal.runner._agents.mqtt.wire import MAX_BODY_BYTES, Malformed, Reason
+
+if TYPE_CHECKING:
+    from vicinal.node._async.node import Node
+
+_CONNECT_SECONDS = 60  # how long a connection may wait with its CONNECT; a plain choice
+_SILENT_KEEP_ALIVES = 1.5  # the standard's limit on a client's silence
+_GRACE_SECONDS = 1  # a client that looks at its clock once a second pings up to that late
+# The first bytes of other protocols. No packet of MQTT begins like this.
+_OTHER_PROTOCOLS = {b"\x16\x03\x01": "TLS", b"GET /": "WebSockets"}
+_OPENING_BYTES = max(map(len, _OTHER_PROTOCOLS))
+
+
+async def mqtt_broker(node: Node, port: int = 1883, *, persistent: bool = True) -> None:
+    """Serve MQTT 3.1.1 and 5 for ever, as an agent of a simulation with ``intercept``.
+
+    Its neighbours connect to it with an ordinary client, such as aiomqtt or gmqtt. It has all three levels
+    of QoS, sessions, retained messages, wills and keep-alive, and it accepts any login. vicinal has its own
+    broker for this because amqtt 0.12.1 neither redelivers at QoS 1 nor honours keep-alive.
+
+    Args:
+        node: the agent, whose id is the broker's host name.
+        port: the TCP port at which it listens.
+        persistent: whether sessions, retained messages and wills survive its crash, in ``node.store``.
+
+    Raises:
+        NotImplementedError: if a client uses TLS, WebSockets, MQTT 3.1 or enhanced authentication.
+        ValueError: outside such a simulation, or if what must survive a crash outgrows the store.
+
+    Examples:
+        >>> import aiomqtt
+        >>> from vicinal.agents import Simulation, mqtt_broker
+        >>> async def agent(node):
+        ...     if node.id == "broker":
+        ...         await mqtt_broker(node)
+        ...     async with aiomqtt.Client("broker") as client:
+        ...         await client.publish("door", "open", retain=True)
+        ...         await client.subscribe("door")
+        ...         return (await anext(client.messages)).payload.decode()
+        >>> Simulation({"broker": ["panel"]}, agent, intercept=True).run().results
+        {'panel': 'open'}
+    """
+    loop: object = asyncio.get_running_loop()
+    if not isinstance(loop, SocketLoop):
+        raise ValueError(
+            "mqtt_broker: runs only in a simulation with intercept=True; elsewhere, start a real broker"
+        )
+    if not hasattr(node, "store"):
+        raise TypeError(f"mqtt_broker: got {node!r:.100}; expected the agent's node")
+    if isinstance(port, bool) or not isinstance(port, int) or not 0 < port < 2**16:
+        raise ValueError(f"port: got {port!r:.100}; expected a whole number from 1 to 65535")
+    if not isinstance(persistent, bool):
+        raise ValueError(f"persistent: got {persistent!r:.100}; expected True or False")
+    await _Server(node, loop, port, persistent=persistent).serve()
+
+
+class _Server:
+    """Gives a ``Broker`` its connections, its timer and its store."""
+
+    def __init__(self, node: Node, loop: SocketLoop, port: int, *, persistent: bool) -> None:
+        self.loop = asyncio.get_running_loop()
+        self._simulated_loop = loop
+        self._port = port
+        self._store = node.store if persistent else None
+        self._prefix = f"mqtt {port} "
+        keys = [key for key in self._store or () if key.startswith(self._prefix)]
+        stored = {key.removeprefix(self._prefix): node.store[key] for key in keys}
+        self.broker = Broker(stored, self.loop.time, self.notice)
+        self._clients: dict[_Client, None] = {}
+        self._timer: asyncio.TimerHandle | None = None
+        self._failure: asyncio.Future[None] = self.loop.create_future()
+
+    async def serve(self) -> None:
+        """Listen until the task is cancelled, or raise what was passed to ``fail``."""
+        listener = await self.loop.create_server(lambda: _Client(self, self._clients), port=self._port)
+        try:
+            self._expire()
+            await self._failure
+        finally:
+            self._store = None  # to its successor, a broker that was cancelled looks like one that crashed
+            listener.close()
+            for client in self._clients:
+                client.close()
+
+    def commit(self) -> None:
+        """Store what has changed, and wait for the next deadline. Call it after each use of the broker."""
+        changes = self.broker.take_changes()
+        if self._store is not None:
+            try:
+                for key, value in changes.items():
+                    if value is None:
+                        self._store.pop(self._prefix + key, None)
+                    else:
+                        self._store[self._prefix + key] = value
+            except ValueError as error:
+                self.fail(ValueError(f"mqtt_broker: {error}; send less, or pass persistent=False"))
+        deadline = self.broker.next_deadline
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None if deadline == math.inf else self.loop.call_at(deadline, self._expire)
+
+    def _expire(self) -> None:
+        self.broker.expire()
+        self.commit()
+
+    def notice(self, text: str) -> None:
+        """Give a notice once in a search."""
+        self._simulated_loop.notice_once(f"mqtt_broker {text}")
+
+    def find_agent(self, address: tuple[str, int]) -> str:
+        """Return the id of the agent at an address."""
+        return self._simulated_loop.sockets.resolver.to_id(address)[0]
+
+    def fail(self, error: Exception) -> None:
+        """Make ``serve`` raise an exception."""
+        if not self._failure.done():
+            self._failure.set_exception(error)
+
+
+class _Client(asyncio.Protocol):
+    """The socket of one client.
+
+    Args:
+        clients: holds it while it is connected.
+    """
+
+    def __init__(self, server: _Server, clients: dict[_Client, None]) -> None:
+        self._server = server
+        self._clients = clients
+        self._splitter = PacketSplitter(MAX_BODY_BYTES)
+        self._opening = b""
+        self._connection: Connection | None = None
+        self._timer = server.loop.call_later(_CONNECT_SECONDS, self._end)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
+        self._clients[self] = None
+
+    def data_received(self, data: bytes) -> None:
+        if self._connection is None and self._is_other_protocol(data):
+            return
+        try:
+            for packet in self._splitter.feed(data):
+                if not self._transport.is_closing():
+                    self._receive(packet)
+        except (Malformed, MalformedPacketStream) as error:
+            self._server.notice(f"closes a connection of {self._name_peer()}, which has sent {error}")
+            self._end(Reason.MALFORMED_PACKET)
+        self._server.commit()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        del self._clients[self]
+        self._end()
+
+    def write(self, packet: bytes) -> None:
+        if not self._transport.is_closing():
+            self._transport.write(packet)
+
+    def close(self) -> None:
+        self._timer.cancel()
+        self._transport.close()
+
+    def _receive(self, data: bytes) -> None:
+        connection = self._connection
+        packet = parse_packet(data, is_v5=connection is not None and connection.is_v5)
+        if connection is not None:
+            self._restart_timer(connection.connect.keep_alive)
+            self._server.broker.receive(connection, packet)
+        elif not isinstance(packet, Connect):
+            raise Malformed("another packet before its CONNECT")
+        elif packet.level == 3:
+            self._refuse("MQTT 3.1", "use 3.1.1 or 5")
+        elif packet.has_authentication_method:
+            self._refuse("enhanced authentication", "log in with a name and a password")
+        else:
+            self._connection = Connection(self, packet)
+            self._restart_timer(packet.keep_alive)
+            self._server.broker.open(self._connection)
+
+    def _restart_timer(self, keep_alive: int) -> None:
+        self._timer.cancel()
+        if keep_alive:
+            seconds = _SILENT_KEEP_ALIVES * keep_alive + _GRACE_SECONDS
+            self._timer = self._server.loop.call_later(seconds, self._end)
+
+    def _end(self, reason: Reason | None = None) -> None:
+        if self._connection is not None:
+            self._server.broker.close(self._connection, reason)
+            self._server.commit()
+        self.close()
+
+    def _is_other_protocol(self, data: bytes) -> bool:
+        """Refuse the connection if these bytes show that it does not carry plain MQTT."""
+        self._opening = (self._opening + data)[:_OPENING_BYTES]
+        for opening, name in _OTHER_PROTOCOLS.items():
+            if self._opening.startswith(opening):
+                self._refuse(name, "connect over plain TCP")
+                return True
+        return False
+
+    def _refuse(self, feature: str, remedy: str) -> None:
+        text = f"mqtt_broker does not implement {feature}, which {self._name_peer()} uses; {remedy}"
+        self._server.fail(NotImplementedError(text))
+        self.close()
+
+    def _name_peer(self) -> str:
+        return f"agent {self._server.find_agent(self._transport.get_extra_info('peername'))}"
