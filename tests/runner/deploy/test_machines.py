@@ -7,6 +7,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -281,14 +282,12 @@ def test_async_agents_wait_for_one_that_is_far_away_and_late(lab):
     early = [programs.start(f"agent-{agent}") for agent in "abc"]
     early[0].wait_for_text("waiting for neighbour b")  # which takes twice the duration
     early[2].wait_for_text("waiting for neighbour d")
+    last_start = time.monotonic()
     for agent in [*early, programs.start("agent-d")]:
         agent.finish()
-    assert json.loads(recorder.finish().out)["values"] == {
-        "a": ["b"],
-        "b": ["a", "c"],
-        "c": ["b", "d"],
-        "d": ["c"],
-    }
+    result = json.loads(recorder.finish().out)
+    assert result["values"] == {"a": ["b"], "b": ["a", "c"], "c": ["b", "d"], "d": ["c"]}
+    assert 0 < result["seconds"] < time.monotonic() - last_start
 
 
 @pytest.mark.extended("waits for measurements that never arrive")

@@ -112,6 +112,7 @@ class ObserveOptions:
         watch_disconnected: called regularly with the agents that have lost their connection.
         on_ready: called with the run directory once all subscriptions are active.
         retransmission_wait: the seconds to wait, after the last result, for measurements that were missed.
+        times_from_last_join: whether the run's duration leaves out the wait for the last agent to start.
     """
 
     out: Path | None = None
@@ -127,6 +128,7 @@ class ObserveOptions:
     watch_disconnected: Callable[[list[str]], None] = lambda agents: None
     on_ready: Callable[[Path], None] = lambda run_dir: None
     retransmission_wait: float = sum(RETRANSMIT_DELAY_RANGE)
+    times_from_last_join: bool = False
 
 
 async def record_external_run(
@@ -174,12 +176,23 @@ async def _collect_final_reports(
     """Wait for every agent's final report to arrive through the broker. Return their collector and the run's
     duration in seconds.
 
-    The duration is measured from when this process is ready to observe until the last report.
+    The duration is measured from when this process is ready to observe, or on request from the first status
+    of the last agent, until the last report.
     """
     ended, all_recorded = asyncio.Event(), asyncio.Event()
     collector = ReportCollector(
         loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts
     )
+    unseen_statuses = {topics.status(access.run, name) for name in access.hosts or loaded.agents}
+    last_join = 0.0
+
+    def receive(topic: str, payload: bytes) -> None:
+        nonlocal last_join
+        if options.times_from_last_join and topic in unseen_statuses:
+            unseen_statuses.remove(topic)
+            last_join = time.monotonic()
+        collector.receive(topic, payload)
+
     async with AsyncExitStack() as stack:
         if loaded.spec.record.every:
             config = {
@@ -197,9 +210,7 @@ async def _collect_final_reports(
             stack.push_async_callback(recorder.stop)
         else:
             recorder = None
-        connection = ReconnectingConnection(
-            access.client, address, access.judge["client_id"], collector.receive
-        )
+        connection = ReconnectingConnection(access.client, address, access.judge["client_id"], receive)
         if loaded._keeps_arrays:
             connection.workload = workload_with_reports(loaded)
         stack.push_async_callback(connection.close)
@@ -266,7 +277,7 @@ async def _collect_final_reports(
             interruptions.warn_of_outages(loaded)
         if collector.failure is not None:
             raise collector.failure
-        seconds = time.monotonic() - started
+        seconds = time.monotonic() - max(started, last_join)
         if recorder is not None and (connection.losses or access.patient):
             # The recorder may have missed telemetry if it reconnected later than the agents. It cannot
             # request that data, so wait for the agents to retransmit it on their own. The recorder warns of

@@ -103,8 +103,9 @@ def write_folders(
     plan = replace(plan_deployment(loaded, options.hosts, None, page=True), unordered=True)
     deployment_id = folders.new_deployment_id(str(loaded.spec.name))
 
+    broker_keys: Secrets = {}
     if is_existing:
-        certificates, broker_keys = _read_certificates(address), {}
+        certificates = _read_certificates(address)
     else:
         certificates, broker_keys = _issue_certificates(address, deployment_id, options.days)
     paths = {key: f"{SECRETS_FOLDER}/{key}.pem" for key in folders.CERTIFICATE_KEYS}
@@ -175,7 +176,7 @@ def _bound_diameter(loaded: LoadedScenario) -> int:
     """Return a number of hops, along or against the edges, that joins any two connected agents."""
     graph = loaded.graph.to_undirected(as_view=True)
     distances = (nx.shortest_path_length(graph, min(group)) for group in nx.connected_components(graph))
-    return 2 * max(max(from_one_agent.values()) for from_one_agent in distances)
+    return 2 * int(max(max(from_one_agent.values()) for from_one_agent in distances))
 
 
 def _mosquitto_conf(address: Address, plan: DeploymentPlan) -> str:

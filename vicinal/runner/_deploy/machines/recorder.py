@@ -95,6 +95,7 @@ class MachinesRecorder:
             watch_disconnected=self._name_missing_agents,
             on_ready=announce_ready,
             retransmission_wait=_LAST_MEASUREMENTS_SECONDS,
+            times_from_last_join=True,
         )
         try:
             return await record_external_run(self._loaded, access, options)
