@@ -43,6 +43,9 @@ if TYPE_CHECKING:
 
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
+# Replies to one read are sent together, unless handling it takes longer than this many seconds. An agent that
+# is a round behind takes two steps in a row, and its neighbours would otherwise idle during the second.
+_MAX_BATCH_SECONDS = 0.02
 # The CONNACK code of a broker that is starting or stopping. The client should retry later.
 _SERVER_UNAVAILABLE_CODE = 3
 # MQTT 3.1.1 has no code for a keep-alive that is too long, so Mosquitto answers with this one.
@@ -234,6 +237,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         # `_input_paused` is true while reading from the socket is paused. It is not named `_paused`, because
         # asyncio uses that attribute for paused writing.
         self._reading = self._input_paused = False
+        self._batch_deadline = 0.0
 
     @property
     def connection(self) -> Any:
@@ -261,6 +265,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         # The on_message callback may publish replies. Send them as soon as this input is handled, instead of
         # in the next event loop iteration.
         self._reading = True
+        self._batch_deadline = time.monotonic() + _MAX_BATCH_SECONDS
         self._dispatch_packets(data)
         self._reading = False
         self.flush()
@@ -375,6 +380,8 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         self._room = room
         out.append(head)
         out.append(payload)
+        if self._reading and time.monotonic() > self._batch_deadline:
+            self.flush()
         return True
 
     def flush(self) -> None:
