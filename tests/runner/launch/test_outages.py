@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import time
+from pathlib import Path
 
 import pytest
 
@@ -20,6 +21,11 @@ from vicinal.topologies import load_scenario
 
 BROKER_KILL = 'faults.event=[{kind="broker-kill", at=1}]'
 WAITING = "agent a waits for b"
+
+
+@pytest.fixture(autouse=True)
+def let_agents_import_the_tests(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))  # a dependency also installs `tests`
 
 
 def notices_after(reports, *overrides):
