@@ -1,7 +1,7 @@
 """The two workloads of ``benchmarks.async_agents`` in SimPy and mango. Each returns its delivered messages.
 
-Neither framework encodes, validates or traces the messages. SimPy delays them as vicinal does. mango's
-simulation world has a constant delay, and its container, which is faster for tokens, has none.
+Neither framework encodes or validates the messages. SimPy delays them as vicinal does. mango's simulation
+world records them and has a constant delay. Its container, which is faster for tokens, does neither.
 """
 
 import asyncio
