@@ -72,7 +72,7 @@ def test_the_highest_bidder_pays_the_second_price_and_check_detects_another(tmp_
     assert "agent a01 reports payment = 0.0; the replay gives 7.0" in capsys.readouterr().out
 
 
-@pytest.mark.further_cases(core=["virtual"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 def test_overbidding_in_a_second_price_auction_loses(over, tmp_path):
     assert deviate(AUCTION, "a02", "2", tmp_path, "--over", over) == (-2.0, -2.0)
@@ -112,6 +112,7 @@ def test_a_judge_returns_a_dataclass_and_results_need_only_their_outcome(fees, p
     assert main(["check", result.run_dir]) == (0 if passed else 1)
 
 
+@pytest.mark.further_cases(core=["PostedPrice-options1-mechanism\\\\.prize.*price"])
 @pytest.mark.parametrize(
     ("mechanism", "options", "message"),
     [
@@ -185,6 +186,7 @@ def test_a_scenarios_own_class_keeps_its_settings_in_a_comparison(caplog):
     assert not caplog.text
 
 
+@pytest.mark.further_cases(core=["entry0"])
 @pytest.mark.parametrize("entry", [{"name": authored.PostedPrice}, authored.RefusesSeven])
 def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp_path):
     scenario = two_bidders("PostedPrice", price=2.0)

@@ -41,6 +41,7 @@ def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
     assert main(["simulate", str(tmp_path / "scenario.json"), "--seeds", "0-1", "--jobs", "1"]) == 0
 
 
+@pytest.mark.further_cases(core=["Moulin-20.0-failed0", "Overconfident-0.5-failed3"])
 @pytest.mark.parametrize(
     ("name", "markup", "failed"),
     [
@@ -66,6 +67,9 @@ def test_mistakes_in_claims_are_named(tmp_path):
         Claims("budget balance")
 
 
+@pytest.mark.further_cases(
+    extended=["Moulin-settings0-broken0", "Favouritism-settings2-broken2", "Favouritism-settings6-broken6"]
+)
 @pytest.mark.parametrize(
     ("name", "settings", "broken"),
     [
@@ -123,6 +127,7 @@ def test_a_malformed_distribution_is_refused(values, tmp_path):
         load(tmp_path, "Moulin", values)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_varies_the_parameter_of_a_custom_dynamic(tmp_path):
     overrides = {"learning.dynamics": f"{MODULE}:Inertia", "topology": {"generator": "complete", "agents": 3}}
     grid = {"learning.alpha": [0.0, 0.5]}

@@ -36,6 +36,7 @@ def run_async(run):
     return run_async
 
 
+@pytest.mark.further_cases(core=["arguments1"])
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -43,6 +43,7 @@ def run(tmp_path):
     return run
 
 
+@pytest.mark.further_cases(core=["returned"])
 @pytest.mark.parametrize(
     ("others", "overrides"),
     [
@@ -106,6 +107,7 @@ def record_losses(config, resume=None):
         yield Say(1, record={"loss": values[config.private[step]]}, snapshot=step)
 
 
+@pytest.mark.further_cases(core=["1nn1nn-1-None", "1nnnn1-1-None"])
 @pytest.mark.parametrize(
     ("losses", "every", "named"),
     [

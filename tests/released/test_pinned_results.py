@@ -77,38 +77,31 @@ def test_a_bundled_scenario_keeps_its_outcome(scenario):
     assert_same_outcome(found, pinned, tolerance)
 
 
-@pytest.mark.further_cases(extended=["vote", "vote-default", "assign-spare", "assign-short"])
+@pytest.mark.further_cases(core=["vote-total"])
 @pytest.mark.parametrize("decision", PINNED["decisions"])
 def test_a_decision_keeps_its_winners_for_each_seed(decision):
     assert [compute_decision(decision, seed) for seed in SEEDS] == PINNED["decisions"][decision]
 
 
+@pytest.mark.further_cases(core=["storm"])
 @pytest.mark.parametrize("faults", PINNED["digests"])
 def test_a_simulation_keeps_its_digest_for_each_seed(faults):
     assert [compute_digest(faults, seed) for seed in SEEDS] == PINNED["digests"][faults]
 
 
-@pytest.mark.further_cases(extended=["example"])
+@pytest.mark.further_cases(core=["row-of-units", "kinds-of-row"])
 @pytest.mark.parametrize("street", PINNED["streets"])
 def test_a_street_keeps_its_bills(street):
     assert_same_outcome(compute_bills(street), PINNED["streets"][street], BILL_TOLERANCE)
 
 
+@pytest.mark.further_cases(core=["framadate"])
 @pytest.mark.parametrize("poll", PINNED["polls"])
 def test_a_poll_keeps_its_tally_and_winners(poll):
     assert compute_poll(poll) == PINNED["polls"][poll]
 
 
-@pytest.mark.further_cases(
-    core=[
-        "paxos",
-        "lease-with-drift",
-        "flood-in-order",
-        "durable-register",
-        "volatile-register",
-        "paxos-own-value",
-    ]
-)
+@pytest.mark.further_cases(core=["paxos-own-value"])
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("exploration", PINNED["explorations"])
 def test_an_exploration_keeps_its_counts_or_its_shrunk_failure(exploration, caplog):
@@ -136,7 +129,7 @@ def test_an_exploration_with_hold_keeps_its_counts_or_its_shrunk_failure(explora
     assert compute_hold(exploration) == PINNED["holds"][exploration]
 
 
-@pytest.mark.further_cases(extended=["network-corn-5"])
+@pytest.mark.further_cases(core=["average-cost"])
 @pytest.mark.parametrize("game", PINNED["gains"])
 def test_the_search_for_lies_loses_no_gain(game):
     found = compute_gains(game)
@@ -156,11 +149,12 @@ def test_a_game_keeps_its_equilibria(game):
     "mode", ["lockstep", "virtual", pytest.param("processes", marks=pytest.mark.processes)]
 )
 @pytest.mark.parametrize("setting", PINNED["array sweeps"])
-@pytest.mark.further_cases(extended=["exact-processes"])
+@pytest.mark.further_cases(core=["plain-lockstep"])
 def test_a_run_with_arrays_keeps_its_lists_and_its_hash(setting, mode):
     assert compute_array_run(setting, mode) == PINNED["array runs"][f"{setting} {mode}"]
 
 
+@pytest.mark.further_cases(core=["plain"])
 @pytest.mark.parametrize("setting", PINNED["array sweeps"])
 def test_a_sweep_with_arrays_keeps_its_folder_and_its_rows(setting):
     assert compute_array_sweep(setting) == PINNED["array sweeps"][setting]
@@ -172,6 +166,7 @@ def test_intercepted_agents_keep_their_digests(interception):
     assert compute_interception(interception) == PINNED["interceptions"][interception]
 
 
+@pytest.mark.further_cases(core=["number"])
 @pytest.mark.parametrize("recording", PINNED["convergence"])
 def test_agents_that_record_alike_keep_their_numbers_and_curves(recording):
     found, pinned = compute_convergence(recording), PINNED["convergence"][recording]
@@ -183,14 +178,14 @@ def test_agents_that_record_alike_keep_their_numbers_and_curves(recording):
     assert found["numbers"] == pinned["numbers"] | {"observed_rate": rate}
 
 
-@pytest.mark.further_cases(core=["star-9", "fair-unique-6"])
+@pytest.mark.further_cases(core=["star-9"])
 @pytest.mark.parametrize("scenario", PINNED["verdicts"])
 def test_a_complete_run_keeps_its_verdicts(scenario):
     assert compute_verdicts(scenario) == PINNED["verdicts"][scenario]
 
 
 @pytest.mark.skipif(sys.version_info >= (3, 12), reason="asyncio's streams take other steps than in 3.11")
-@pytest.mark.further_cases(core=["once"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("search", PINNED["tcp searches"])
 def test_agents_over_tcp_keep_their_digests(search):
     assert compute_tcp_search(search) == PINNED["tcp searches"][search]

@@ -55,6 +55,7 @@ def working_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.further_cases(core=["OwnField-lockstep", "WithoutTakes-lockstep"])
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 @pytest.mark.parametrize("subclass", SUBCLASSES)
 def test_a_subclass_sends_a_mutable_message(subclass, mode):

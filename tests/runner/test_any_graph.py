@@ -156,6 +156,7 @@ def test_bundled_code_refuses_the_graph(case, bundled):
         vicinal.run(CASES[case][0], **bundled, lockstep=True)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_names_a_graph_of_its_grid_that_is_not_connected(caplog, capsys):
     folder = run([("a", "b")], private={"a": 0, "b": 4}, expected=2, lockstep=True).run_dir
     scenario = f"{folder}/resolved.json"
@@ -181,6 +182,7 @@ def test_the_largest_component_is_not_advised_if_it_is_a_single_agent(tmp_path):
         vicinal.run(file, mechanism="private-goods")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_advice_for_a_leaders_matrix_works(caplog):
     matrix = np.array([[0, 0], [1, 0]])
     options = {"private": {0: 4.0, 1: 0.0}, "lockstep": True}
@@ -211,6 +213,7 @@ DIRECTED_SOURCES = {
 }
 
 
+@pytest.mark.further_cases(core=["array", "dict"])
 @pytest.mark.parametrize("case", DIRECTED_SOURCES)
 def test_edges_that_are_declared_directed_keep_their_directions(case):
     source, edges = DIRECTED_SOURCES[case]

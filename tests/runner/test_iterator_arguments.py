@@ -41,6 +41,7 @@ def sweep(grid=None, **arguments):
     return vicinal.sweep(PAIR, grid, protocol=report_step, lockstep=True, library="pyarrow", **arguments)
 
 
+@pytest.mark.further_cases(core=["kept arrays"])
 @pytest.mark.parametrize(
     "problem",
     [
@@ -115,7 +116,7 @@ CALLS = {
 }
 
 
-@pytest.mark.further_cases(extended=["plot", "plot_sweep", "search_false_inputs"])
+@pytest.mark.further_cases(core=["load_scenario", "check_case", "LinkOutage"])
 @pytest.mark.parametrize("name", CALLS)
 def test_an_iterator_gives_the_result_of_a_list(name):
     expected = CALLS[name](list)

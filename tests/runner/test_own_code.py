@@ -88,6 +88,7 @@ def test_an_edit_takes_effect(source, file, old, new):
     assert importlib.reload(module).FACTOR == 2
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_check_names_the_files_and_detects_a_change(archived, capsys):
     assert main(["check", "r"]) == 0
     assert "street/tariff.py" in capsys.readouterr().err
@@ -112,6 +113,7 @@ def test_views_and_no_code_import_nothing(archived, older, capsys):
     assert "street" not in sys.modules
 
 
+@pytest.mark.further_cases(core=["\\n-2"])
 @pytest.mark.parametrize(("answer", "code"), [("\n", 2), ("y\n", 0)])
 def test_a_terminal_is_asked(archived, monkeypatch, answer, code):
     monkeypatch.setattr("vicinal.runner._record.code_consent._is_interactive", lambda: True)

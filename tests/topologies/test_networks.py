@@ -528,6 +528,7 @@ def test_a_mistake_is_named_with_what_it_concerns(tmp_path, mistake):
 MANY = "".join(f'[environment.links.l{k}]\ncapacity = 1.0\nagents = ["a", "b"]\n' for k in range(99))
 
 
+@pytest.mark.further_cases(core=["unicast-101 prices: one per link"])
 @pytest.mark.parametrize(
     ("mechanism", "said"),
     [

@@ -40,7 +40,7 @@ def save(frame, folder, rng):
     return frame, folder / "t.csv", folder / "t.xlsx"
 
 
-@pytest.mark.further_cases(core=["1"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(10))
 def test_order_and_dialect_change_nothing(seed, tmp_path):
     rng = random.Random(seed)
@@ -181,6 +181,7 @@ def damage(text, rng):
     return text
 
 
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize("seed", range(3))
 def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     table = "agent,theta,sigma\nKöln,-0.5,10\nNew York,-1,11\nBonn,-1,[12]\n"
@@ -204,7 +205,7 @@ def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     assert all("expected" in error for error in errors)
 
 
-@pytest.mark.further_cases(core=[".toi"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("suffix", [*preference_files.RANKING_FORMATS, preference_files.CATEGORY_SUFFIX])
 def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     head = "# NUMBER ALTERNATIVES: 3\n# NUMBER CATEGORIES: 2\n# ALTERNATIVE NAME 1: a\n"

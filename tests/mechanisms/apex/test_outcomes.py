@@ -105,6 +105,7 @@ def test_invalid_exclusions_are_named(excluded, message):
         play("alternatives", [[1, 2, 3]] * 2, {"excluded": excluded})
 
 
+@pytest.mark.further_cases(core=["--rule total"])
 @pytest.mark.parametrize("option", ["--only-ranked", "--rule total"])
 def test_everybody_gets_a_listed_project_with_its_rank(option):
     result = decide(f"assign choices.csv {option}")

@@ -129,6 +129,7 @@ def decide(tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.further_cases(core=["Ada,5,4 Ben,5,4 Cem,4,5-total scores-tally4"])
 @pytest.mark.parametrize(
     ("rows", "label", "tally"),
     [
@@ -147,6 +148,7 @@ def test_the_tally_counts_every_mark(rows, label, tally, decide):
     assert result["outcome_summary"][0] == f"{label}: Mon {tally[0]}, Tue {tally[1]}"
 
 
+@pytest.mark.further_cases(core=[",Mon,Tue Ada,OK,(OK) Ben,(OK),OK---only-ranked"])
 @pytest.mark.parametrize("options", ["--only-ranked", "--only-ranked --cells ranks", "--cells ranks"])
 @pytest.mark.parametrize(
     "text", ["Name,Mon,Tue Ada,Yes,Maybe Ben,Maybe,Yes", ",Mon,Tue Ada,OK,(OK) Ben,(OK),OK"]

@@ -59,6 +59,7 @@ def test_the_unit_of_rewards_changes_nothing(unit, endless):
     assert [law.verdict for law in scaled.laws] == [law.verdict for law in usual.laws]
 
 
+@pytest.mark.further_cases(core=["reached-1e-08", "sweeps-999"])
 @pytest.mark.parametrize(
     ("field", "value"),
     [

@@ -169,6 +169,7 @@ def test_bundled_scenarios_meet_their_guarantees(name, tmp_path):
     assert found.astray == 0
 
 
+@pytest.mark.further_cases(extended=["False-fail"])
 @pytest.mark.parametrize(("unguaranteed", "verdict"), [(False, "fail"), (True, "does not apply")])
 def test_a_gain_between_grid_points_fails_unless_accepted(unguaranteed, verdict):
     """With a discount factor of 0.95 and a prior of 0.5, play reaches beliefs between the grid points."""
@@ -208,6 +209,7 @@ def test_resolved_scenario_round_trips(tmp_path):
         assert (again.hash, again.utilities) == (first.hash, first.utilities)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_mechanism_passes_the_conformance_checks():
     report = check_scenario(load_scenario("contribution-ring-5", ["environment.stages=3"]), storms=4)
     assert not report.broken, str(report)

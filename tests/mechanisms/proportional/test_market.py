@@ -248,6 +248,7 @@ def test_market_result_is_unchanged_by_network_faults():
     } == calm.allocation
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_published_figures_come_from_recorded_runs(tmp_path, monkeypatch):
     from vicinal.mechanisms.proportional._experiments.reproduction import instances, reproduction
 

@@ -78,17 +78,35 @@ BROKEN = {
 }
 
 
+@pytest.mark.further_cases(
+    core=[
+        "TaxIsAnArray",
+        "PriceHasTwoAxes",
+        "Float32Response",
+        "WritesIntoWhatItHears",
+        "WritesIntoItsMessage",
+        "OverwritesItsView",
+        "RaisesOnOddBodies",
+        "RemembersItsMessage",
+        "NeverAtRest",
+        "TrustsItsMemory",
+        "AsksForAStranger",
+        "EqualSplit",
+    ]
+)
 @pytest.mark.parametrize("contract", BROKEN, ids=lambda contract: contract.__name__)
 def test_each_mutant_fails_only_its_own_check(contract):
     needs_strangers = contract in (mutants.ReadsNonNeighbour, mutants.SharesState)
     assert set(check(contract, TREE if needs_strangers else PATH).broken) == BROKEN[contract]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_reading_hidden_state_is_distinguished_from_nondeterminism():
     assert check(mutants.SharesState, PATH)["deterministic"].number == 0
     assert check(mutants.RandomResponse, PATH).unchecked == ("distributed", "contraction")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages():
     _, nash = instance(builder(xi=0.99), TREE)
 
@@ -102,6 +120,7 @@ def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages(
     assert report.broken == ("best response is best",)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_prize_at_the_nash_message_only_is_caught_there():
     honest, nash = instance(builder(), TREE)
 
@@ -117,6 +136,7 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
     assert "a message of zeros" in report["no profitable deviation"].reason
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_nash_message_wrong_in_an_unread_field_is_not_a_fixed_point():
     _, nash = instance(builder(), TREE)
     # Corrupt agent n03's copy of n04's demand. No agent reads that copy, because n03 is a leaf. The
@@ -128,12 +148,14 @@ def test_nash_message_wrong_in_an_unread_field_is_not_a_fixed_point():
     assert "n03" in report["fixed point"].reason
 
 
+@pytest.mark.further_cases(core=["nan"])
 @pytest.mark.parametrize("wrong", [0.5, np.nan])
 def test_a_given_nash_message_that_is_wrong_is_found_out(wrong):
     _, nash = instance(builder(), TREE)
     assert "fixed point" in check(PrivateGoods, nash={**nash, "n00": nash["n00"] + wrong}).broken
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_overallocation_is_infeasible():
     report = check(PrivateGoods, build=builder(capacity=CAPACITY + 1))
     assert report.broken == ("feasible",)
@@ -253,6 +275,7 @@ def test_discount_for_one_agent_breaks_efficiency_and_budget_balance():
 # Tests of check_mechanism itself -------------------------------------------------------------------------
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_report_is_an_assertion_with_the_whole_table():
     report = check(mutants.Fee)
     with pytest.raises(BrokenLaw, match="budget balance") as error:
@@ -265,6 +288,7 @@ def test_the_report_is_an_assertion_with_the_whole_table():
     assert "taxes sum to 0.05" in text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_report_is_a_function_of_its_arguments():
     reports = [str(check(mutants.PriceTaking, PATH, seed=seed)) for seed in (0, 0, 1)]
     assert reports[0] == reports[1] != reports[2]
@@ -280,6 +304,7 @@ def test_unclaimed_property_is_not_checked():
         _ = report["kindness"]
 
 
+@pytest.mark.further_cases(core=["refuses other bodies"])
 @pytest.mark.parametrize("name", ["refuses other bodies", "rejects invalid messages"])
 def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
     finding = check(mutants.AcceptsAnything, PATH, without=[name])[name]
@@ -287,6 +312,7 @@ def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
     assert "rejects invalid messages" in str(finding)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_without_a_problem_welfare_is_not_judged():
     utilities = samples.quadratics(TREE, eta=5.0)
     report = check_mechanism(builder(), TREE, utilities)
@@ -298,6 +324,7 @@ def test_contracts_of_other_agents_are_refused():
         check_mechanism(builder(), samples.binary_tree(3), samples.quadratics(TREE), Shares([5.0]))
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_equilibrium_that_play_does_not_find_is_solved_for():
     """Test that Newton's method finds the equilibrium when best responses diverge.
 
@@ -310,6 +337,7 @@ def test_an_equilibrium_that_play_does_not_find_is_solved_for():
     check(None, build=builder(margin=0.2)).raise_if_broken()
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_no_equilibrium_is_reported_as_such():
     class Chases(mutants.EqualSplit):
         def best_response(self, view):

@@ -125,6 +125,7 @@ def test_a_bundled_mechanism_is_tried_with_its_own_strategies():
     assert "false inputs" not in finding.reason
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_every_false_size_counts_if_it_changes_the_payoff():
     loaded = scenario_from_arguments(build_scenario("proportional"))
     strategies = loaded.family.plugin_hooks.deviations.strategies.values()
@@ -132,12 +133,14 @@ def test_every_false_size_counts_if_it_changes_the_payoff():
     assert f" {lies} " in check_no_lie_pays(loaded).reason
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_record_without_a_gain_passes_with_a_notice_of_what_was_not_varied(caplog):
     finding = check_no_lie_pays(load(GiftForAnOrder, [Order(price=1.0, size=2.0, owner="x")] * 2))
     assert "holds" in str(finding)
     assert "owner" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_environment_that_varies_inputs_in_its_own_way_is_searched(monkeypatch):
     loaded = load(Subsidy, [10.0, 10.0])
     environment = type(loaded.environment)

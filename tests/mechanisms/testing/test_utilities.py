@@ -207,6 +207,7 @@ BROKEN = {
 }
 
 
+@pytest.mark.further_cases(core=["NoGoods", "BoundsSwapped", "ValueIsAnArray", "CurvatureIsANumber", "Dice"])
 @pytest.mark.parametrize("utility", BROKEN, ids=lambda utility: utility.__name__)
 def test_each_mutant_fails_its_check(utility):
     broken = set(check_utility(utility()).broken)
@@ -230,6 +231,7 @@ class Comfort:
         return -0.3 * x - 2 * x / np.sqrt(1 + 4 * x**2)
 
 
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize("goods", [1, 2])
 def test_scenario_utility_class_is_checked_with_its_derived_demand(goods):
     check_utility(Comfort(), goods=goods).raise_if_broken()
@@ -245,6 +247,7 @@ def test_malformed_utility_skips_the_remaining_checks():
     assert len(report.unchecked) == 6
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_properties_are_checked_on_the_requested_range():
     """Test that ``check_utility`` examines only the requested region. A utility that is correct only for
     allocations of at least 50 must pass in such a region.

@@ -209,6 +209,7 @@ def test_process_with_many_agents_allows_fewer_forced_restarts():
     assert crowded.admit_restart("a", 4.01 * RESTART_INTERVAL)
 
 
+@pytest.mark.further_cases(core=["newer epochs"])
 @pytest.mark.parametrize("storm", ["newer epochs", "leaving and coming back"])
 def test_network_survives_a_restart_storm_and_ends_without_the_hostile_agent(storm):
     edges = [("a", "b"), ("b", "c"), ("c", "a"), ("c", "d"), ("d", "a")]

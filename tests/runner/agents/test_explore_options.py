@@ -20,6 +20,7 @@ from vicinal.runner._agents.world import World
 TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 
 
+@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("fifo", [False, True])
 def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fifo):
     setup, rng = build_setup(TRIANGLE, metronome, duration=0.8, fifo=fifo)[0], random.Random(0)
@@ -77,6 +78,7 @@ def test_shrinking_leaves_the_held_messages_that_matter(without):
     assert again.value.digest == found.digest
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_fewer_than_half_of_the_listed_agents_crash_for_ever():
     missing = set()
 
@@ -150,6 +152,7 @@ def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplo
     assert "not checked: no condition was given" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_search_goes_on_past_an_undecided_run_and_does_not_shrink_it():
     calls = []
 

@@ -55,6 +55,7 @@ def test_plain_traffic_gives_no_notice(caplog):
     assert NOTICE not in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_failure_of_a_later_seed_shrinks_and_replays():
     seeds_run = []
 

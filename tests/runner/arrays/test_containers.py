@@ -27,6 +27,7 @@ def files_of(problem, agent):
     }
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_container_mounts_only_the_arrays_of_its_agent_and_the_rules(tmp_path):
     problem = pair_problem(4)
     np.save("answer.npy", np.ones(4))
@@ -87,6 +88,7 @@ def attach_bytes(size):
     return attach_arrays({"value": {"array_file": ArrayFile.in_memory(np.zeros(size, np.uint8))}})
 
 
+@pytest.mark.further_cases(core=["False-<lambda>-takes 1,800,\\\\d+ bytes.*keep_arrays"])
 @pytest.mark.parametrize(
     ("keep_arrays", "result", "message"),
     [

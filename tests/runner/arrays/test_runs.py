@@ -56,6 +56,7 @@ def test_arrays_keep_their_type_and_shape_in_a_run_that_was_moved(tmp_path):
     assert "float64 array of shape (2000,)" in result.to_csv()
 
 
+@pytest.mark.further_cases(core=["loaded"])
 @pytest.mark.parametrize("way", ["override", "text", "section", "file", "loaded"])
 def test_the_key_keeps_arrays_wherever_it_is_set(way, tmp_path):
     problem = pair_problem(4)
@@ -147,6 +148,7 @@ def test_a_returned_array_must_be_finite():
         run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_without_the_key_large_arrays_become_lists_with_a_notice():
     private = {"a": np.zeros(100_001, bool), "b": {"array_file": "b.npy"}}
     warned = []

@@ -61,6 +61,7 @@ def test_custom_tolerance_decides_the_verdict(copy, capsys):
     assert "FAIL: efficiency" in capsys.readouterr().out
 
 
+@pytest.mark.further_cases(core=["arguments3-add --probe"])
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
@@ -143,6 +144,7 @@ def no_tax(copy):
     tampering.accounts(copy, lambda accounts: accounts["a03"]["result"].pop("tax"))
 
 
+@pytest.mark.further_cases(core=["no_meta-", "unfinished-", "has_failed-"])
 @pytest.mark.parametrize(
     ("harm", "complaint"),
     [
@@ -182,12 +184,14 @@ def test_path_that_is_not_a_directory_is_a_usage_error(tmp_path, capsys):
 # -- Tests of `vicinal check` on runs with other execution modes or settings --
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_asynchronous_run_passes_all_checks_that_need_no_rounds(tmp_path):
     lines = played(tmp_path, "star-9", "synchrony.mode=free")
     assert lines.pop(CONTRACTION).verdict == "does not apply"
     assert {line.verdict for line in lines.values()} == {"pass"}
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_dynamics_with_memory_have_no_per_round_contraction_factor(tmp_path):
     lines = played(tmp_path, "star-9", "learning.dynamics=k-period", "learning.k=2")
     assert lines.pop(CONTRACTION).verdict == "does not apply"
@@ -237,6 +241,7 @@ class Bent:
 """
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", list(sys.path))
     (tmp_path / "bent.py").write_text(CUSTOM)

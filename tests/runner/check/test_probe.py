@@ -60,6 +60,7 @@ LEAKS = {
 }
 
 
+@pytest.mark.further_cases(core=["reads by a wildcard"])
 @pytest.mark.parametrize("leak", LEAKS)
 async def test_probe_reports_every_forbidden_access_that_a_broker_allows(ring, leak):
     more, complaint = LEAKS[leak]

@@ -64,6 +64,7 @@ def test_a_value_of_the_user_s_stays_or_is_named(generate, tmp_path, capsys, use
     assert "=old" not in env
 
 
+@pytest.mark.further_cases(core=["docker-compose.yml-True"])
 @pytest.mark.parametrize(
     ("selected", "named"),
     [("", True), ("docker-compose.yml", True), ("compose.yaml:docker-compose.yml", False)],
@@ -104,6 +105,7 @@ def test_a_file_in_utf_16_is_not_extended(generate, tmp_path, capsys):
     assert "save it as UTF-8" in capsys.readouterr().err
 
 
+@pytest.mark.further_cases(core=["compose"])
 @pytest.mark.parametrize("command", [COMPOSE, DEPLOY])
 def test_a_project_of_an_earlier_version_is_regenerated(generate, command, tmp_path):
     assert generate(command) == 0
@@ -114,6 +116,7 @@ def test_a_project_of_an_earlier_version_is_regenerated(generate, command, tmp_p
     assert (tmp_path / "play.sh").read_text() == script
 
 
+@pytest.mark.further_cases(core=["compose"])
 @pytest.mark.parametrize("command", [COMPOSE, DEPLOY])
 def test_an_earlier_version_s_secrets_folder_loses_no_file_of_the_user_s(command, tmp_path, caplog):
     (tmp_path / "own.py").write_text("def greet(config):\n    yield\n")

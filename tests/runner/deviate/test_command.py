@@ -52,6 +52,7 @@ def test_json_output_is_one_object_equal_to_the_saved_file(tmp_path, capsys):
     assert [p["learning"]["rest"] for p in printed["points"]] == [True, False]
 
 
+@pytest.mark.further_cases(extended=["-1,1"])
 @pytest.mark.parametrize("sizes", ["-1,1", "-1:1:3"])
 def test_sizes_may_begin_with_a_negative_one(tmp_path, capsys, sizes):
     star = ["deviate", "star-9", "--agent", "a02", "--strategy", "shift", *PLAIN]
@@ -72,6 +73,9 @@ def test_the_honest_size_is_always_tried(tmp_path, capsys, sizes, expected):
     assert [p["size"] for p in json.loads(said)["points"]] == pytest.approx(expected)
 
 
+@pytest.mark.further_cases(
+    core=["arguments9-no payoffs", 'arguments10-expected "rounds"', "arguments11-star-99"]
+)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -205,6 +209,7 @@ def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
     assert down != up
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_misreport_too_small_to_change_the_payoff_still_changes_a_report(tmp_path, capsys):
     lie = ("--agent", "a02", "--strategy", "shift", "--size", "1e-7", *PLAIN)
     _, said, _ = run_command(capsys, "deviate", "star-9", *lie, "--out", tmp_path / "out")
@@ -218,6 +223,7 @@ def test_strategies_are_listed_in_the_help_but_not_in_a_usage_error(capsys, argu
     assert ("free-ride: " in "".join(capsys.readouterr())) == bool(arguments)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_plot_redraws_a_deviation_and_other_commands_say_what_it_is(tmp_path, capsys):
     out = tmp_path / "out"
     run_command(capsys, *CORN, *PLAIN, "--strategy", "exaggerate", "--size", "0.7", "--out", out)

@@ -61,6 +61,7 @@ def test_the_generators_refute_a_search_without_the_declared_values(monkeypatch)
     assert random_games.count_outcomes("finite, words", seed=0, games=12)["refuted"]
 
 
+@pytest.mark.further_cases(extended=["Braess"])
 @pytest.mark.parametrize("mechanism", [declared.Braess, declared.BraessWithEnum])
 def test_every_declared_word_is_tried_and_the_result_is_exact(mechanism, caplog):
     loaded = load(mechanism, ROUTES)
@@ -77,6 +78,7 @@ def test_the_kit_fails_on_a_declared_word_that_nobody_holds():
     assert (finding.broken, finding.reason[:11]) == (True, "a gains 0.6")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_plain_text_is_not_checked(caplog):
     loaded = load(declared.BraessWithText, ROUTES)
@@ -118,6 +120,7 @@ def test_declared_bounds_are_tried_even_with_another_sign():
     assert found.reports == pytest.approx({"a": -7.5, "b": 900})
 
 
+@pytest.mark.further_cases(extended=["beside a huge number"])
 @pytest.mark.parametrize(
     ("mechanism", "private_input", "gain"),
     [(declared.FeeUnlessZero, {"bid": 7.0, "nanoseconds": 17 * 10**17}, 2), (declared.PrizeForLeaving, 1, 1)],
@@ -144,6 +147,7 @@ def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     assert "not checked: a gains" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
     sides = {"sell": (20.0, 1.0, 2.0), "buy": (12.0,)}
@@ -175,6 +179,7 @@ def test_a_role_outside_a_record_does_not_count_either(mechanism, inputs, caplog
     assert "not checked: a gains 1 with" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
     tickets = [{"student": False}] * 2
@@ -192,6 +197,7 @@ def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
     assert "not checked: the gain of a, whose" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
     arguments = {"utilities": {"a": 3.0, "b": None}, "lockstep": True, "library": "pandas"}

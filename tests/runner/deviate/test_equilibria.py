@@ -87,6 +87,7 @@ def test_reports_keep_their_sign_unless_asked():
     assert free.reports["a"] == pytest.approx(-2, rel=0.01)
 
 
+@pytest.mark.further_cases(core=["Kelly-inputs2-options2-out of iterations-play used up its 1 iteration"])
 @pytest.mark.parametrize(
     ("mechanism", "inputs", "options", "ending", "words"),
     [
@@ -118,6 +119,7 @@ def test_an_equilibrium_says_if_its_last_search_was_cut_short(caplog):
     assert "not checked: the last search of a, b ended at the limit of 3 runs" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_list_of_whole_numbers_moves_as_a_whole(caplog):
     # At [4, 4] against [4, 4], b gains by lowering both bids, but not by lowering one.
@@ -144,6 +146,7 @@ def test_flooding_whole_numbers_names_the_remedy():
         next(set_flooding("a", (10,), ["b"], 1))
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys, caplog):
     values = {"a": [10.0, 10.0, 10.0], "b": [8.0, 8.0, 1.0]}
@@ -163,6 +166,7 @@ def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys, caplo
     assert "report[1]" in (out / "equilibria.svg").read_text()
 
 
+@pytest.mark.further_cases(core=["gossip-pairwise-6 --equilibrium-has no payoffs"])
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -63,12 +63,14 @@ def test_a_stated_limit_holds_and_says_what_it_left_out(caplog):
     assert "not checked: the limit of 5 runs left none for a to reorder" in caplog.text
 
 
+@pytest.mark.further_cases(core=["str"])
 @pytest.mark.parametrize("name", [str, "ABCD".index])
 def test_the_search_buries_a_rival_in_a_ranking_of_words_or_numbers(name):
     found = search(textbook.Borda, {i: list(map(name, ballot)) for i, ballot in BALLOTS.items()})
     assert (found.gain, found.input) == (1, {"value": list(map(name, "BCDA"))})
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_any_exception_from_a_false_input_makes_it_unusable():
     found = search(unguarded.FragileOptimum, BIDS)
     assert found.skipped
@@ -108,6 +110,7 @@ def test_a_search_without_a_usable_run_logs_that_nothing_was_checked(caplog):
     assert "not checked: no false input was usable" in caplog.text
 
 
+@pytest.mark.further_cases(extended=["Borda-private1-a gains 1 with value = [B, C, D, A]"])
 @pytest.mark.parametrize(
     ("mechanism", "private", "reason"),
     [
@@ -124,6 +127,7 @@ def bid_for(room):
     return {i: {"value": value, "room": room} for i, value in zip("abc", (10.0, 7.0, 2.0), strict=True)}
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_the_kit_gives_no_verdict_on_a_field_that_may_be_public(caplog):
     with caplog.at_level(logging.WARNING):
@@ -170,6 +174,7 @@ def test_the_kit_says_so_if_no_report_was_changed(caplog):
     assert finding.reason in caplog.text
 
 
+@pytest.mark.further_cases(core=["SerialDictatorship-False"])
 @pytest.mark.parametrize(
     ("mechanism", "broken"), [(textbook.SerialDictatorship, False), (unguarded.DictatorshipWithFee, True)]
 )

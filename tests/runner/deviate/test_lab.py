@@ -81,6 +81,19 @@ def test_no_unilateral_deviation_pays(data):
     assert paid(of, build({"name": name, "size": size, "seed": 0})) - honest <= 1e-9 * scale
 
 
+@pytest.mark.further_cases(
+    extended=[
+        "scale-anchored public",
+        "scale-anchored",
+        "scale-unicast",
+        "scale-unicast, weak",
+        "scale-public",
+        "scale-private",
+        "scale-linear",
+        "scale-weighted",
+        "scale-multicast",
+    ]
+)
 @pytest.mark.parametrize("place", sorted(PLACES))
 @pytest.mark.parametrize("name", [name for name, kind in STRATEGIES.items() if kind.honest is not None])
 def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
@@ -99,6 +112,7 @@ def test_shifted_quadratic_loss_at_fixed_prices_matches_the_closed_form(shift):
     assert lost == pytest.approx(-(shift**2) / (4.0 * abs(theta)), rel=1e-9)
 
 
+@pytest.mark.further_cases(core=["shift--3.0-anchored"])
 @pytest.mark.parametrize("place", ["private", "anchored"])
 @pytest.mark.parametrize(("strategy", "size"), [("shift", 1.0), ("shift", -3.0), ("scale", 0.8)])
 def test_learners_converge_to_the_market_of_the_claimed_utilities(place, strategy, size):
@@ -136,6 +150,7 @@ def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilib
     assert honest.naive["a3"] == honest.held["a3"] == 0.0
 
 
+@pytest.mark.further_cases(core=["scale-0.9"])
 @pytest.mark.parametrize(("strategy", "size"), [("exaggerate", 0.7), ("scale", 0.9), ("shift", -0.1)])
 def test_price_takers_without_taxes_behave_as_without_a_mechanism(strategy, size):
     # Compare the unicast mechanism (with weak budget balance) with a plain market that only adjusts prices. A
@@ -226,6 +241,7 @@ def test_contract_that_charges_no_tax_is_detected(monkeypatch):
     assert report.best_unilateral_deviation[2] == 1.0
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_virtual_network_gives_the_same_bits():
     sizes = (0.8,)
     loaded = stage("public").loaded

@@ -136,6 +136,7 @@ def test_each_candidate_changes_one_key():
     ]
 
 
+@pytest.mark.further_cases(core=["star-9 --strategy scale---agent: missing"])
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

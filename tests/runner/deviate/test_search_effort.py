@@ -152,6 +152,7 @@ def test_progress_is_shown_after_each_run():
     assert len(lines) == finding.runs > 0
 
 
+@pytest.mark.further_cases(core=["arguments0-options0-runs = 0", "arguments1-options1-ab is no agent"])
 @pytest.mark.parametrize(
     ("arguments", "options", "message"),
     [

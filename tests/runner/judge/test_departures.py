@@ -71,16 +71,7 @@ def names_separate_decisions(result):
     return any("components, and each has" in notice for notice in result.notices)
 
 
-@pytest.mark.further_cases(
-    core=[
-        "ClaimedSale-split",
-        "Budgeting-split",
-        "Sale-down before its report",
-        "proportional-down before its report",
-        "proportional-network-provider lost",
-        "unicast-leaves with its result",
-    ]
-)
+@pytest.mark.further_cases(core=["ClaimedSale-split"])
 @pytest.mark.parametrize("situation", SITUATIONS)
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_run_and_check_give_one_true_verdict(mechanism, situation, tmp_path):
@@ -113,6 +104,7 @@ def test_run_and_check_give_one_true_verdict(mechanism, situation, tmp_path):
         assert usual <= list_names(result.checks, "pass", "not checked")
 
 
+@pytest.mark.further_cases(core=["None-unheard3-not checked"])
 @pytest.mark.parametrize(
     ("floor", "unheard", "verdict"),
     [
@@ -132,6 +124,7 @@ def test_an_overuse_fails_if_no_missing_share_can_offset_it(floor, unheard, verd
     assert find_check(run.judge(), "shared-capacity").verdict == verdict
 
 
+@pytest.mark.further_cases(core=["3.0-fail"])
 @pytest.mark.parametrize(("fee", "verdict"), [(1.0, "not checked"), (3.0, "fail")])
 def test_a_known_loss_fails_although_a_result_is_missing(fee, verdict):
     """The winner values the item at 9, and pays 7 and the fee."""
@@ -213,6 +206,7 @@ def test_an_overused_link_fails_the_check_without_code(tmp_path):
     assert list_names(checks, "fail") == {"shared-capacity"}
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_result_passes_although_its_agent_took_all_measurements_along(tmp_path):
     subject = get_subject("unicast")
     subject.run(SITUATIONS["leaves with its result"](subject), out=tmp_path / "run")
@@ -227,6 +221,7 @@ def run_in_processes(mechanism, **sections):
     return vicinal.run(scenario | sections, hosts=4, plot=False)
 
 
+@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_a_process_may_leave_without_a_scheduled_fault():
     result = run_in_processes("SaleWithQuitter")

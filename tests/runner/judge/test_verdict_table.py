@@ -289,10 +289,6 @@ def as_parameter(case):
         "check_linearizable: no operation returned",
         "Network.run_until: returned a generator",
         "Trace.assert_only_along: no message was delivered",
-        "run: is_feasible()",
-        "compare: efficiency",
-        "vicinal simulate: before any of its fault events",
-        "vicinal deviate: changed a report",
     ]
 )
 @pytest.mark.parametrize(("ask", "empty", "sound", "notice"), list(map(as_parameter, CASES)))
@@ -337,6 +333,7 @@ def test_the_table_names_every_command_and_public_function():
     assert named - {"Simulation", "Network.run_until"} == public
 
 
+@pytest.mark.further_cases(extended=["mechanism0-unchecked-finished, not checked"])
 @pytest.mark.parametrize(
     ("mechanism", "state", "words"),
     [

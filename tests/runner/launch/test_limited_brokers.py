@@ -29,6 +29,13 @@ record = { every = 0 }
 """
 
 
+@pytest.mark.further_cases(
+    core=[
+        "limits2-only 19 connections, and the run needs 20-gmqtt",
+        "limits3-a keep-alive of 30 s \\\\(Mosquitto: max_keepalive\\\\)$-gmqtt",
+        "limits3-a keep-alive of 30 s \\\\(Mosquitto: max_keepalive\\\\)$-aiomqtt",
+    ]
+)
 @both_clients
 @pytest.mark.parametrize(
     ("limits", "message"),
@@ -58,6 +65,7 @@ async def test_the_probe_accepts_exact_limits_and_leaves_no_retained_message(cli
         assert broker.retained == {}
 
 
+@pytest.mark.further_cases(core=["max_connections 5-only 5 connections"])
 @pytest.mark.mosquitto
 @pytest.mark.parametrize(
     ("setting", "message"),

@@ -58,6 +58,7 @@ async def suspend_recorder(mine: RecorderProcess) -> None:
     os.kill(recorder, signal.SIGSTOP)
 
 
+@pytest.mark.extended("starts processes")
 async def test_recorder_cancelled_before_it_listens_is_ended_without_waiting(silent, tmp_path):
     warnings: list[str] = []
     mine = scribe(silent, tmp_path, warnings)

@@ -97,6 +97,7 @@ async def test_links_between_processes_stay_down_until_they_heal(process_network
     assert "".join(report["result"] for report in reports.values()) == leaders
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.asyncio
 async def test_an_error_beside_the_processes_ends_the_run(process_network):
     async def during(net):

@@ -45,7 +45,7 @@ def test_sample_of_seeds_passes_with_leaving_dying_and_late_agents():
     assert [format_failed_seed(v) for v in map(simulate_case, small) if v.violations] == []
 
 
-@pytest.mark.further_cases(core=["consensus", "fair-bayesian", "maxmin", "peak-price", "proportional"])
+@pytest.mark.further_cases(core=["maxmin"])
 @pytest.mark.parametrize("workload", workloads_by_mechanism())
 def test_reference_runs_meet_their_own_guarantees(workload):
     for topology in ("small", "small-directed"):
@@ -117,6 +117,7 @@ def test_the_command_prints_one_object_with_json(capsys):
     assert (said["seeds"], said["failed"]) == (2, [])
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_command_simulates_a_scenario_with_its_own_faults(capsys):
     arguments = ["simulate", "feeder-8", "--seeds", "5-6", "--trace", "--set", "stopping.tolerance=0.1"]
     faults = ["--set", "faults.loss=0.1", "--set", "faults.until=2"]
@@ -134,11 +135,13 @@ def test_scenario_that_removes_agents_is_compared_with_the_remaining_ones():
     assert verdict.faults == {"crash": 1, "leave": 1, "join": 1}
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_scenario_that_drops_silent_agents_is_simulated_that_way():
     going_on = ["recovery.on_down='continue'", "recovery.grace=2.0", "topology.agents=6"]
     assert run_seed(1, [load_scenario("ring-12", going_on)]).violations == []
 
 
+@pytest.mark.further_cases(core=["arguments4-needs a scenario"])
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [

@@ -121,6 +121,7 @@ def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monk
     assert "differs in its scenario" in errors
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
     grid = ("--grid", "topology.agents=4,6", "--grid", 'topology={generator="star",agents=5}')
     command = (*SMALL, *grid, "--seeds", "0", "--lockstep", "--out", tmp_path)
@@ -196,6 +197,7 @@ def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, pla
     assert len(played) == count + 2
 
 
+@pytest.mark.further_cases(core=["arguments4---seeds 3-1", "arguments6---jobs 0: expected 1 to"])
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -271,6 +273,7 @@ def test_dollar_sign_in_a_value_is_no_formula_in_the_figure(tmp_path):
     assert (tmp_path / "sweep.png").exists()
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_seeds_without_effect_give_no_statistics(tmp_path, capsys):
     asked = ("--seeds", "0-1", "--jobs", "1", "--quiet", "--lockstep")
     code, said, errors = run_command(capsys, "sweep", "network-corn-5", *asked, "--out", tmp_path / "same")

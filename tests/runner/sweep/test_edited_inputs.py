@@ -22,6 +22,7 @@ def append(name, text):
     Path(name).write_text(Path(name).read_text() + text)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_rows_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
     check_edits(
         [("values.csv", 1, 1), ("edited_helper.py", 1, 1), ("second.csv", 1, 0), ("gain.txt", 1, 0)], seeds=1
@@ -41,6 +42,7 @@ def test_rows_from_several_jobs_equal_those_of_a_fresh_sweep_after_any_edit(quar
     check_edits(draw_edits(seed=3)[quarter::4], jobs=2)
 
 
+@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_jobs_keep_large_files_that_are_deleted_during_the_sweep(monkeypatch):
     monkeypatch.setattr(snapshot, "_MAX_PICKLED_BYTES", 0)
@@ -78,6 +80,7 @@ def test_code_that_lists_no_folder_may_start_a_log_in_an_included_one(caplog):
     assert "log appeared in an included folder" in caplog.text
 
 
+@pytest.mark.further_cases(core=["lambda token: token.walk(3)-False"])
 @pytest.mark.parametrize(
     ("code", "stops"),
     [
@@ -103,6 +106,7 @@ def test_an_edited_hidden_file_in_an_included_folder_gets_a_notice(caplog):
     assert "extras/.env changed after the sweep" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_data_that_are_saved_in_another_form_resume(caplog):
     before = sweep(seeds=1, out="out")
     append("first.csv", "\n")
@@ -111,6 +115,7 @@ def test_data_that_are_saved_in_another_form_resume(caplog):
     assert caplog.text.count("first.csv changed, but not in what vicinal reads") == 1
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_any_edit_counts_in_a_graph_file_that_the_code_names_too():
     append("edited_mean.py", 'WEIGHTS = "first.csv"')
     sweep(seeds=1, out="out")
@@ -134,12 +139,14 @@ load_own_scenarios({})
 """
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_an_import_and_an_expected_answer_may_write_and_load_their_own_scenarios():
     append("edited_mean.py", LOAD_OWN_SCENARIOS)
     rows = sweep(seeds=1, overrides={"mechanism.expected": "edited_mean:load_own_scenarios"})
     assert [row["error"] for row in rows] == [None, None]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_each_version_of_the_data_resumes_in_its_own_default_folder():
     for version in (0, 1, 0, 1):
         write("second.csv", version)
@@ -147,6 +154,7 @@ def test_each_version_of_the_data_resumes_in_its_own_default_folder():
     assert [log.read_text().count("\n") for log in Path("runs").glob("*/cells.jsonl")] == [2, 2]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_digest_of_a_file_outlasts_a_grid_without_it():
     sweep(seeds=1, out="out")
     write("second.csv", 1)
@@ -163,6 +171,7 @@ def test_a_grid_of_functions_does_not_resume_with_another_included_file():
         sweep(grid, seeds=1, out="out")
 
 
+@pytest.mark.further_cases(core=["0-0"])
 @pytest.mark.parametrize(("version", "notices"), [(0, 0), (1, 2)])
 def test_a_sweep_without_digests_resumes_with_a_lasting_notice_if_its_rows_differ(version, notices, caplog):
     before = sweep(seeds=1)
@@ -175,6 +184,7 @@ def test_a_sweep_without_digests_resumes_with_a_lasting_notice_if_its_rows_diffe
     assert caplog.text.count("1 of 2 finished runs had other data") == notices
 
 
+@pytest.mark.further_cases(extended=["gain.txt"])
 @pytest.mark.parametrize("name", ["gain.txt", "named.dat"])
 def test_an_edited_file_outside_include_gets_a_notice(name, caplog):
     overrides = {"include": ["extras"], "mechanism.rules.source": "named.dat"}
@@ -219,7 +229,7 @@ def edit_and_crash(config):
 
 
 @pytest.mark.processes
-@pytest.mark.further_cases(core=["edited_mean.py-fork"])
+@pytest.mark.extended("starts processes")
 @pytest.mark.parametrize(("name", "start"), [("edited_mean.py", "fork"), ("edited_helper.py", "spawn")])
 def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, start, monkeypatch):
     monkeypatch.setenv("VICINAL_START", start)
@@ -266,6 +276,7 @@ def test_a_sweep_stops_at_an_edited_module_that_copied_code_imports(monkeypatch)
         vicinal.sweep([(0, 1)], **problem, seeds=2, lockstep=True, jobs=2)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
     append("edited_mean.py", 'WEIGHTS = "first.csv"')
     sweep(seeds=1, out="out")
@@ -275,6 +286,7 @@ def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
         sweep(seeds=1, out="out")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_rows_without_digests_count_as_verified_only_once_all_were_compared():
     sweep(seeds=1, out="out")
     path = Path("out/sweep.json")

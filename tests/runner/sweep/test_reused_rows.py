@@ -13,6 +13,7 @@ from vicinal._cli.entry_point import main
 pytestmark = pytest.mark.usefixtures("study")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_reused_rows_are_counted_in_one_line(capsys):
     sweep({}, seeds=1, out="out")
     assert capsys.readouterr().err == ""
@@ -30,6 +31,7 @@ def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
     assert capsys.readouterr().err == ""
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_module_variable_is_named_for_as_long_as_it_differs(caplog):
     module = Path("edited_mean.py")
     module.write_text(module.read_text().replace("1.00 *", "STEP *") + "STEP = 1")
@@ -41,6 +43,7 @@ def test_a_module_variable_is_named_for_as_long_as_it_differs(caplog):
         assert ("changed after" in caplog.text) == ("edited_mean.STEP changed" in caplog.text) == (step == 2)
 
 
+@pytest.mark.further_cases(core=["./load.txt"])
 @pytest.mark.parametrize("path", ["./load.txt", "../{name}/load.txt", "{folder}/load.txt", "~/load.txt"])
 def test_an_edited_file_is_named_once_however_the_code_spells_its_path(path, tmp_path, caplog, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -63,6 +66,7 @@ def test_an_edited_file_in_the_working_folder_is_named(tmp_path, caplog, monkeyp
     assert "load.txt changed after" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_skipped_link_is_named_with_advice_that_works(caplog):
     Path("elsewhere").mkdir()
     Path("extras/shared").symlink_to("../elsewhere")
@@ -79,6 +83,7 @@ def test_text_that_no_file_can_be_named_is_not_taken_for_a_path():
     assert sweep({}, seeds=1)[0]["error"] is None
 
 
+@pytest.mark.further_cases(core=["file"])
 @pytest.mark.parametrize("caller", ["command", "file", "file and arguments"])
 def test_the_notices_of_every_value_of_the_grid_are_given_once(caller, capsys, caplog):
     Path("elsewhere").mkdir()

@@ -25,6 +25,7 @@ def fail_with(code):
     return Mock(side_effect=OSError(code, os.strerror(code)))
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_notice_gives_the_options_that_include_earlier_runs(capsys):
     main([*SWEEP, "--seeds", "0-1", "--grid", "stopping.tolerance=0.1"])
     main([*SWEEP, "--seeds", "1", "--grid", "stopping.tolerance=0.2"])
@@ -42,6 +43,7 @@ def test_values_in_brackets_are_printed_as_they_are(capsys):
     assert "rate [/s]" in printed
 
 
+@pytest.mark.further_cases(core=["vicinal.runner._record.directory.write_json"])
 @pytest.mark.parametrize(
     "writer",
     [

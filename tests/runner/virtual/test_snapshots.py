@@ -89,6 +89,7 @@ def test_an_error_after_resuming_mentions_the_types():
         run(append)
 
 
+@pytest.mark.further_cases(core=["'\\\\ud800'"])
 @pytest.mark.parametrize(
     "value", [{1}, 2**64, {1: 0.5}, {(1, 2): 0.5}, np.zeros(1, complex), "\ud800"], ids=ascii
 )
@@ -104,6 +105,7 @@ def test_a_skipped_snapshot_leaves_the_one_before():
     assert run(keep({1}, rounds=150, since=100), in_round_141).values["a"] == 64
 
 
+@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_agents_in_processes_give_the_notice_once(user_module, caplog):
     module = user_module("""

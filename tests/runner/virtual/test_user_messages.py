@@ -76,7 +76,7 @@ def test_lockstep_names_a_type_that_would_change_and_exact_changes_it(body, chan
     assert copied.bytes == exact.bytes == 0
 
 
-@pytest.mark.further_cases(core=["huge-False", "large-True"])
+@pytest.mark.further_cases(core=["huge-False"])
 @pytest.mark.parametrize("direct", [False, True])
 @pytest.mark.parametrize("body", ["huge", "large"])
 def test_lockstep_names_a_message_that_a_network_refuses_and_exact_refuses_it(body, direct):
@@ -152,6 +152,7 @@ def toss(config):
     return random.Random(f"{config.seed}/{config.agent}").random()
 
 
+@pytest.mark.further_cases(extended=["virtual"])
 @pytest.mark.parametrize("mode", MODES)
 def test_a_protocol_reads_the_seed_and_the_replay_has_it_too(mode):
     result = run(toss, mode, seed=7)
@@ -181,6 +182,7 @@ def test_exact_limits_blas_to_one_thread_during_the_run_and_its_replay(mode):
         assert run(count_blas_threads, mode).values["a"] == 2
 
 
+@pytest.mark.further_cases(extended=["virtual"])
 @pytest.mark.parametrize("mode", MODES)
 def test_a_replay_delivers_what_the_run_delivered(mode):
     assert replay_passes(run(send_body, mode, rules={"body": "list"}))

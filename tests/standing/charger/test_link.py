@@ -244,6 +244,7 @@ async def test_an_excess_stops_the_acknowledgements_until_the_charger_obeys(benc
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_the_profile_is_sent_again_after_a_boot_a_reconnection_and_a_restart(bench, monkeypatch):
     monkeypatch.setattr(session, "_BOOT_SECONDS", 0)
     charger = await bench.commission()

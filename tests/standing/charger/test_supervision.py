@@ -126,7 +126,7 @@ async def test_a_stored_reading_is_compared_with_the_limit_of_its_time(bench, ag
     assert bool(findings(bench, "excess")) == excess
 
 
-@pytest.mark.further_cases(core=["SuspendedEV"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("status", ["Available", "SuspendedEV"])
 async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share(bench, status):
     await restart(bench, CAPPED)
@@ -145,6 +145,7 @@ async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share
     assert charger.amperes() == 15.9
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_an_excess_is_recorded_in_the_interval_in_which_it_ends(bench):
     charger = await bench.commission()
     assert await bench.offer((0, 0))
@@ -184,6 +185,7 @@ async def test_a_charging_car_without_readings_gets_no_acknowledgement(bench):
     assert await bench.offer((0, 11))
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_a_lasting_excess_stops_the_transaction_until_the_car_has_left(bench):
     await restart(bench, CAPPED, autostart=True, on_plug_in=USUAL)
     charger = await bench.commission(stops=True)

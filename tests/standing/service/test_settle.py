@@ -119,6 +119,9 @@ def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run
     ]
 
 
+@pytest.mark.further_cases(
+    core=["delete from decisions-denied0-roster", "delete from decisions-denied0-version 0.2"]
+)
 @pytest.mark.parametrize("roster", [{}, {"roster": None}], ids=["roster", "version 0.2"])
 @pytest.mark.parametrize(
     ("command", "denied"),
@@ -139,6 +142,7 @@ def test_hidden_debts_are_attributed_and_rebuilt(tmp_path, settle, command, deni
     ]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_only_a_roster_tells_a_deleted_row_from_an_offline_member(tmp_path, settle):
     write_ledgers(tmp_path)
     delete_debts(tmp_path / "a")
@@ -204,6 +208,9 @@ def test_a_month_ends_at_midnight_in_its_time_zone(tmp_path, export, run):
     assert "same --timezone" in error
 
 
+@pytest.mark.further_cases(
+    core=['"format": 1-"format": 2-upgrade vicinal', '"garage"-"street"-has network \'street\'']
+)
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [

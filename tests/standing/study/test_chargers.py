@@ -20,6 +20,7 @@ def failed(summary):
     return {check["name"]: check["text"] for check in summary["checks"] if not check["passed"]}
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_cars_whose_shares_are_below_their_minimum_charge_one_after_another(study):
     network = CAPPED | {"topology": ring("abc"), "fallback": dict.fromkeys("abc", 3.333)}
     code, summary = study(
@@ -77,7 +78,7 @@ def test_a_network_of_goods_fails_if_a_charger_cannot_draw_its_limit(study):
     assert figures(summary, "charged")["b"] == 0 < figures(summary, "charged")["a"]
 
 
-@pytest.mark.further_cases(core=["4,20:00,-21:30,a,,,,01:00,-8-network0"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("network", [CARS, CAPPED])
 @pytest.mark.parametrize(
     ("first", "second", "energy"),
@@ -105,6 +106,7 @@ def test_a_column_that_resembles_min_power_is_ignored_without_a_cap(study):
     assert study(CARS, table)[0] == 0
 
 
+@pytest.mark.further_cases(core=["network2-load,1,1,,-only a vehicle"])
 @pytest.mark.parametrize(
     ("network", "row", "expected"),
     [

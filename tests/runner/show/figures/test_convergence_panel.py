@@ -64,6 +64,7 @@ def test_a_tolerance_without_a_guarantee_says_so():
     )
 
 
+@pytest.mark.further_cases(core=["errors1-auto-linear-curve1"])
 @pytest.mark.parametrize(
     ("errors", "chosen", "scale", "curve"),
     [

@@ -214,6 +214,7 @@ def test_control_characters_in_names_become_blanks_in_an_svg_file(tmp_path):
     assert "Late shift" in text
 
 
+@pytest.mark.further_cases(core=["star-9"])
 @pytest.mark.parametrize("scenario", ["network-microgrid-7", "star-9", "trading-lie-5"])
 def test_the_title_agrees_with_the_end_of_setup_and_the_stop(scenario, tmp_path):
     result = vicinal.run(scenario, lockstep=True, plot=False, out=tmp_path / "run")

@@ -54,6 +54,7 @@ def test_each_agent_has_a_line_and_the_targets_stand_at_the_last_round(axes):
     assert axes.get_ylabel() == "x"
 
 
+@pytest.mark.further_cases(core=["ends0-linear-labels0", "ends5-log-labels5"])
 @pytest.mark.parametrize(
     ("ends", "scale", "labels"),
     [
