@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import json
 import os
 import platform
@@ -129,6 +130,12 @@ def _write_scenario_files(
     )
 
 
+@functools.cache
+def _read_version_once(package: str) -> str:
+    """Return a package's version. Reading all of them again would add over 10 ms to each run."""
+    return version(package)
+
+
 def describe_build() -> dict[str, object]:
     """Return the entries of ``meta.json`` that identify the software and the kind of processor. Results are
     bit-exact between runs for which they are equal.
@@ -138,8 +145,8 @@ def describe_build() -> dict[str, object]:
     return {
         "python": sys.version.split()[0],
         "platform": platform.platform(),
-        "versions": {name: version(name) for name in _VERSIONED_PACKAGES}
-        | ({"scipy": version("scipy")} if find_spec("scipy") else {}),
+        "versions": {name: _read_version_once(name) for name in _VERSIONED_PACKAGES}
+        | ({"scipy": _read_version_once("scipy")} if find_spec("scipy") else {}),
         "simd": np.show_config(mode="dicts").get("SIMD Extensions", {}).get("found", []),
     }
 
