@@ -57,7 +57,7 @@ def describe_names_for_ids(
     ids = {name: agent for agent, name in names.items() if name not in names}
     if not ids:
         return []
-    holders = [("the rules hold", None, rules)]
+    holders: list[tuple[str, str | None, object]] = [("the rules hold", None, rules)]
     holders += [(f"the input of {names[agent]} holds", agent, x) for agent, x in inputs.items()]
     for holder, owner, value in holders:
         for text in _walk_texts(value):

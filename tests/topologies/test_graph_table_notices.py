@@ -150,7 +150,7 @@ def test_a_bare_matrix_whose_first_row_and_column_could_be_names_keeps_them():
     "text",
     [
         "5 4\n0 1\n1 2\n2 3\n3 4\n",
-        "5 2\n1 2 0.5\n2 3 0.5\n",  # two nodes have no edges
+        "9 5\n" + "".join(f"1 {k} 0.5\n" for k in range(2, 7)),  # three nodes have no edges
         "3 2\n0 1\n1 0\n1 2\n2 1\n",
     ],
 )

@@ -57,8 +57,8 @@ NUMBER_PATTERN = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
 
 def is_number(cell: str) -> bool:
     """Return whether a cell is a number, and not a name of digits and points, such as an address."""
-    if cell.isdecimal():
-        return True
+    if cell.replace(".", "", 1).isdecimal() and not cell.startswith("."):
+        return True  # the usual case, decided quickly
     return bool(NUMBER_PATTERN.match(cell) and possible_decimal_marks(cell)) and not is_address(cell)
 
 

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
 
 Form = Literal["edges", "adjacency", "matrix"]
 
-_BRACKETS = ("()", "[]", "{}")
+_BRACKETS = (("(", ")"), ("[", "]"), ("{", "}"))
+_MIN_EDGES_FOR_LOOSE_COUNT = 5  # in a shorter list, a first edge often fits a loose count by chance
 _CUT_WORD = re.compile(r"([^\s#]+)#\S*")
 
 
@@ -197,10 +198,13 @@ def _describe_counts(graph: GraphData, table: TableReading) -> str | None:
     if edges not in (len(links), len(links) / 2):  # each edge may be listed in both directions
         return None
     names = {end for link in links for end in link[:2]}
-    if edges != len(links) and edges != len({frozenset(link[:2]) for link in links}):
+    if edges != len(links) and edges != len({frozenset((link.a, link.b)) for link in links}):
         return None
     # Numbered nodes without edges are counted, but not listed.
-    if nodes == len(names) or (nodes > len(names) and all(_is_count(n) and int(n) <= nodes for n in names)):
+    may_omit_nodes = edges >= _MIN_EDGES_FOR_LOOSE_COUNT and all(
+        _is_count(n) and int(n) <= nodes for n in names
+    )
+    if nodes == len(names) or (nodes > len(names) and may_omit_nodes):
         return f"{start} of the other lines. If it counts them, put # before it; otherwise move it down"
     return None
 
