@@ -173,6 +173,7 @@ def test_an_agent_that_lets_no_time_pass_is_named(delay, monkeypatch):
     with pytest.raises(Failure, match="agent b ran 1,000 callbacks without letting time pass") as caught:
         sim.run()
     assert caught.value.check == "spin"
+    assert f"most often it ran a task in agent ({__file__}, line" in caught.value.reason
     assert sim.states["b"] == {"kept": True}
 
 

@@ -46,6 +46,7 @@ def run_pytest(tmp_path, monkeypatch, capsys):
     monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
     monkeypatch.setattr(SEARCH_DEFAULTS, "seed", 0)
     monkeypatch.setattr(SEARCH_DEFAULTS, "seconds", None)
+    monkeypatch.setattr(SEARCH_DEFAULTS, "is_thorough", False)
 
     def run(source, *options, plugins=()):
         (tmp_path / "test_inner.py").write_text(source)
@@ -105,3 +106,52 @@ def test_no_time_for_a_search_is_refused(run_pytest):
 
 def test_the_marker_is_registered(run_pytest):
     assert "vicinal_unchecked" in run_pytest("", "--markers")
+
+
+SEARCHES = """
+import asyncio, contextlib
+from vicinal.agents import Failure, explore
+
+async def idle(node): await asyncio.sleep(1)
+
+async def leak(node):
+    slots = asyncio.Semaphore(1)
+    while True:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(0.5):
+                await slots.acquire()
+                await asyncio.sleep(0)
+                await asyncio.sleep(0)
+                slots.release()
+        node.state["leaked"] = slots.locked()
+        await asyncio.sleep(0.3)
+
+def no_leak(net): return not any(state.get("leaked") for state in net.states.values())
+
+def search(agent=idle, steps=1, **options):
+    return explore([("a", "b")], agent, duration=3, always=[no_leak], steps=steps, shrink=False, **options)
+
+def test_plain(): print("plain:", search().options_off)
+def test_stated(): print("stated:", search(hold=False, intercept=True).options_off)
+def test_leak():
+    try: search(leak, 5000)
+    except Failure as failure: print(failure)
+"""
+
+
+@pytest.mark.vicinal_unchecked
+def test_the_summary_names_the_options_that_were_off_by_default_once(run_pytest):
+    output = run_pytest(SEARCHES, "-k", "not leak")
+    assert output.count("off: hold, stall, short_reads. --vicinal-thorough turns them on") == 1
+    assert "2 passed" in output
+    assert "off: stall, short_reads. " in run_pytest(SEARCHES, "-k", "stated")
+
+
+@pytest.mark.vicinal_unchecked
+def test_the_thorough_option_turns_on_what_a_search_does_not_set_and_a_failure_says_so(run_pytest):
+    output = run_pytest(SEARCHES, "--vicinal-thorough")
+    assert "plain: ()" in output
+    assert "stated: ('hold',)" in output
+    assert "Found by explore with seed=0, hold=True, stall=True.\n" in output
+    assert "turns them on" not in output
+    assert not SEARCH_DEFAULTS.is_thorough

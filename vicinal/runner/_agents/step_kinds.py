@@ -56,10 +56,12 @@ class StepClassifier:
 
     Attributes:
         counts: a kind -> the number of its steps, and of the runs in which they occurred.
+        mqtt_ports: the ports of ``mqtt_broker``, at which the type of a packet is part of a write's kind.
     """
 
     def __init__(self, agents: Collection[str]) -> None:
         self.counts: dict[StepKind, tuple[int, int]] = {}
+        self.mqtt_ports: Collection[int] = ()
         self._agents = agents
         self._words: dict[Hashable, set[str]] = {}
         self._keys: set[str] = set()
@@ -117,6 +119,8 @@ class StepClassifier:
     def _reduce_message(self, message: codec.Message) -> Hashable:
         segment = read_segment(message)
         if segment is not None and segment.word == segment.action:
+            if segment.data and (segment.source in self.mqtt_ports or segment.target in self.mqtt_ports):
+                return (segment.action, segment.data[0] >> 4)  # or else pings would drown the rare packets
             return (segment.action,)  # the words of TCP must not count towards the limit on the user's
         return self._reduce_body(message.body)
 

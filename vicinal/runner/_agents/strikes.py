@@ -70,6 +70,7 @@ class StruckWorld(World):
         self._can_stall = plan.stalls is not None
         self._spare = spare
         self._classifier = classifier
+        classifier.mqtt_ports = self.tcp.mqtt.broker_ports
         self._rng = rng
         self._strikes_left = plan.strikes
         self._target = plan.target

@@ -19,6 +19,7 @@ from vicinal.node._async.linearizability import CAUSE_TIME, Undecided
 from vicinal.node._async.waiting import describe_waits
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
+from vicinal.runner._agents.keep_alive_advice import advise_on_keep_alive
 from vicinal.runner._agents.loop import OutsideSimulation, Spinning
 from vicinal.runner._agents.setup import notice_once
 from vicinal.runner._agents.watchdog import StepTooLong
@@ -82,6 +83,8 @@ class Verifier:
                 raise
             if reason is not None:
                 reason += self._blame_pending_exceptions()
+                if names_waits:
+                    reason += advise_on_keep_alive(world)
                 waits = self._describe_waits() if names_waits else ""
                 self._fail(function_name(condition), reason, waits=waits)
 
@@ -133,6 +136,8 @@ class Verifier:
                 self._fail(
                     "spin", f"{reason}; step_timeout sets how long a step may take", error, _NOT_SHRUNK
                 )
+            if error.culprit is not None:
+                reason += f"; most often it ran {error.culprit}"
             self._fail("spin", reason, error)
         reason = f"agent {agent}{where} raised {describe_exception(error)}"
         self._fail(type(error).__name__, reason, error, remark)

@@ -70,7 +70,7 @@ def launch(
     max_message_mib: int = 1,
     step_timeout: float | None = None,
     history: bool = False,
-    intercept: bool = False,
+    intercept: bool | Literal["full"] = False,
     datagram_kind: Callable[[bytes], str | None] | None = None,
     connections: Literal["agent", "host"] = "agent",
 ) -> Snapshot:

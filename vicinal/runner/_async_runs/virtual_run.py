@@ -78,7 +78,7 @@ def build_scenario_setup(configs: Mapping[str, AgentConfig], warn: Callable[[str
         fifo=bool(rules.get("fifo")),
         live_states=bool(rules.get("live_states")),
         step_timeout=rules.get("step_timeout"),
-        intercept=bool(rules.get("intercept")),
+        intercept=rules.get("intercept") or False,
         datagram_kind=import_object(rules["datagram_kind"]) if rules.get("datagram_kind") else None,
     )
 

@@ -64,6 +64,7 @@ async def mqtt_broker(node: Node, port: int = 1883, *, persistent: bool = True) 
         raise ValueError(f"port: got {port!r:.100}; expected a whole number from 1 to 65535")
     if not isinstance(persistent, bool):
         raise ValueError(f"persistent: got {persistent!r:.100}; expected True or False")
+    loop.sockets.tcp.mqtt.broker_ports.add(port)
     await _Server(node, loop, port, persistent=persistent).serve()
 
 

@@ -17,10 +17,12 @@ class MqttWatch:
 
     Attributes:
         keep_alives: an agent -> the longest keep-alive that it has asked for, in seconds.
+        broker_ports: the ports at which ``mqtt_broker`` has listened.
     """
 
     def __init__(self) -> None:
         self.keep_alives: dict[str, int] = {}
+        self.broker_ports: set[int] = set()
         self._narrators: dict[int, Narrator] = {}  # by connection
         # A connection -> the sender and number of a segment that has not arrived -> its caption
         self._captions: dict[int, dict[tuple[str, int], Caption]] = {}
