@@ -64,6 +64,7 @@ def test_the_code_of_cells_runs_in_processes_and_an_error_names_its_cell(kernel)
     execute("async def agent(node):\n    1 / 0")
     reply = execute("from vicinal.agents import launch\nlaunch([(0, 1)], agent)")
     assert "division by zero (cell In[3], line 2)" in reply["evalue"]
+    assert 'File "cell In[3]", line 2, in agent\n    1 / 0' in "\n".join(reply["traceback"])
 
 
 @pytest.mark.extended("starts real processes")
@@ -101,6 +102,47 @@ def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp
     assert psutil.Process(process.pid).children(recursive=True) == []
     with pytest.raises(vicinal.UserError, match="interrupted"):
         vicinal.open_run(tmp_path / "slow")
+
+
+ENDLESS = """
+import vicinal
+from vicinal.mechanisms import Say
+def line_search():
+    print("stuck", flush=True)
+    while True:
+        pass
+def descend(config):
+    yield Say(1.0)
+    if config.agent == "b" and config.rules["stuck"]:
+        line_search()
+    return 7
+def run(stuck):
+    return vicinal.run([("a", "b")], protocol=descend, rules={"stuck": stuck}, lockstep=True, plot=False)
+"""
+
+
+@pytest.mark.extended("waits for the notice that follows the first interrupt")
+@pytest.mark.processes
+def test_a_second_interrupt_ends_an_endless_step_and_the_kernel_goes_on(kernel):
+    process, client = kernel
+    cues = ["stuck", "waiting for agent b"]
+
+    def interrupt_on_cue(message):
+        if cues and cues[0] in message["content"].get("text", ""):
+            del cues[0]
+            process.send_signal(signal.SIGINT)
+
+    def execute(code):
+        reply = client.execute_interactive(
+            code, output_hook=interrupt_on_cue, stop_on_error=False, timeout=120
+        )
+        return reply["content"]
+
+    execute(ENDLESS)
+    reply = execute("run(True)")
+    assert (reply["ename"], cues) == ("KeyboardInterrupt", [])
+    assert "interrupted agent b in line_search (cell In[1], line " in reply["traceback"][-1]
+    assert execute("assert run(False).values['b'] == 7")["status"] == "ok"
 
 
 async def test_errors_reach_a_caller_inside_an_event_loop():

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import linecache
+import re
 from typing import TYPE_CHECKING, TypeVar
 
+from vicinal.node.protocol._user_code import find_cell_label
 from vicinal.node.protocol._user_traceback import format_user_traceback
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 _Error = TypeVar("_Error", bound=BaseException)
+# A frame in a notebook's cell that is not followed by its source.
+_CELL_FRAME = re.compile(r'^  File "(cell [^"]+)", line (\d{1,9}), in .*\n(?!    )', re.MULTILINE)
 
 
 class AgentTraceback(Exception):
@@ -22,8 +27,16 @@ class AgentTraceback(Exception):
 def attach_traceback(failure: _Error, report: Mapping[str, object]) -> _Error:
     """Make the traceback in an agent's report of a failure, if it has one, the cause of an exception."""
     if isinstance(text := report.get("traceback"), str) and text:
-        failure.__cause__ = AgentTraceback(text)
+        failure.__cause__ = AgentTraceback(_CELL_FRAME.sub(_add_source_line, text))
     return failure
+
+
+def _add_source_line(frame: re.Match[str]) -> str:
+    """Return a frame of a traceback with its line of the cell, which only the notebook's process has."""
+    for file in list(linecache.cache):
+        if find_cell_label(file) == frame[1] and (source := linecache.getline(file, int(frame[2])).strip()):
+            return f"{frame[0]}    {source}\n"
+    return frame[0]
 
 
 def find_traceback(failure: BaseException) -> str:
