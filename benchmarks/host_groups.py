@@ -28,7 +28,9 @@ NUMBERS = 33
 ROUNDS = 10
 WIDTH = 100
 STEP = 0.2  # below 1 / 4, the inverse of the largest degree
-SAMPLE_SECONDS = 0.5
+# Reading the memory takes longer in a larger run, so it is read less often.
+SAMPLE_SECONDS_PER_AGENT = 3e-5
+MIN_SAMPLE_SECONDS = 0.25
 
 
 def average(config: Any) -> Generator[Say, Any, float]:
@@ -69,11 +71,12 @@ def measure_run(agents: int) -> str:
     cpu_before = count_cpu_seconds()
     began = time.monotonic()
     peak_mib = 0.0
+    sample_seconds = max(MIN_SAMPLE_SECONDS, SAMPLE_SECONDS_PER_AGENT * agents)
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE) as process:
         while process.returncode is None:
             peak_mib = max(peak_mib, read_memory_mib(list_processes(process.pid)))
             with contextlib.suppress(subprocess.TimeoutExpired):
-                output, _ = process.communicate(timeout=SAMPLE_SECONDS)
+                output, _ = process.communicate(timeout=sample_seconds)
     if process.returncode:
         raise SystemExit(f"the run of {agents:,} agents ended with code {process.returncode}")
     seconds = time.monotonic() - began

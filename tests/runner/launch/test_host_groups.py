@@ -11,6 +11,7 @@ from vicinal._cli.entry_point import main
 from vicinal.agents import launch
 from vicinal.runner._launch.stall_timer import StallTimer
 from vicinal.runner._record.costs import read_costs
+from vicinal.runner.testing import assert_same_in_all_modes
 
 GROUPS = {"broker.connections": "group"}
 
@@ -72,6 +73,17 @@ def test_a_member_that_never_yields_is_named_with_its_line(monkeypatch, tmp_path
         vicinal.RunFailed, match=r"^agent b, round 0: StepTimeout: .*group_protocols.py, line"
     ):
         vicinal.run(nx.path_graph("abcd"), protocol=group_protocols.misbehave, **options)
+
+
+@pytest.mark.extended("starts real processes")
+def test_the_comparison_of_modes_runs_in_groups(caplog):
+    options = {
+        "private": dict.fromkeys("abc", 3),
+        "hosts": 2,
+        "overrides": GROUPS | {"synchrony.exact": True},
+    }
+    assert_same_in_all_modes(nx.path_graph("abc"), protocol=group_protocols.chatter, **options)
+    assert "steps each agent by itself" not in caplog.text
 
 
 async def greet(node):
