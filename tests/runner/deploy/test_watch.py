@@ -77,6 +77,16 @@ def heard():
     return LoggedCollector()
 
 
+def test_a_result_from_before_a_neighbours_return_does_not_end_the_run(heard):
+    heard.report(HUB, "result", epoch=1)
+    for agent in AGENTS[1:]:
+        heard.report(agent, "result", epoch=2)
+    assert not heard.ended
+    assert f"agent {HUB} has reported no result since" in heard.watch.describe_stall()
+    heard.report(HUB, "result", epoch=2)
+    assert heard.ended == 1
+
+
 def test_the_run_ends_with_the_last_result_and_once(heard):
     for agent in AGENTS:
         assert not heard.ended

@@ -64,7 +64,7 @@ def undisturbed(scenario):
     return dict(vicinal.run(scenario, lockstep=True).values)
 
 
-def run_as_compose_project(scenario, overrides):
+def run_as_compose_project(scenario, overrides, warn=print):
     """Run the project's services as local processes, and restart b as Docker would. Return the result, and
     the times at which b touched the file of its health check.
     """
@@ -84,7 +84,7 @@ def run_as_compose_project(scenario, overrides):
         deployment.up("broker")
         deployment.healthy("broker")
         access = observe.RecorderAccess.read(deployment.folder("recorder") / "secrets" / "recorder.json")
-        options = observe.ObserveOptions(scenario.parent / "run", beside=supervise)
+        options = observe.ObserveOptions(scenario.parent / "run", warn=warn, beside=supervise)
         try:
             return asyncio.run(observe.record_external_run(loaded, access, options)), touched_at
         finally:
@@ -125,8 +125,18 @@ def test_a_stuck_replay_times_out_in_containers(scenario, crash):
         run_as_compose_project(scenario, [crash, "mechanism.rules.stuck_in=3"])
 
 
-def test_a_replay_that_outlasts_the_grace_is_named(scenario, crash):
-    result = vicinal.run(scenario, overrides=[crash, "recovery.on_down=continue", "recovery.grace=1"])
-    notices = [notice for notice in result.notices if "grace" in notice]
-    assert len(notices) == 1
-    assert notices[0].startswith("agent b: the replay after its restart has outlasted recovery.grace = 1,")
+@pytest.mark.parametrize("in_containers", [False, True])
+def test_a_replay_that_outlasts_the_grace_is_named(
+    scenario, crash, undisturbed, in_containers, request, monkeypatch
+):
+    overrides = [crash, "recovery.on_down=continue", "recovery.grace=1"]
+    notices = []
+    if in_containers:
+        request.getfixturevalue("mosquitto")
+        monkeypatch.setattr(observe, "StallTimer", StallTimer)  # containers report only every 3 s
+        result, _ = run_as_compose_project(scenario, overrides, notices.append)
+    else:
+        result = vicinal.run(scenario, overrides=overrides, warn=notices.append)
+    outlasted = "agent b: the replay after its restart has outlasted recovery.grace = 1,"
+    assert sum(notice.startswith(outlasted) for notice in notices) == 1
+    assert dict(result.values) == undisturbed  # both have started again

@@ -146,6 +146,10 @@ class ReportCollector:
         """Describe which agents keep the run from finishing, after ``timeout`` seconds without progress."""
         if stuck := self.interruptions.describe_stuck_replay():
             return stuck
+        if not self.unreported_agents and (outdated := self._list_outdated_results()):
+            return (
+                f"agent {abbreviate_agents(outdated)} has reported no result since the agents started again"
+            )
         unreported = [agent for agent in self.unreported_agents if agent not in self._latest_progress]
         if unreported and self._latest_progress:
             return f"no report was received from agent {abbreviate_agents(unreported)}"
@@ -208,8 +212,23 @@ class ReportCollector:
             last = self._latest_progress.get(agent, {"kind": "", "record": {}})
             self._progress(agent, {**last, "state": "lingering", "round": report["rounds"] - 1})
         self._results[agent] = report
-        if len(self._results) == len(self._digests):
+        if len(self._results) == len(self._digests) and not self._list_outdated_results():
             self._changed()
+
+    def _list_outdated_results(self) -> list[str]:
+        """Return the agents whose result is of an earlier epoch than that of a neighbour who counts on them.
+
+        They finished without an agent that has since returned, and will report again.
+        """
+        epochs = {agent: report["epoch"] for agent, report in self._results.items()}
+        return sorted(
+            {
+                j
+                for report in self._results.values()
+                for j in report["neighbours"]
+                if epochs.get(j, math.inf) < report["epoch"]
+            }
+        )
 
     def _handle_progress(self, agent: str, report: dict[str, Any]) -> None:
         self._update_counters(agent, report)
