@@ -123,6 +123,7 @@ nav:
           - Find and debug rare bugs: guides/find-bugs.md
           - Check a replicated store: guides/async-stores.md
           - Test an existing library: guides/existing-libraries.md
+          - Test an MQTT program: guides/mqtt-programs.md
       - Describe and run:
           - Write scenario files: guides/scenarios.md
           - Read agents and graphs from files: guides/tables.md
