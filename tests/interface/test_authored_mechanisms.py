@@ -89,6 +89,7 @@ def test_the_auction_passes_the_conformance_kit():
     assert not report.broken, report
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("bid", [0, 4e-9, 4e9])
 def test_a_tie_has_one_winner_who_pays_the_bid(bid, tmp_path):
     overrides = {
@@ -105,6 +106,7 @@ def test_an_annotated_attribute_is_a_parameter_and_inefficiency_fails_the_run(tm
     assert (result.welfare, result.optimal_welfare, result.passed) == (5.0, 6.0, False)
 
 
+@pytest.mark.further_cases(extended=["fees0-True"])
 @pytest.mark.parametrize(("fees", "passed"), [((1, 2, 3), True), ((5, 6), False)])
 def test_a_judge_returns_a_dataclass_and_results_need_only_their_outcome(fees, passed, tmp_path):
     result = run(tmp_path, authored.Billing, fees)
@@ -173,6 +175,7 @@ def test_the_conformance_kit_finds_a_lie_that_pays_only_at_a_middle_size(tmp_pat
     assert finding.reason == "a gains 4.5 by scale 0.55"
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_refused_lie_is_reported_and_does_not_change_the_verdict(tmp_path):
     finding = find_lies("RefusesSeven", tmp_path)
     assert not finding.broken

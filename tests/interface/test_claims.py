@@ -30,6 +30,7 @@ def run(tmp_path, loaded):
     return vicinal.run(loaded, lockstep=True, plot=False, out=tmp_path / "run")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
     result = run(tmp_path, load(tmp_path, "Moulin"))
     assert (result.welfare, result.optimal_welfare, result.passed) == (4.5, 5.5, True)

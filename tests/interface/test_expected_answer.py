@@ -44,6 +44,7 @@ def count_rounds_to_tolerance(step):
     return np.flatnonzero(errors_after_rounds(step) > 1e-6)[-1] + 1
 
 
+@pytest.mark.further_cases(core=["mode0"])
 @pytest.mark.parametrize("mode", [{}, {"virtual": True}])
 def test_a_diffusion_converges_at_the_second_eigenvalue_of_its_matrix(run, mode):
     result = run(**mode)
@@ -91,6 +92,7 @@ def test_nodes_whose_ids_differ_from_their_names_get_their_own_answers(run):
     assert run(nx.grid_2d_graph(2, 2), protocol=return_input, private=inputs, expected=inputs).error == 0
 
 
+@pytest.mark.further_cases(core=['private2-1.0-returned "1"'])
 @pytest.mark.parametrize(
     ("private", "expected", "complaint"),
     [
@@ -191,6 +193,7 @@ def test_a_sweep_counts_the_rounds_to_the_tolerance(tmp_path):
     assert table["kept"].to_pylist() == [True, True, False]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_figure_of_a_sweep_shows_the_convergence(tmp_path):
     pytest.importorskip("matplotlib")
     frame = vicinal.sweep(GRAPH, {"mechanism.rules.step": [0.3]}, lockstep=True, out=tmp_path, **PROBLEM)

@@ -123,7 +123,7 @@ def test_an_own_protocol_keeps_its_values_in_each_mode(mode):
     assert compute_own_protocol(mode) == PINNED["own protocols"][mode]
 
 
-@pytest.mark.further_cases(extended=["paxos"])
+@pytest.mark.further_cases(core=["paxos-own-value"])
 @pytest.mark.parametrize("exploration", PINNED["holds"])
 def test_an_exploration_with_hold_keeps_its_counts_or_its_shrunk_failure(exploration):
     assert compute_hold(exploration) == PINNED["holds"][exploration]

@@ -102,6 +102,7 @@ def test_a_strongly_connected_graph_gets_no_notice(caplog):
     assert not [record for record in caplog.records if record.levelno >= logging.WARNING]
 
 
+@pytest.mark.further_cases(extended=["virtual"])
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_each_island_has_its_own_kind_and_last_round(mode):
     rounds = dict.fromkeys("ace", 2) | {"b": 5, "d": 5, "f": 0}
@@ -139,6 +140,7 @@ def test_a_leader_that_returns_first_is_told_to_run_fixed_rounds(mode):
     assert "until_all_return" not in str(raised.value)
 
 
+@pytest.mark.further_cases(core=["no-links"])
 @pytest.mark.parametrize("case", CASES)
 def test_async_agents_hear_their_neighbours_with_a_notice(case, caplog):
     graph, _, notice = CASES[case]
@@ -224,6 +226,7 @@ def test_edges_that_are_declared_directed_keep_their_directions(case):
     assert ("each edge goes both ways" in notices) == (case == "nx.Graph")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_grid_can_declare_listed_edges_directed():
     problem = {"protocol": follow, "private": {0: 7.0, 1: 0.0, 2: 0.0}, "expected": 7.0}
     rows = vicinal.sweep(CHAIN, {"topology.directed": (False, True)}, lockstep=True, **problem)
@@ -259,6 +262,7 @@ def test_a_baseline_without_links_is_summarised_checked_and_drawn():
         assert not point.get_clip_on()
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_label_of_a_colour_bar_fits_beside_a_path():
     figure = vicinal.plot(run(nx.path_graph(INPUTS), lockstep=True), "graph")
     figure.draw_without_rendering()

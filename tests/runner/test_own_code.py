@@ -128,6 +128,7 @@ def test_an_error_names_the_line(source):
         compute_shares(source)
 
 
+@pytest.mark.further_cases(core=["."])
 @pytest.mark.parametrize("entry", ["absent.csv", "../source/s.toml", "result.json", "."])
 def test_a_bad_include_is_refused(source, entry):
     (source / "result.json").write_text("{}")

@@ -157,6 +157,7 @@ def test_yes_ranks_before_maybe(text, options, decide):
     assert decide("assign", text, options)["drawn_names"] == {"Ada": "Mon", "Ben": "Tue"}
 
 
+@pytest.mark.further_cases(core=["OK--"])
 @pytest.mark.parametrize(
     ("yes", "no", "cells"), [("Yes", "No", ""), ("OK", "", ""), ("Ja", "Nein", "--cells Ja=1")]
 )
@@ -179,6 +180,7 @@ def test_a_second_row_of_times_is_no_voter(tmp_path):
     }
 
 
+@pytest.mark.further_cases(extended=["Ada,OK, Ben,(OK),"])
 @pytest.mark.parametrize("rows", ["Ada,OK, Ben,(OK),", "Ada,Yes, Ben,Maybe,"])
 def test_a_poll_with_marks_for_one_date_does_not_elect_a_mark(rows, decide):
     assert (

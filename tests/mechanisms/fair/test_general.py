@@ -58,6 +58,7 @@ def test_example_maximises_the_fair_objective(incentives, tmp_path):
     assert np.ravel(list(result.allocation.values())) == pytest.approx(best.x, abs=1e-6)
 
 
+@pytest.mark.further_cases(core=["1e-06"])
 @pytest.mark.parametrize("unit", [1e-6, 1.0, 1e6])
 def test_truth_is_optimal_under_correlated_personal_beliefs(unit):
     types = {"a": [3 * unit, unit, 2 * unit], "b": [unit, 4 * unit]}

@@ -209,6 +209,7 @@ def test_usage_respects_capacities_although_best_responses_do_not_converge(name)
     assert ledger.over == 0
 
 
+@pytest.mark.further_cases(core=["tree"])
 @pytest.mark.parametrize("kind", ["line", "tree", "local_goods"])
 def test_restored_responder_sends_the_same_message(kind):
     contracts = getattr(instances, kind)()

@@ -89,6 +89,7 @@ def test_taxes_balance_with_other_rules_and_after_an_early_stop(name, override):
     assert imbalance(run_settlement(name, override)[1]) <= 1e-11
 
 
+@pytest.mark.further_cases(core=["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 @pytest.mark.parametrize("name", BUNDLED)
 def test_allocations_and_taxes_follow_from_the_last_quotes(name):
     contracts, results, _ = run_settlement(name)

@@ -150,6 +150,7 @@ def test_run_without_an_equilibrium_fails_its_guarantee_and_is_marked(tmp_path, 
         assert line.strip().startswith("✗")
 
 
+@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", ["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 def test_regret_after_an_early_stop_is_explained_by_the_distance(tmp_path, name):
     chosen = ("stopping.tolerance=0.3", "record.every=0")

@@ -197,6 +197,7 @@ class Cost:
 """
 
 
+@pytest.mark.further_cases(core=["1/s-1.0-ZeroDivisionError"])
 @pytest.mark.parametrize(
     ("value", "slope", "said"),
     [
@@ -239,6 +240,7 @@ def test_resolved_scenario_round_trips(tmp_path):
     assert load_scenario(path).hash == loaded.hash
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_market_result_is_unchanged_by_network_faults():
     loaded = load_scenario(LOG, ["faults.loss=0.2", "faults.delay=[0.0, 0.1]"])
     reports, _ = run_virtual(loaded.parts("test"), 0, faults=loaded.spec.faults)

@@ -177,6 +177,7 @@ def certificate(hears, xi, goods=1):
     return max(xi, *map(float, rows))
 
 
+@pytest.mark.further_cases(extended=["tree"])
 @pytest.mark.parametrize("hears", [TREE, ONE_WAY], ids=["tree", "one-way"])
 def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
     bound = certificate(hears, 0.995)
@@ -268,6 +269,7 @@ def test_a_price_taking_market_is_not_strategy_proof():
     assert "efficient" not in report.broken
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_discount_for_one_agent_breaks_efficiency_and_budget_balance():
     assert check(mutants.DiscountsFirstAgent, PATH).broken == ("efficient", "budget balance")
 
@@ -294,6 +296,7 @@ def test_the_report_is_a_function_of_its_arguments():
     assert reports[0] == reports[1] != reports[2]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_unclaimed_property_is_not_checked():
     report = check(mutants.Fee, PATH, without=["budget balance"])
     report.raise_if_broken()

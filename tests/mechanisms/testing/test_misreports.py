@@ -88,6 +88,7 @@ def test_nothing_is_checked_if_every_lie_is_refused(caplog):
     assert reason in caplog.text
 
 
+@pytest.mark.further_cases(extended=["a middle size"])
 @pytest.mark.parametrize("at", [0.4, 0.7], ids=["an extreme size", "a middle size"])
 def test_an_interrupt_is_not_taken_for_a_refused_lie(monkeypatch, at):
     pending = [Interrupted(signal.SIGTERM)]
@@ -107,6 +108,7 @@ def test_the_honest_size_is_no_lie_although_it_changes_the_type_of_an_input(monk
     assert re.findall(r"\d+", check_shop().reason) == ["18"]
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_pass_is_exact_after_every_other_declared_word():
     finding = check_no_lie_pays(load(Gift, ["red", "red"]))
     assert (finding.number, re.findall(r"\d+|exact", finding.reason)) == (0, ["2", "exact"])

@@ -261,6 +261,7 @@ def test_properties_are_checked_on_the_requested_range():
     check_utility(OnlyLarge(), around=np.array([100.0, 100.0]), size=5.0).raise_if_broken()
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_unclaimed_property_is_not_checked():
     check_utility(Clipped(), without=["demand"]).raise_if_broken()
     with pytest.raises(ValueError, match="honesty"):

@@ -214,6 +214,7 @@ def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_whe
     assert_equals_lockstep_of_what_is_left(net, slowly)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_agents_that_would_wait_wait_for_one_that_joins_late():
     late = {"event": [{"kind": "join", "at": 20.0, "agents": ["c"]}]}
     net = Network(parts_of(RING, contract=SET, private=VALUES), long, faults=late)

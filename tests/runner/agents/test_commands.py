@@ -109,6 +109,7 @@ def test_a_violation_fails_its_check_and_the_page_has_the_diagram(command, scena
     assert {"cut", "lost", "delivered"} == {event[1] for event in data["sketch"]["diagram"]}
 
 
+@pytest.mark.further_cases(extended=["always"])
 @pytest.mark.parametrize("kind", ["always", "eventually"])
 def test_a_condition_that_raises_fails_with_its_line(command, scenario, kind):
     settings = [f'mechanism.{kind}=["async_examples:misspelt"]']

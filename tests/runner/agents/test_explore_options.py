@@ -40,6 +40,7 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
     assert len(tactics) == 4
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_held_messages_arrive_before_the_quiet_period():
     latest = []
 
@@ -137,6 +138,7 @@ def test_jobs_add_up_the_searches_of_their_seeds(caplog):
     assert replace(here, sometimes={}) == replace(together, sometimes={})
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplog):
     def is_missing(net):

@@ -76,7 +76,7 @@ def test_a_failure_of_a_later_seed_shrinks_and_replays():
     assert again.value.time == found.value.time
 
 
-@pytest.mark.further_cases(core=["few"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("paddings", [[0, 20_000], range(500, 1100, 3)], ids=["few", "many"])
 def test_runs_repeat_with_certificates_of_any_size(paddings):
     """The handshakes of "many" cross the length of a segment in both directions."""

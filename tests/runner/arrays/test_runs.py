@@ -89,6 +89,7 @@ def test_a_restarted_agent_gets_its_original_arrays():
     assert_answer(result.values, problem)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_scenario_keeps_a_copy_of_its_files_for_as_long_as_it_exists(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     problem = pair_problem()

@@ -61,6 +61,7 @@ def test_a_spoilt_file_is_named(spoil, run, capsys):
         assert shard in capsys.readouterr().err
 
 
+@pytest.mark.further_cases(core=["1e-06-1"])
 @pytest.mark.parametrize(("change", "code"), [(1e-13, 0), (1e-6, 1)])
 def test_the_replay_compares_arrays_within_its_tolerance(change, code, run, capsys):
     name = returned_file(run)

@@ -91,6 +91,7 @@ def test_the_stored_result_is_compared_unless_the_run_itself_fails(run, failed, 
     assert (verdicts(report.lines, "stored-result"), report.as_dict()["verdict"]) == ([stored], "fail")
 
 
+@pytest.mark.further_cases(extended=["protocol-return_two"])
 @pytest.mark.parametrize(("name", "function"), [("protocol", "return_two"), ("async", "return_two_at_once")])
 def test_a_users_code_is_replayed_once_and_only_if_it_may_be_run(name, function):
     run = record(
@@ -128,6 +129,7 @@ OBSTACLES_TO_A_REPLAY = {
 }
 
 
+@pytest.mark.further_cases(core=["a deployment"])
 @pytest.mark.parametrize("obstacle", OBSTACLES_TO_A_REPLAY)
 def test_a_replay_needs_the_same_agents_and_machine(run, obstacle):
     assert can_replay_exactly(run)

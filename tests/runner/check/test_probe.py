@@ -45,6 +45,7 @@ async def probe_broker(loaded, agents, leak=None):
         return await permission_probe.check_topic_permissions(place, loaded, "a broker")
 
 
+@pytest.mark.further_cases(core=["host"])
 @pytest.mark.parametrize("connections", ["agent", "host"])
 async def test_scenario_permissions_allow_no_forbidden_access(connections):
     loaded = load_scenario("ring-12", ["topology.agents=5", f"broker.connections={connections}"])

@@ -203,6 +203,7 @@ def test_message_outside_the_graph_fails_only_distributedness(main_job, change):
     assert failed(main_job) == (DISTRIBUTEDNESS_CHECK,)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_forged_message_of_a_summary_contract_is_found(recorded, tmp_path):
     forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
 

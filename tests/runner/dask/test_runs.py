@@ -105,6 +105,7 @@ async def test_cancelled_run_leaves_nothing_on_the_workers(url, gate):
     assert not [text for text in said if "left something behind" in text or "by themselves" in text]
 
 
+@pytest.mark.extended("starts processes")
 def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, capsys, monkeypatch):
     monkeypatch.setattr(
         worker_tasks, "run_agent_process", lambda *message: worker_tasks.TaskExit(-9, "it was killed")
@@ -151,13 +152,7 @@ def test_a_worker_with_another_version_is_named(url, capsys, monkeypatch):
     assert f"has vicinal {version('vicinal')}; expected 9.9" in refused(capsys, "--workers", url)
 
 
-@pytest.mark.further_cases(
-    core=[
-        "arguments1-expected dask://HOST:PORT",
-        "arguments4-run in one process",
-        "arguments5-expected 1 to 9",
-    ]
-)
+@pytest.mark.further_cases(core=["arguments1-expected dask://HOST:PORT"])
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [

@@ -129,6 +129,7 @@ def test_documented_example_class_is_a_valid_strategy(tmp_path, capsys, monkeypa
     assert late["learning"]["payoffs"] != early.learning.payoffs
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_false_equilibrium_gives_a_failing_exit_code(tmp_path, capsys, monkeypatch):
     from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 

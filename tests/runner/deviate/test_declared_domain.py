@@ -73,6 +73,7 @@ def test_every_declared_word_is_tried_and_the_result_is_exact(mechanism, caplog)
     assert not caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_the_kit_fails_on_a_declared_word_that_nobody_holds():
     finding = check(declared.Braess, ["up", "up"])
     assert (finding.broken, finding.reason[:11]) == (True, "a gains 0.6")
@@ -109,6 +110,7 @@ def test_a_limit_that_leaves_out_a_declared_word_is_not_checked(caplog):
     assert "not checked: the limit of runs left too few" in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_report_of_zero_avoids_a_fee():
     (found,) = vicinal.search_false_inputs(load(declared.EntryFee, [3.0, 7.0]), ["a"])
     assert (found.gain, found.input) == (5, {"value": 0})
@@ -209,6 +211,7 @@ def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
     assert gap in caplog.text
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_agents_with_only_declared_choices_displace_no_other(caplog):
     private = {f"a{k:02}": ["x"] for k in range(12)} | {"last": ["x", "y"]}

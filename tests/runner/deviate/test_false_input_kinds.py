@@ -91,6 +91,7 @@ def test_an_endless_trial_is_cut_off_and_unusable(in_thread, monkeypatch, caplog
     assert caplog.text.count("a reports value = -") == 1
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_lie_with_a_foreign_sign_comes_with_the_best_without(tmp_path, capsys):
     values = {"a": 14.0, "b": 10.0, "c": 6.0}
     scenario = {"topology": {"edges": PATH}, "environment": {"values": values}}
@@ -152,6 +153,7 @@ def test_the_numbers_of_a_list_may_be_public_unless_they_are_a_ranking(entry, ma
     assert has_several_fields(entry) is may_be_public
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_list_of_words_stays_in_a_record_with_numbers():
     assert not search(unguarded.RoomAuction, bid_for(["north", "upstairs"])).pays
     student = {"side": "student", "ranking": ["x", "y"]}

@@ -218,6 +218,7 @@ def test_price_taker_of_a_public_good_causes_reported_divergence():
     assert json.loads(json.dumps(report.as_dict(), allow_nan=False))["points"][1]["learning"]["payoffs"] == {}
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_several_deviators_are_evaluated_jointly_and_unilaterally():
     agents = ("a02", "a05")
     together = measure_deviation_gains(stage("private"), DeviateOptions(agents, "shift", (1.0,)))

@@ -62,6 +62,7 @@ def test_the_truth_and_its_multiples_stay_within_reach_of_a_report_of_zero(reply
     assert game.find_equilibria(["a", "b"])[0].reports == {"a": {"x": reply}, "b": True, "c": 11}
 
 
+@pytest.mark.further_cases(core=["float-False-0"])
 @pytest.mark.parametrize(
     ("input_type", "any_sign", "best"),
     [(float, False, 0), (float, True, -2), (limited(float, ge=-9), False, -2)],

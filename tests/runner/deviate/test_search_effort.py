@@ -27,6 +27,7 @@ def test_three_agents_with_most_at_stake_get_all_runs_and_nine_a_short_try():
     assert [i for i in sorted(runs) if 1 < runs[i] < 12] == list("defghlmop")
 
 
+@pytest.mark.further_cases(core=["stakes"])
 @pytest.mark.parametrize(
     ("payments", "margins", "agents"),
     [([], {}, "abc"), ([0, 0, 1], {}, "bcd"), ([], {"a": 7, "b": 1, "c": -5, "d": 6}, "acd")],
@@ -81,6 +82,7 @@ def test_after_a_short_try_amounts_are_moved_only_for_an_agent_that_gains():
     assert gains == {"a": 5, "b": 5, "c": 5, "d": 0, "e": 6}
 
 
+@pytest.mark.further_cases(core=["kinds0"])
 @pytest.mark.parametrize("kinds", list(itertools.permutations([2.0, ["x", "y"], {"on": True}]))[::2])
 def test_agents_with_numbers_rankings_and_choices_do_not_compete_for_places(kinds):
     inputs = [kinds[0]] * 12 + [*kinds, None]
@@ -132,6 +134,7 @@ def test_a_gain_ranks_before_larger_noise_and_an_untested_agent_comes_last(caplo
     assert "not checked: the gain of a" in caplog.text
 
 
+@pytest.mark.further_cases(core=["payoffs3-None"])
 @pytest.mark.parametrize(
     ("payoffs", "words"),
     [

@@ -117,7 +117,7 @@ async def test_fixtures_refuse_an_async_agent(virtual_network, process_network):
         await process_network(PATH, agent)
 
 
-@pytest.mark.further_cases(core=["True"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("as_class", [False, True])
 def test_scenarios_run_check_and_simulate(tmp_path, as_class):
     election = {

@@ -40,7 +40,7 @@ def first_failure(driver, first=0, free=False):
     return None, None
 
 
-@pytest.mark.further_cases(core=["AcknowledgesReceipt----", "SendsBeforeSaving----"])
+@pytest.mark.further_cases(core=["AcknowledgesReceipt----"])
 @pytest.mark.parametrize(
     # The test tries consecutive seeds, starting at `first`, until one exposes the bug. The values of `first`
     # are chosen so that few seeds are needed.
@@ -61,7 +61,7 @@ def test_buggy_driver_fails_on_some_seed_and_the_correct_one_does_not(driver, fi
     assert simulate_case(case, make_agent=AgentDriver).violations == []
 
 
-@pytest.mark.further_cases(core=["ForgetsPrevious----"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("driver", "first", "every"),
     [(bugs.ForgetsPrevious, 140, 0.11), (bugs.LeavesEarly, 113, None)],
@@ -136,6 +136,7 @@ def test_a_stopping_rule_that_is_wrong_is_found(monkeypatch, counters, said):
     assert any(said in text for texts in broken for text in texts), broken
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_failing_lockstep_run_is_reported_as_a_violation(monkeypatch):
     case = next(case for case in small_cases() if "private-goods" in case.instance.name)
     broken = replace(case.instance.reference_run(), results={}, broken=["Misaligned: round 3"])

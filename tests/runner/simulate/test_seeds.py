@@ -182,6 +182,7 @@ def test_sigterm_ends_the_command_and_fails_no_seed(monkeypatch, capsys):
     assert capsys.readouterr() == ("", "vicinal: ended by SIGTERM\n")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_scheduled_kind_that_never_strikes_keeps_its_key(capsys):
     late_crash = 'faults.event=[{kind="crash", at=1000, agents=["a01"], down=1}]'
     assert entry_point.main(["simulate", "star-9", "--seeds", "0", "--set", late_crash, "--json"]) == 0

@@ -120,6 +120,7 @@ def test_seeds_are_alike_unless_the_code_reads_one(folder, capsys, line, alike):
     assert ("seeds change nothing" in printed.err) is alike
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_run_above_the_tolerance_is_told_from_one_that_failed(caplog):
     runs = vicinal.sweep(GRAPH, {"mechanism.rules.rounds": [3]}, curves=True, **PROBLEM)
     assert f"not reached: the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
@@ -202,6 +203,7 @@ def test_an_edit_of_any_function_in_the_grid_is_noticed(folder, capsys):
     assert len(list(Path("runs").iterdir())) == 2
 
 
+@pytest.mark.further_cases(core=["arguments2-only for a protocol function"])
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [

@@ -23,6 +23,7 @@ def test_reused_rows_are_counted_in_one_line(capsys):
     assert "choose another --out" in line
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
     sweep({}, seeds=1)
     sweep({}, seeds=1, progress=False)

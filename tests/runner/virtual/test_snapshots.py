@@ -48,6 +48,7 @@ def test_arrays_come_back_writable(caplog):
     assert caplog.messages == []
 
 
+@pytest.mark.further_cases(core=["protocol-overrides2-type Counter, which comes back as dict"])
 @pytest.mark.parametrize(
     ("protocol", "overrides", "named"),
     [

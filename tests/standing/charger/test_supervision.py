@@ -68,7 +68,7 @@ def claim(bench, start=None):
     return bench.network.adapter.describe_charging(bench.member.check_input(values))
 
 
-@pytest.mark.further_cases(core=["True"])
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("forgets", [False, True])
 async def test_the_register_shows_an_excess_while_the_agent_was_down(bench, forgets):
     charger = await bench.commission()
@@ -388,6 +388,7 @@ async def test_the_link_sets_the_minimum_power(bench):
         assert bool(bench.problems["charger power"]) == mismatch
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_a_full_car_releases_its_claim_and_regains_it_on_waking(bench):
     await restart(bench, CAPPED)
     charger = await bench.commission()
@@ -417,6 +418,7 @@ async def test_a_car_that_was_offered_nothing_keeps_its_claim(bench):
     assert claim(bench).energy == 30
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 async def test_plugging_in_starts_the_usual_request_once_for_each_visit(bench):
     await restart(bench, CAPPED, on_plug_in=USUAL)
     charger = await bench.commission()

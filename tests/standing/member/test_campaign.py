@@ -22,6 +22,7 @@ def test_guarantees_hold_under_random_faults(seed):
 
 
 # The following searches start at a seed that is known to expose the bug, so they usually need one trial.
+@pytest.mark.further_cases(core=["guard time"])
 @pytest.mark.parametrize(
     ("module", "first"), [(decision_protocol, 45), (limits, 0)], ids=["lower before the vote", "guard time"]
 )
@@ -31,12 +32,14 @@ def test_campaign_detects_a_missing_rule(monkeypatch, module, first):
     assert any(text.startswith("capacity") for seed in seeds for text in Trial(seed).run())
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_campaign_detects_members_that_trust_a_new_or_restored_ledger(monkeypatch):
     monkeypatch.setattr(LimitKeeper, "_forget_share", lambda self, doubt: None)
     monkeypatch.setattr(LimitKeeper, "give_up_share", lambda self: False)
     assert any(text.startswith("capacity") for seed in range(21, 120, 5) for text in Trial(seed).run())
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_campaign_detects_rows_that_are_not_rebuilt(monkeypatch):
     monkeypatch.setattr(LedgerComparison, "_add_rebuilt", lambda self, rows: None)
     assert any(text.startswith("settlement") for seed in range(0, 100, 5) for text in Trial(seed).run())

@@ -154,6 +154,7 @@ async def test_a_member_takes_over_from_another_while_the_network_runs(make_gara
     await b.feed.skip().until(confirmed(members=3, price=5 / 3))
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.broker
 async def test_a_broken_file_is_ignored_and_other_rules_are_named_by_both_sides(make_garage, agent_log):
     garage = make_garage()

@@ -64,6 +64,7 @@ def test_plot_can_be_limited_to_selected_agents(
     assert "did you mean a03?" in said
 
 
+@pytest.mark.further_cases(core=["tax-taxes"])
 @pytest.mark.parametrize(
     ("what", "meant"),
     [
@@ -106,6 +107,7 @@ def test_incompatible_options_are_refused(
     assert "expected at most 4" in refused(capsys, *[private] * 5, "--what", "graph")
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_directory_that_is_no_finished_run_is_named(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):

@@ -128,6 +128,7 @@ def test_a_compared_run_is_its_median_agent_or_its_largest_error_or_link(axes, k
     assert list(map(read_corners, axes.collections)) == areas
 
 
+@pytest.mark.further_cases(core=["runs0-nan-log", "runs1-nan-linear"])
 @pytest.mark.parametrize(
     ("runs", "targets", "scale"),
     [
@@ -148,6 +149,7 @@ def test_only_magnitudes_that_span_decades_get_a_logarithmic_axis(axes, runs, ta
     assert axes.get_yscale() == scale
 
 
+@pytest.mark.further_cases(core=["curve6-linear"])
 @pytest.mark.parametrize(
     ("curve", "scale"),
     [
