@@ -52,8 +52,7 @@ class WaitNotices:
     def check(self, now: float) -> None:
         """Give a notice if the agents have not advanced for ``NOTICE_AFTER_SECONDS``, or do so again."""
         is_connected = all(connection.is_open for _, connection in self._outlets.values())
-        # Agents that do not run in rounds advance even without a broker.
-        position = [hosted.driver.round for hosted, _ in self._outlets.values()] if is_connected else False
+        position = self._find_position() if is_connected else False
         if position != self._position:
             if self._notice and is_connected:
                 self._notify("connected to the broker" if self._position is False else "no longer waiting")
@@ -67,6 +66,14 @@ class WaitNotices:
             if notice and notice != self._notice:
                 self._notice = notice
                 self._notify(notice)
+
+    def _find_position(self) -> list[int]:
+        """Return a value that stays the same while the agents wait for a neighbour."""
+        drivers = [hosted.driver for hosted, _ in self._outlets.values()]
+        # In asynchronous mode, the round is a count of ticks, which go on without the neighbours.
+        if drivers[0].is_asynchronous and self._describe_neighbours():
+            return []
+        return [driver.round for driver in drivers]
 
     def _describe_neighbours(self) -> str:
         """Name the awaited neighbours on other machines, or return "" if there are none."""

@@ -15,7 +15,7 @@ class Process:
 
     def __init__(self):
         self.awaited = ["b", "c"]
-        self.driver = SimpleNamespace(round=0)
+        self.driver = SimpleNamespace(round=0, is_asynchronous=False)
         self.connection = SimpleNamespace(is_open=True)
         hosted = SimpleNamespace(
             driver=self.driver, progress_report=lambda agent: {"waiting_for": self.awaited * (agent == "a")}
@@ -57,3 +57,10 @@ def test_a_lost_broker_is_named_instead_even_if_the_agents_advance(process):
 def test_agents_that_need_nobody_say_nothing(process):
     process.awaited = []
     assert process.notices_at(0, 100) == []
+
+
+def test_a_missing_neighbour_is_named_in_asynchronous_mode_although_the_ticks_go_on(process):
+    process.driver.is_asynchronous = True
+    assert process.notices_at(0) == []
+    process.driver.round = 500
+    assert process.notices_at(10) == ["waiting for neighbour c in the run r"]
