@@ -90,10 +90,16 @@ def open_with_checksums(path: Path) -> pq.ParquetFile:
     """Open any Parquet file, so that reading a page whose checksum is wrong raises ``OSError``.
 
     Files without checksums, as from earlier versions or pandas, are read as they are.
+
+    Raises:
+        OSError, ValueError: if the file is unreadable or is not Parquet.
     """
     import pyarrow.parquet as pq
 
-    return pq.ParquetFile(path.absolute(), page_checksum_verification=True)
+    try:
+        return pq.ParquetFile(path.absolute(), page_checksum_verification=True)
+    except NotImplementedError as error:  # no checksum covers the types of the columns
+        raise ValueError(str(error)) from None
 
 
 def open_parquet_file(path: Path) -> pq.ParquetFile:
@@ -148,14 +154,23 @@ def column_to_numpy(column: pa.Array) -> NDArray[Any]:
 
 
 def sorted_codes(column: pa.ChunkedArray) -> tuple[tuple[str, ...], Integers]:
-    """Return the sorted strings of a dictionary-encoded column, and each row's index into them."""
+    """Return the sorted strings of a dictionary-encoded column, and each row's index into them.
+
+    Raises:
+        ValueError: if the column is of another kind or an index is invalid, which no checksum shows.
+    """
+    if not hasattr(column, "dictionary"):
+        raise ValueError(f"a column of type {column.type}; expected categories")
     strings: list[str] = column.dictionary.to_pylist()
+    codes = column_to_numpy(column.indices)
+    if codes.size and not 0 <= codes.min() <= codes.max() < len(strings):
+        raise ValueError("a row names a category that the file lacks")
     if strings == sorted(strings):  # as vicinal writes them
-        return tuple(strings), column_to_numpy(column.indices).astype(np.int64)
+        return tuple(strings), codes.astype(np.int64)
     order = sorted(range(len(strings)), key=strings.__getitem__)
     rank = np.empty(len(strings), np.int64)
     rank[order] = np.arange(len(strings))
-    return tuple(strings[i] for i in order), rank[column_to_numpy(column.indices)]
+    return tuple(strings[i] for i in order), rank[codes]
 
 
 def number_column(values: NDArray[np.generic]) -> pa.Array:
