@@ -137,17 +137,18 @@ class RunFollower:
         if self.result is not None and self.result.mechanism == "protocol":
             self._result_summary["sent_messages"] = count_sent_messages(self.scene.run_dir)
         if self.result is not None:
-            missing = (
-                describe_missing_record(self.scene.run_dir, self.scene.loaded),
-                describe_missing_costs(self.scene.run_dir),
-            )
-            self._result_summary["notices"] += filter(None, missing)
+            self._add_notices_of_missing_files()
         if outcome is not None and self.scene.loaded._has_async_agents:
             self._diagram = read_diagram(self.scene.run_dir)
         if self.result is not None and (
             charts := self.result.family.list_period_charts(self.scene.loaded.game(), self.result)
         ):
             self._result_summary["charts"] = [asdict(chart) for chart in charts]
+
+    def _add_notices_of_missing_files(self) -> None:
+        run_dir = self.scene.run_dir
+        missing = (describe_missing_record(run_dir, self.scene.loaded), describe_missing_costs(run_dir))
+        self._result_summary["notices"] += filter(None, missing)
 
     def _create_frame_buffer(self) -> FrameBuffer:
         """Create an empty buffer for this run's downsampled measurements."""
