@@ -188,8 +188,11 @@ async def _gmqtt_worker(node: Node) -> None:
     client.on_connect = lambda *details: client.subscribe("jobs", qos=1)
     client.on_subscribe = lambda *details: client.publish("ready", "yes", qos=1, retain=True)
     client.on_message = on_message
-    await client.connect("broker", keepalive=2)
-    await asyncio.Event().wait()
+    while True:
+        with contextlib.suppress(OSError):  # gmqtt retries by itself only after its first connection
+            await client.connect("broker", keepalive=2)
+            await asyncio.Event().wait()
+        await asyncio.sleep(1)
 
 
 def _has_done_all_jobs(net: Snapshot) -> bool:

@@ -279,9 +279,10 @@ datagram_kind = "{__name__}:name_kind"
 
 
 @pytest.mark.extended("starts another program")
-def test_a_scenario_intercepts_only_in_virtual_time(tmp_path, monkeypatch, capsys):
+@pytest.mark.parametrize("value", ["true", '"full"'])
+def test_a_scenario_intercepts_only_in_virtual_time(value, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "counter.toml").write_text(SCENARIO)
+    (tmp_path / "counter.toml").write_text(SCENARIO.replace("intercept = true", f"intercept = {value}"))
     assert main(["run", "counter.toml", "--virtual", "--quiet", "--out", "run"]) == 0
     assert main(["check", "run"]) == 0
     for command in ("run", "compose"):

@@ -139,7 +139,7 @@ class Fields:
         number = 0
         for place in range(_MAX_LENGTH_BYTES):
             has_next, digit = divmod(self.read_number(1), 128)
-            number += digit * 128**place
+            number += digit << 7 * place
             if not has_next:
                 return number
         raise Malformed(f"a length of more than {_MAX_LENGTH_BYTES} bytes")
