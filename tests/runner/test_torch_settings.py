@@ -96,5 +96,5 @@ def test_the_check_does_not_import_pytorch(tmp_path, monkeypatch):
 @pytest.mark.parametrize("typed_arrays", [False, True])
 def test_a_tensor_in_a_message_comes_with_its_remedy(typed_arrays):
     tensor = type("Tensor", (), {"detach": None})()
-    with pytest.raises(TypeError, match=r"cannot encode Tensor: .*; send tensor\.detach\(\)\.numpy\(\)"):
+    with pytest.raises(TypeError, match=r"cannot encode Tensor: send tensor\.detach\(\)\.numpy\(\)"):
         codec.pack({"weight": tensor}, typed_arrays=typed_arrays)

@@ -54,7 +54,8 @@ def test_a_second_ctrl_c_ends_an_endless_step_and_names_it(user, name):
     (user.folder / "stuck.py").write_text(STUCK)
     (user.folder / "stuck.toml").write_text(SCENARIO)
     program = user.start(*PROGRAMS[name])
-    program.until(lambda: "stuck" in program.out)
+    # Wait for both workers of a sweep, because Ctrl-C kills one that is still starting.
+    program.until(lambda: program.out.count("stuck") == (2 if name == "sweep" else 1))
     program.press_ctrl_c()
     program.until(lambda: "waiting for agent b in line_search" in program.err)
     program.press_ctrl_c()

@@ -200,10 +200,11 @@ def test_pytest_timeout_ends_a_test(start):
 def test_a_second_ctrl_c_ends_the_workers_of_a_sweep(start, how):
     grid = {"mechanism.rules.how": [how]}
     program = start("-c", f"import vicinal; vicinal.sweep('stuck.toml', {grid}, seeds=6, jobs=2)")
+    program.read_until("stuck\n", count=2)  # Ctrl-C kills a worker that is still starting
     program.press_ctrl_c_twice()
     assert program.wait() == -signal.SIGINT
     program.assert_names_step()
-    assert program.output.count("stuck\n") <= 2, "no queued run begins after Ctrl-C"
+    assert program.output.count("stuck\n") == 2, "no queued run begins after Ctrl-C"
 
 
 @EXTENDED

@@ -17,9 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
 _NOTHING, _NAME, _INTERRUPT = range(3)
-# How often a worker looks for a request, and the time that it gets to name its step.
+# How often a worker looks for a request.
 REQUEST_POLL_SECONDS = 0.1
-_ANSWER_SECONDS = 0.5
 
 
 class WorkerContext(SpawnContext):
@@ -41,7 +40,8 @@ class StepRequests:
         # This value has no lock, which a killed worker could keep.
         self._request = context.RawValue("b", _NOTHING)
         self._answers = context.SimpleQueue()
-        self._answered = _NOTHING
+        self._answered = _NOTHING  # in a worker, the last request that it has obeyed
+        self._named: list[str] = []  # in the parent, the steps that it has announced
 
     def answer(self) -> None:
         """Obey a new request, if there is one. A worker calls this regularly, outside its main thread."""
@@ -68,9 +68,7 @@ class StepRequests:
         try:
             if type(cause) is KeyboardInterrupt and not _wait_for_all(running, HINT_SECONDS):
                 self._request.value = _NAME
-                _wait_for_all(running, _ANSWER_SECONDS)
-                for step in self._collect_answers(_NAME):
-                    _log(f"waiting for {step}; press Ctrl-C to interrupt it")
+                self._name_steps_until_they_end(running)
             has_ended = _wait_for_all(running, math.inf if is_patient else GRACE_SECONDS)
         except BaseException as interrupt:
             self._interrupt_workers(context, running, interrupt)
@@ -78,13 +76,21 @@ class StepRequests:
         if not has_ended:
             self._interrupt_workers(context, running, cause)
 
+    def _name_steps_until_they_end(self, running: Collection[futures.Future[Any]]) -> None:
+        while not _wait_for_all(running, REQUEST_POLL_SECONDS):
+            for step in self._collect_answers(_NAME):
+                if step not in self._named:
+                    self._named.append(step)
+                    _log(f"waiting for {step}; press Ctrl-C to interrupt it")
+
     def _interrupt_workers(
         self, context: WorkerContext, running: Collection[futures.Future[Any]], cause: BaseException
     ) -> None:
         self._request.value = _INTERRUPT
         try:
             _wait_for_all(running, UNWIND_SECONDS)
-            for step in self._collect_answers(_INTERRUPT):
+            # On a busy machine, a worker may not have answered again by now.
+            for step in self._collect_answers(_INTERRUPT) or self._named:
                 cause.add_note(f"interrupted {step}")
                 _log(f"interrupted {step}")
         finally:
