@@ -78,6 +78,17 @@ def share_the_command_line_parser():
         yield
 
 
+@pytest.fixture(scope="session", autouse=True)
+def detect_the_memory_once():
+    """Read the machine's limits once, instead of several times for each scenario that a test loads."""
+    from vicinal.broker._system import memory
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(memory, "_read_system_file", functools.cache(memory._read_system_file))
+        patch.setattr(memory, "_read_size_table", functools.cache(memory._read_size_table))
+        yield
+
+
 @pytest.fixture(scope="module", autouse=True)
 def forget_temporary_modules(tmp_path_factory: pytest.TempPathFactory):
     """Forget what a file's tests imported from temporary folders, so that other files can use these names."""
