@@ -241,3 +241,30 @@ def test_nodes_without_ids_are_identified_by_the_key_that_the_links_use():
     assert "'node_id' identifies them" in notices
     with pytest.raises(ScenarioError, match="the nodes have no 'id'"):
         read(json.dumps({"nodes": nodes, "links": [["0a", "0c"]]}), "g.json")
+
+
+@pytest.mark.parametrize("keys", [{}, {"format": "matrix"}])
+@pytest.mark.parametrize("placeholder", ["999", "-1", "1e9"])
+def test_a_placeholder_for_a_missing_edge_is_named(placeholder, keys):
+    matrix = "0 1 {0}\n1 0 2\n{0} 2 0\n"
+    assert f"If {placeholder} means no edge, replace it with 0" in read(matrix.format(placeholder), **keys)[1]
+    assert read(matrix.format(0), **keys) == ({"1 2", "2 3"}, "")
+
+
+def test_a_full_matrix_of_distances_gets_a_notice_until_its_format_is_stated():
+    distances = "0 3 5\n3 0 4\n5 4 0\n"
+    assert 'otherwise set topology.format = "matrix"' in read(distances)[1]
+    assert read(distances, format="matrix")[1] == read("0 1 1\n1 0 1\n1 1 0\n")[1] == ""
+
+
+@pytest.mark.parametrize("keys", [{}, {"format": "adjacency"}])
+def test_names_that_hold_the_separator_are_named(keys):
+    lines = "{0}h,1{0} {0}h,2{0}\n{0}h,2{0} {0}h,3{0}\n"
+    assert "put each name in double quotes" in read(lines.format(""), **keys)[1]
+    edges, notices = read(lines.format('"'), **keys)
+    assert edges == {"h,1 h,2", "h,2 h,3"}
+    assert "double quotes" not in notices
+
+
+def test_names_with_blanks_between_commas_get_no_notice():
+    assert "double quotes" not in read("New York,Los Angeles\nLos Angeles,Reno\n", "g.csv")[1]

@@ -11,6 +11,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.interface.errors import format_for_error
+from vicinal.topologies._files.cells import SEPARATOR_NAMES
 from vicinal.topologies._files.edge_lists import is_number
 from vicinal.topologies._files.matrix_layouts import (
     FRACTION_PATTERN,
@@ -33,6 +34,8 @@ Form = Literal["edges", "adjacency", "matrix"]
 
 _BRACKETS = (("(", ")"), ("[", "]"), ("{", "}"))
 _MIN_EDGES_FOR_LOOSE_COUNT = 5  # in a shorter list, a first edge often fits a loose count by chance
+_PLACEHOLDER_FACTOR = 10  # an entry so much larger than all others probably stands for infinity
+_PLAIN_NUMBER = re.compile(r"-?[0-9]+(\.[0-9]*)?([eE][-+]?[0-9]+)?")
 _CUT_WORD = re.compile(r"([^\s#]+)#\S*")
 
 
@@ -52,8 +55,14 @@ def list_table_notices(graph: GraphData, table: TableReading, key: str, *, is_st
     That settles the layout. It does not make a name of a fragment, or an edge of a line of counts.
     """
     if table.form == "matrix":
-        return []
-    notices = [_describe_counts(graph, table), _describe_broken_name(graph), _describe_cut_name(graph, table)]
+        notice = _describe_full_matrix(graph, key, is_stated=is_stated)
+        return [notice] if notice else []
+    notices = [
+        _describe_counts(graph, table),
+        _describe_broken_name(graph),
+        _describe_cut_name(graph, table),
+        _describe_second_separator(graph, table),
+    ]
     if not is_stated:
         describe = _describe_ignored_cells if table.form == "edges" else _describe_odd_adjacency
         notices.insert(0, _describe_matrix(graph, table, key) or describe(graph, table, key))
@@ -177,6 +186,41 @@ def _resembles_matrix(rows: Rows) -> bool:
     has_loops = any(denotes_edge(entries[k]) for k, entries in enumerate(square))
     are_weights = all(is_number(end) and end.lstrip("-").startswith("0.") for end in ends - {"0", "1", "1.0"})
     return (is_symmetric and not has_loops) or are_weights
+
+
+def _describe_full_matrix(graph: GraphData, key: str, *, is_stated: bool) -> str | None:
+    """Name the entry that may stand for a missing edge, in a matrix of unequal numbers that lacks no edge."""
+    size = len(graph.nodes)
+    entries = [link.capacity or "" for link in graph.links if link.a != link.b]
+    if size < 3 or len(entries) < size * (size - 1):
+        return None
+    spellings = {float(entry): entry for entry in set(entries) if _PLAIN_NUMBER.fullmatch(entry)}
+    if len(values := sorted(spellings)) < 2:
+        return None
+    is_negative = values[0] < 0 < values[1]
+    notice = (
+        "the matrix links every two nodes, because none of its entries is 0 or empty. If "
+        f"{spellings[values[0 if is_negative else -1]]} means no edge, replace it with 0"
+    )
+    if is_negative or values[-1] >= _PLACEHOLDER_FACTOR * values[-2] > 0:
+        return notice
+    return None if is_stated else f'{notice}; otherwise set {key}.format = "matrix"'
+
+
+def _describe_second_separator(graph: GraphData, table: TableReading) -> str | None:
+    """Name a node with a blank, if the lines could be split at blanks into names that hold the separator."""
+    mark = graph.separator
+    node = next((node for node in graph.nodes if " " in node), None)
+    if node is None or mark in ("", " ", "\t"):
+        return None
+    lines = table.text.split("\n")
+    for line, _ in table.rows[table.columns.row + 1 :]:
+        if '"' in lines[line - 1] or not all(mark in word[1:-1] for word in lines[line - 1].split()[:2]):
+            return None
+    return (
+        f"its lines are split at {SEPARATOR_NAMES.get(mark, mark)}, which gives the name "
+        f"{format_for_error(node)}. If blanks separate the names instead, put each name in double quotes"
+    )
 
 
 def _describe_counts(graph: GraphData, table: TableReading) -> str | None:
