@@ -18,7 +18,7 @@ from vicinal.mechanisms import Say
 
 AGENTS = 10_000
 ROUNDS = 30
-MODES = {"lockstep": {"lockstep": True}, "hosts": {"hosts": 2}}
+MODES = {"lockstep": {"lockstep": True}, "groups": {"hosts": 2}}
 
 
 def average(config):
@@ -39,7 +39,7 @@ def measure(mode, recorded):
             protocol="benchmarks.recorded_agents:average",
             private={node: float(node % 10) for node in graph},
             expected=4.5,
-            overrides={"record.agents": recorded, "stopping.tolerance": 0.05},
+            overrides={"record.agents": recorded, "stopping.tolerance": 0.05, "broker.connections": "group"},
             out=Path(folder, "run"),
             **MODES[mode],
         )

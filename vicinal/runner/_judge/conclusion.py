@@ -69,7 +69,7 @@ def conclude_run(
             warn(sentence)
     for notice in describe_passed_round_limit(loaded, result.rounds):
         warn(notice)
-    warn.notices.extend(list_notices_in_table(result))
+    warn.notices.extend(_list_notices_in_table(result))
     return result
 
 
@@ -85,9 +85,14 @@ def _reads_record(loaded: LoadedScenario, result: Result) -> bool:
     return result.numbers.get("observed_rate") is not None or "rounds_to_tolerance" in result.numbers
 
 
-def list_notices_in_table(result: Result) -> list[str]:
+def _list_notices_in_table(result: Result) -> list[str]:
     """Return the notices for which a run's printed table has lines, so that they are not also warned of."""
     negative = [check for check in result.list_run_checks() if check.name == "negative share"]
     notices = [f"{check.name} {check.text} {check.statement}" for check in negative]
+    return notices + list_outcome_notes(result)
+
+
+def list_outcome_notes(result: Result) -> list[str]:
+    """Return the notes among the lines in which a mechanism sums up its outcome."""
     summary = result.numbers.get("outcome_summary", ())
-    return notices + [line.removeprefix("note: ") for line in summary if line.startswith("note: ")]
+    return [line.removeprefix("note: ") for line in summary if line.startswith("note: ")]

@@ -9,7 +9,7 @@ from vicinal.interface._default_evaluation import flatten_numbers
 from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
 from vicinal.interface.direct import DirectMechanism
 from vicinal.node.protocol._user_code import is_bundled
-from vicinal.runner._judge.conclusion import list_notices_in_table
+from vicinal.runner._judge.conclusion import list_outcome_notes
 from vicinal.runner._notices import log_notice
 from vicinal.runner._sweep.options import COUNTS
 from vicinal.runner._unrecorded_run import run_unrecorded
@@ -54,7 +54,7 @@ def measure_scenario(
 
         mode: dict[str, Any] = {"lockstep": lockstep, "virtual": not lockstep}
         result = run(loaded, out=out, plot=False, progress=False, warn=warn, **mode)
-    for notice in list_notices_in_table(result):  # nobody prints that table here
+    for notice in list_outcome_notes(result):  # `run` prints them in its table instead
         warn(notice)
     row = _extract_metrics(result, loaded)
     if gain:
