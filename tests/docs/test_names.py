@@ -19,6 +19,7 @@ HISTORY = "upgrading.md"
 UNDEFINED = {
     "allocation_target",
     "inference_mode",
+    "loop_start",
     "max_keepalive",
     "torch.no_grad",
     "vicinal.costs_format",
