@@ -17,6 +17,7 @@ SOURCE = ("broker", "node", "topologies", "vicinal")
 HISTORY = "upgrading.md"
 # Names of other software, and names that vicinal composes.
 UNDEFINED = {
+    "Ping.model_validate",
     "allocation_target",
     "inference_mode",
     "loop_start",
