@@ -132,9 +132,12 @@ def _is_booked_once(net: Snapshot) -> bool:
 
 async def _device(node: Node) -> None:
     async def use() -> None:
-        # Leaving after a timeout would send DISCONNECT, which discards the will.
-        with contextlib.suppress(aiomqtt.MqttError):
+        try:
             await client.publish(topic, "online", qos=1, retain=not makes(node, "status not retained"))
+        except aiomqtt.MqttCodeError:  # the connection is gone
+            raise
+        except aiomqtt.MqttError:  # a timeout; leaving now would send DISCONNECT, which discards the will
+            pass
         async for _ in client.messages:
             pass
 
