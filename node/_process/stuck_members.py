@@ -7,13 +7,12 @@ gives up, and the signal ends the step with an error in that member's name.
 from __future__ import annotations
 
 import signal
-import traceback
 from typing import TYPE_CHECKING
 
-from vicinal.node.protocol._local_group import UserFunctionGroup
+from vicinal.node._process.hosted_drivers import HostGroup
 
 if TYPE_CHECKING:
-    from types import FrameType
+    from vicinal.node._process.hosted_drivers import HostedDriver
 
 # A process without a handler ignores this signal. Windows lacks it.
 STALL_SIGNAL: int | None = getattr(signal, "SIGURG", None)
@@ -23,16 +22,14 @@ class StepTimeout(Exception):
     """A member of a host group was computing when the run's time for a step ran out."""
 
 
-def end_step_on_signal() -> None:
-    """Let ``STALL_SIGNAL`` raise ``StepTimeout`` in the member that is computing, if there is one."""
-    if STALL_SIGNAL is not None:
-        signal.signal(STALL_SIGNAL, _end_step)
+def end_step_on_signal(hosted: HostedDriver) -> None:
+    """If this is a group that runs a user's function, let ``STALL_SIGNAL`` end a step that is under way."""
+    if STALL_SIGNAL is not None and isinstance(hosted, HostGroup) and hosted.runs_user_function:
+        signal.signal(STALL_SIGNAL, lambda number, frame: _end_step(hosted))
 
 
-def _end_step(number: int, interrupted: FrameType | None) -> None:
-    if any(
-        frame.f_code is UserFunctionGroup.advance.__code__ for frame, _ in traceback.walk_stack(interrupted)
-    ):
+def _end_step(group: HostGroup) -> None:
+    if group.is_computing:
         raise StepTimeout(
             "the run made no progress while this step was running; synchrony.step_timeout sets how long the "
             "steps of a host's agents may take together"

@@ -106,6 +106,15 @@ async def test_a_silent_recorder_is_awaited_for_a_limited_time():
     assert await running.ends_within(1)
 
 
+@in_virtual_time
+async def test_a_recorder_with_a_backlog_is_awaited_while_it_answers():
+    running = RunningHost(recorded=True, released=True)
+    for _ in range(3):
+        assert not await running.ends_within(RECORDER_ACK_TIMEOUT - 1)
+        running.host.handle_recorder_message({"type": "recorded", "marks": []})
+    assert await running.ends_within(RECORDER_ACK_TIMEOUT + 1)
+
+
 @pytest.mark.parametrize(("news", "batches", "ends"), [(LISTENING, 2, False), (STOPPED, 1, True)])
 @in_virtual_time
 async def test_measurements_are_repeated_for_a_new_recorder_and_dropped_without_one(
