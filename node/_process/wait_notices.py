@@ -60,9 +60,7 @@ class WaitNotices:
             self._since = now
             self._notice = ""
         elif now - self._since >= NOTICE_AFTER_SECONDS:
-            notice = (
-                self._describe_neighbours() if is_connected else f"waiting for the broker at {self._broker}"
-            )
+            notice = self._describe_neighbours() if is_connected else self._describe_broker()
             if notice and notice != self._notice:
                 self._notice = notice
                 self._notify(notice)
@@ -74,6 +72,9 @@ class WaitNotices:
         if drivers[0].is_asynchronous and self._describe_neighbours():
             return []
         return [driver.round for driver in drivers]
+
+    def _describe_broker(self) -> str:
+        return f"waiting for the broker at {self._broker}; check that it runs, and that this is its address"
 
     def _describe_neighbours(self) -> str:
         """Name the awaited neighbours on other machines, or return "" if there are none."""

@@ -49,7 +49,9 @@ def test_a_lost_broker_is_named_instead_even_if_the_agents_advance(process):
     process.connection.is_open = False
     assert process.notices_at(0) == []
     process.driver.round = 7
-    assert process.notices_at(10) == ["waiting for the broker at mqtt://lab:1883"]
+    assert process.notices_at(10) == [
+        "waiting for the broker at mqtt://lab:1883; check that it runs, and that this is its address"
+    ]
     process.connection.is_open = True
     assert process.notices_at(11, 20) == ["connected to the broker"]
 

@@ -264,6 +264,15 @@ def test_a_finished_name_is_refused_and_a_new_one_starts_afresh(lab, out):
 
 @pytest.mark.extended("the core runs a function on loopback")
 @starts_processes
+def test_a_durable_agent_says_that_it_had_finished_the_run_earlier(lab):
+    programs = lab("--hosts", "1", "--set", "recovery.durable=round")
+    programs.run()
+    again = programs.start("host-0").finish()
+    assert "has only sent its result again; name a new run with --run" in again.out + again.err
+
+
+@pytest.mark.extended("the core runs a function on loopback")
+@starts_processes
 @pytest.mark.parametrize("connections", ["agent", "host"])
 def test_a_mechanism_gives_the_local_bits(lab, out, connections):
     overrides = ["topology.agents=4", "record.plot=false", f"broker.connections={connections}"]

@@ -41,7 +41,8 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
     with folders.occupy_folder(folder):
         # With a store, the agents only publish their results again. Without one, they would begin anew and
         # wait for neighbours that have left.
-        if (state / _FINISHED_FILE).exists() and not start["stores"]:
+        had_finished = (state / _FINISHED_FILE).exists()
+        if had_finished and not start["stores"]:
             raise UserError(f"{folder}: has finished the run {name}; name a new run with --run")
         try:
             state.mkdir(exist_ok=True)
@@ -59,7 +60,8 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
             raise RunFailed(str(error)) from None
         if code == 0:
             (state / _FINISHED_FILE).touch()
-            announce(f"{folder}: has finished the run {name}")
+            repeated = " earlier, and has only sent its result again; name a new run with --run"
+            announce(f"{folder}: has finished the run {name}{repeated if had_finished else ''}")
     return code
 
 

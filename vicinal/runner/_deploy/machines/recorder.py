@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 # their results. Nothing can arrive later.
 _LAST_MEASUREMENTS_SECONDS = 15.0
 _LATE_START_NOTICE = (
-    "the agents had finished before the recorder started, so it has their results but not their measurements"
+    "the agents had finished before the recorder started, so it has their results but not their "
+    "measurements, and its wall time is not theirs; start the recorder first"
 )
 
 
