@@ -128,7 +128,7 @@ class Verifier:
             raise Nondeterministic(
                 f"agent {agent} uses {error}; a simulated agent takes time from node.time() and "
                 "asyncio.sleep, random numbers from node.random, and input from its node"
-                + _advise_on_libraries(error, intercepted=self._world.setup.intercept)
+                + _advise_on_libraries(error, intercepted=bool(self._world.setup.intercept))
             ) from None
         if isinstance(error, Spinning):
             reason = f"agent {agent} {error} without letting time pass"

@@ -90,7 +90,7 @@ class World:
         self.seed = seed
         self.faults = faults
         self.clock = VirtualClock()
-        self.trace = Trace(with_outline=is_compared and setup.intercept)
+        self.trace = Trace(with_outline=is_compared and bool(setup.intercept))
         self.history = History(self.clock.time)
         self.snapshot = Snapshot(history=self.history.operations)
         self.events = schedule(faults, list(setup.configs), list_edges(setup.configs), seed, allow_holds=True)
