@@ -93,6 +93,10 @@ def test_columns_that_pass_for_an_adjacency_list_are_named(text, header, ends):
     assert read(f"{header}\n{text}", columns=ends)[0] == {"a b", "a c", "b c"}
 
 
+def test_a_file_that_is_named_as_an_adjacency_list_is_not_doubted():
+    assert read("s x y\nt y z\n", "g.adjlist") == ({"s x", "s y", "t y", "t z"}, "")
+
+
 def test_two_long_rows_are_to_be_transposed():
     assert "transpose the table" in read("0,1,2,3\n1,2,3,4\n", "g.csv")[1]
     assert read("0,1\n1,2\n2,3\n3,4\n", "g.csv") == ({"0 1", "1 2", "2 3", "3 4"}, "")
@@ -251,10 +255,11 @@ def test_a_placeholder_for_a_missing_edge_is_named(placeholder, keys):
     assert read(matrix.format(0), **keys) == ({"1 2", "2 3"}, "")
 
 
-def test_a_full_matrix_of_distances_gets_a_notice_until_its_format_is_stated():
-    distances = "0 3 5\n3 0 4\n5 4 0\n"
-    assert 'otherwise set topology.format = "matrix"' in read(distances)[1]
-    assert read(distances, format="matrix")[1] == read("0 1 1\n1 0 1\n1 1 0\n")[1] == ""
+def test_a_full_matrix_gets_a_notice_only_if_its_largest_entry_recurs():
+    recurring = "0 3 9 9\n3 0 4 9\n9 4 0 5\n9 9 5 0\n"
+    assert 'otherwise set topology.format = "matrix"' in read(recurring)[1]
+    assert read(recurring, format="matrix")[1] == ""
+    assert read("0 3 5\n3 0 4\n5 4 0\n")[1] == read("0 1 1\n1 0 1\n1 1 0\n")[1] == ""
 
 
 @pytest.mark.parametrize("keys", [{}, {"format": "adjacency"}])

@@ -110,6 +110,11 @@ def test_a_column_that_changes_its_meaning_is_named_and_can_be_typed(
     assert load(table, {"utilities.types.x": "text" if kind == "bool" else "number"}) == (default, [])
 
 
+@pytest.mark.parametrize("cells", [("1", "1.0"), ("-0.0", "0.0"), ("0", "0.00")])
+def test_two_spellings_of_a_whole_number_get_no_notice(cells, load):
+    assert load("agent,X\na,{}\nb,{}\n".format(*cells)) == (float(cells[0]), [])
+
+
 def test_an_override_types_a_file_that_is_an_argument(tmp_path):
     (tmp_path / "t.csv").write_text("agent,faulty\na,False\nb,True\n")
     mechanism = {"name": "protocol", "function": "tests.runner.arrays.agents:echo"}

@@ -50,7 +50,8 @@ class TableReading:
 
 
 def list_table_notices(graph: GraphData, table: TableReading, key: str, *, is_stated: bool) -> list[str]:
-    """Return the notices about a table. ``is_stated`` says whether the user gave ``format`` or ``columns``.
+    """Return the notices about a table. ``is_stated`` says whether the user gave ``format`` or ``columns``,
+    or the file is named as an adjacency list.
 
     That settles the layout. It does not make a name of a fragment, or an edge of a line of counts.
     """
@@ -204,7 +205,10 @@ def _describe_full_matrix(graph: GraphData, key: str, *, is_stated: bool) -> str
     )
     if is_negative or values[-1] >= _PLACEHOLDER_FACTOR * values[-2] > 0:
         return notice
-    return None if is_stated else f'{notice}; otherwise set {key}.format = "matrix"'
+    # In a table of distances, the largest one usually belongs to a single pair of nodes.
+    if is_stated or entries.count(spellings[values[-1]]) <= 2:
+        return None
+    return f'{notice}; otherwise set {key}.format = "matrix"'
 
 
 def _describe_second_separator(graph: GraphData, table: TableReading) -> str | None:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 _MAX_NAMED_COLUMNS = 30  # a plain choice
 _LEADING_ZERO = re.compile(r"[-+]?0\d")
+_WHOLE_NUMBER = re.compile(r"[-+]?\d{1,15}([.,]0*)?")
 # A list such as "101 102" is read as one number with grouped digits.
 _NUMBERS_BETWEEN_BLANKS = re.compile(r"\d{3}( \d{3})+")
 
@@ -94,6 +95,8 @@ def _describe_loss(cells: Sequence[tuple[str, object]]) -> str | None:
             continue
         if _LEADING_ZERO.match(text) or _NUMBERS_BETWEEN_BLANKS.fullmatch(text):
             return f"{text} becomes {value}"
-        if (other := spellings.setdefault(value, text)) != text:
+        other = spellings.setdefault(value, text)
+        # Numbers such as 1 and 1.0, or 0.0 and -0.0, are not the names of two things.
+        if other != text and not (_WHOLE_NUMBER.fullmatch(other) and _WHOLE_NUMBER.fullmatch(text)):
             return f"{other} and {text} become equal"
     return None
