@@ -8,6 +8,7 @@ import pytest
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
+from vicinal.runner.errors import UserError
 from vicinal.topologies._sections import overrides
 
 EDGES = [("a", "b")]
@@ -88,6 +89,19 @@ def test_rows_that_were_computed_from_the_text_are_not_reused(monkeypatch, capsy
     assert sweep_file(*options) == (0, [1, 1, 0.5])
     assert "1 stored run may have read a value such as False" in capsys.readouterr().err
     assert sweep_file(*options) == (0, [1, 1, 0.5])
+
+
+def test_a_python_sweep_resumes_although_its_overrides_were_read_as_text(monkeypatch):
+    def list_means(rules=RULES):
+        options = {"overrides": ["mechanism.rules.momentum=False"], "lockstep": True, "out": "out"}
+        return list(vicinal.sweep(EDGES, protocol=apply_rules, rules=rules, **options)["mean"])
+
+    with monkeypatch.context() as as_in_version_0_8:
+        as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
+        assert list_means() == [1]
+    assert list_means() == list_means() == [0.5]
+    with pytest.raises(UserError, match="differs in its scenario"):
+        list_means(RULES | {"cap": 5})
 
 
 def test_a_string_from_python_stays_text_without_a_notice(caplog):

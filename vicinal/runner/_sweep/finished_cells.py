@@ -108,7 +108,6 @@ def sweep_identity(
     if plan.script_token is not None:  # a digest of the copy would miss edits to the modules that it imports
         modules = {**modules, "__main__": plan.script_token}
     content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
-    content.pop("title", None)
     optional: _OptionalIdentity = {"includes_imports": True} if modules else {}
     used = {name: digest for variant in variants for name, digest in variant._bundle.digests.items()}
     if grid_modules := {name: digest for name, digest in used.items() if name not in modules}:
@@ -117,7 +116,7 @@ def sweep_identity(
         optional["data"] = plan.inputs.name_data_digests(loaded.path.parent)
     return {
         "format": FORMAT,
-        "scenario": _digest(json.dumps(content, default=str).encode()),
+        "scenario": digest_sections(content),
         # Old sweeps (file format 1) identify their scenario by this hash of its text.
         "text": _digest(loaded.text.encode()),
         "defaults": plan.defaults or loaded.spec.defaults,
@@ -127,6 +126,12 @@ def sweep_identity(
         "overrides": list(plan.overrides),
         "mode": "lockstep" if plan.lockstep else "virtual",
     }
+
+
+def digest_sections(sections: Mapping[str, Any]) -> str:
+    """Return the hash of a parsed scenario. Its title does not count."""
+    content = {name: section for name, section in sections.items() if name != "title"}
+    return _digest(json.dumps(content, default=str).encode())
 
 
 def list_all_modules(identity: Mapping[str, Any]) -> dict[str, str]:

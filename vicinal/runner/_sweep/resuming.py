@@ -4,6 +4,7 @@ settings.
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ from vicinal.runner._sweep.finished_cells import (
     CELLS_FILE,
     FORMAT,
     MANIFEST_FILE,
+    digest_sections,
     has_edited_modules,
     list_all_modules,
     list_edited_data,
@@ -21,11 +23,12 @@ from vicinal.runner._sweep.finished_cells import (
 )
 from vicinal.runner._sweep.hashed_packages import add_hashed_packages
 from vicinal.runner._sweep.released_hashes import RELEASED_SCENARIO_HASHES
-from vicinal.runner._sweep.source import load_sweep_scenario
+from vicinal.runner._sweep.source import InlineScenario, load_sweep_scenario
 from vicinal.runner._sweep.unlisted_files import fingerprint_unlisted_files
 from vicinal.runner._user_state import digest_agent_variables, list_scenario_agent_code
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._sections.overrides import apply_overrides, key_of, parse_toml_value
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -137,6 +140,8 @@ def resumed_identity(directory: Path, plan: SweepPlan, variants: Sequence[Loaded
         current = add_hashed_packages(current, stored)
         if _is_same_scenario(directory, stored, plan, loaded):
             current["text"] = stored["text"]
+            if stored["format"] == FORMAT:
+                current["scenario"] = stored["scenario"]
     if plan.inputs is not None and (unlisted := fingerprint_unlisted_files(variants, plan.inputs)):
         current["unlisted"] = unlisted
     if plan.script_token is None and (variables := _digest_variables(variants)):
@@ -160,12 +165,28 @@ def _is_same_scenario(
     current = sweep_identity(plan, loaded)
     content = current["scenario"]
     if stored["format"] == FORMAT:
-        return bool(stored["scenario"] == content)
+        return stored["scenario"] in (content, _digest_with_overrides_as_text(plan))
     # Format 1 of sweep.json recorded only a hash of the scenario file's text, comments included.
     text = str(stored["text"])
     if text == current["text"] or RELEASED_SCENARIO_HASHES.get(text[:16]) == content[:16]:
         return True
     return _stored_runs_match_scenario(directory / CELLS_FILE, replace(plan, defaults=1))
+
+
+def _digest_with_overrides_as_text(plan: SweepPlan) -> str | None:
+    """Return the hash that version 0.8 gave a scenario from Python's arguments, or None for another source.
+
+    Such a scenario includes its overrides, and that version read ``False`` or ``.5`` in them as text.
+    """
+    if not isinstance(plan.source, InlineScenario):
+        return None
+    values = {key_of(override): override.partition("=")[2].strip() for override in plan.overrides}
+    sections = json.loads(plan.source.text)
+    try:
+        apply_overrides(sections, {key: x for key, x in values.items() if parse_toml_value(x) == x})
+    except ScenarioError:  # a later override has replaced the table that held such a key
+        return None
+    return digest_sections(sections)
 
 
 def _stored_runs_match_scenario(path: Path, plan: SweepPlan) -> bool:
