@@ -286,7 +286,8 @@ class StandaloneHost:
         if message["type"] != "result":
             return
         agent = message["agent"]
-        if "outages" in message:
+        # Containers and workers are quiet. Their recorder gives this notice, and knows the injected faults.
+        if "outages" in message and not self._quiet:
             broker = Address.at(self._start["broker"], None, None)
             sys.stderr.write(f"warning: {describe_outages({agent: message['outages']}, str(broker))}\n")
         hosted, connection = self._host.outlets[agent]

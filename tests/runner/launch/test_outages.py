@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +13,7 @@ from vicinal.broker import topics
 from vicinal.broker.transport import Address
 from vicinal.mechanisms import Say
 from vicinal.node._process import report_format
+from vicinal.node._process.standalone import StandaloneHost
 from vicinal.runner import RunFailed, run_async
 from vicinal.runner._launch import broker_run, interruptions
 from vicinal.runner._launch.interruptions import InterruptionLog
@@ -62,6 +64,15 @@ def test_one_notice_sums_the_outages_of_all_incarnations(reports, text):
 )
 def test_only_outages_that_the_faults_explain_get_no_notice(faults, count, is_noticed):
     assert bool(notices_after([("a", 0, (count, 1.0))], faults)) == is_noticed
+
+
+@pytest.mark.parametrize("quiet", [False, True])
+def test_a_quiet_process_leaves_the_notice_to_the_recorder(quiet, capsys):
+    start = {"broker": Address("lab", 1883).place(), "agents": [{"part": {"contract": {}}}]}
+    process = StandaloneHost(start, None, stay=True, quiet=quiet)
+    process._host = SimpleNamespace(outlets={"a": (SimpleNamespace(telemetry={}), None)})
+    process._queue_result({"type": "result", "agent": "a", "result": 1, "outages": (1, 4.0)})
+    assert ("agent a lost its connection" in capsys.readouterr().err) != quiet
 
 
 async def explain(address, *, was_lost=False, moved=None):
