@@ -202,7 +202,8 @@ def test_a_frame_holds_large_integers_and_mixed_fields(library, caplog):
     assert frame_column(odd, None, library) == [odd, None]
     assert frame_column({"x": 1}, {"x": 2.5}, library) == [1, 2.5]
     assert not caplog.messages
-    for cells in ([3, "down"], [odd, 0.5]):
-        expected = cells if library == "pandas" else list(map(str, cells))
-        assert frame_column({"x": cells[0]}, {"x": cells[1]}, library) == expected
-    assert ("'value.x', so it is text" in caplog.text) == (library != "pandas")
+    is_typed = library != "pandas"
+    assert frame_column({"x": 3}, {"x": "down"}, library) == ["3" if is_typed else 3, "down"]
+    assert ("'value.x', so it is text" in caplog.text) == is_typed
+    assert frame_column({"x": odd}, {"x": 0.5}, library) == [odd - 1 if is_typed else odd, 0.5]
+    assert ("its integers are rounded" in caplog.text) == is_typed

@@ -162,3 +162,8 @@ def test_the_islands_of_a_file_are_named_once(caplog):
     vicinal.sweep("g.csv", protocol=apply_rules, rules=RULES, lockstep=True)
     (notice,) = list_notices(caplog)
     assert "may be a header" in notice
+
+
+def test_the_column_of_a_grid_keeps_text_that_only_resembles_numbers():
+    table = sweep("momentum", [".1", ".2"], protocol=name_letter)
+    assert list(table["mechanism.rules.momentum"]) == [".1", ".2"]

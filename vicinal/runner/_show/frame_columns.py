@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
-import logging
 from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._notices import log_notice
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -23,9 +24,9 @@ def _is_float(number: int) -> bool:
 
 
 def build_frame(library: ModuleType, columns: Mapping[str, list[Any]]) -> Any:
-    """Return a frame of pandas, polars or pyarrow, in which no integer is rounded.
+    """Return a frame of pandas, polars or pyarrow, in which no integer is rounded without a notice.
 
-    pandas keeps mixed columns as objects. In the other libraries, such a column becomes text.
+    pandas keeps mixed columns as objects. In the other libraries, such a column becomes floats or text.
     """
     if library.__name__ == "pandas":
         return library.DataFrame({name: _to_pandas(library, cells) for name, cells in columns.items()})
@@ -41,14 +42,17 @@ def _to_pandas(pandas: ModuleType, cells: list[Any]) -> Any:
 def _to_typed_column(library: ModuleType, name: str, cells: list[Any]) -> Any:
     convert = library.array if library.__name__ == "pyarrow" else library.Series
     kinds = {type(cell) for cell in cells if cell is not None}
-    if kinds == {int, float} and not has_large_integers(cells):
-        return convert([None if cell is None else float(cell) for cell in cells])
-    if kinds != {int, float}:
-        try:
-            return convert(cells)
-        except (TypeError, ValueError, OverflowError):
-            pass  # the cells have no common type
-    logging.getLogger("vicinal").warning(
-        "to_frame(): no type of %s holds all values of the column %r, so it is text", library.__name__, name
-    )
-    return convert([x if x is None or isinstance(x, str) else json.dumps(x, default=str) for x in cells])
+    is_float = kinds == {int, float}
+    try:
+        column = convert([None if cell is None else float(cell) for cell in cells] if is_float else cells)
+    except (TypeError, ValueError, OverflowError):
+        log_notice(
+            f"to_frame(): no type of {library.__name__} holds all values of the column {name!r}, "
+            "so it is text"
+        )
+        return convert([x if x is None or isinstance(x, str) else json.dumps(x, default=str) for x in cells])
+    if is_float and has_large_integers(cells):
+        log_notice(
+            f"to_frame(): the column {name!r} has floats, so its integers are rounded; pandas keeps them"
+        )
+    return column

@@ -6,13 +6,12 @@ import ast
 import itertools
 import json
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
-from vicinal.topologies._sections.override_notices import read_spelled_value
 from vicinal.topologies._sections.overrides import parse_toml_value
 from vicinal.topologies._validation_errors import fields_by_key, list_settable_keys
 from vicinal.topologies.model import Scenario
@@ -283,19 +282,13 @@ def _load_cell_scenario(
         return str(error)
 
 
-def _parse_grid_value(text: str) -> Any:
-    """Parse a value for the result table, in which ``.5`` is a number too."""
-    parsed = parse_toml_value(text)
-    return number if parsed == text and isinstance(number := read_spelled_value(text), float) else parsed
-
-
 def convert_grid_values(grid: Grid) -> dict[str, dict[str, float | int | str]]:
     """Convert the grid's parameter values from text to the types used in the result table. A parameter's
     values become numbers if all of them are numeric, and strings otherwise.
     """
     table: dict[str, dict[str, float | int | str]] = {}
     for key, values in grid.items():
-        parsed = [_parse_grid_value(value) for value in values]
+        parsed = [parse_toml_value(value) for value in values]
         if all(type(v) is int for v in parsed):
             table[key] = dict(zip(values, parsed, strict=True))
         elif all(type(v) in (int, float) for v in parsed):
