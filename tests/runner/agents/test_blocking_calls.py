@@ -5,10 +5,11 @@ import contextlib
 import select
 import socket
 import sys
+import time
 
 import pytest
 
-from vicinal.agents import Failure, Nondeterministic, Simulation
+from vicinal.agents import Failure, Nondeterministic, Simulation, search
 from vicinal.runner._agents import loop as loop_module
 
 needs_poll = pytest.mark.skipif(
@@ -42,7 +43,7 @@ def test_a_blocking_connect_reaches_the_neighbour_that_has_the_name_of_its_host(
     assert run(client, host, intercept=True) == "x"
 
 
-@pytest.mark.parametrize("call", [lambda sock: sock.sendall(b"x"), lambda sock: sock.recv(1)])
+@pytest.mark.parametrize("call", [lambda sock: sock.sendall(bytes(1 << 20)), lambda sock: sock.recv(1)])
 def test_what_would_wait_after_it_stays_refused(call):
     async def client():
         with socket.create_connection(("server", 7000)) as sock:
@@ -50,6 +51,57 @@ def test_what_would_wait_after_it_stays_refused(call):
 
     with pytest.raises(Nondeterministic, match="uses a socket that blocks"):
         run(client)
+
+
+@pytest.mark.parametrize(("ending", "expected"), [("close", ["ab"]), ("shutdown", ["ab"]), ("crash", [])])
+def test_what_is_written_before_the_handshake_follows_it_unless_the_agent_crashes(ending, expected):
+    received = []
+
+    async def read_all(reader, writer):
+        with contextlib.closing(writer):
+            received.append((await reader.read()).decode())
+
+    async def agent(node):
+        if node.id == "server":
+            await (await asyncio.start_server(read_all, port=7000)).serve_forever()
+        await asyncio.sleep(1)
+        with socket.create_connection(("server", 7000)) as sock:
+            sock.sendall(b"a")
+            sock.sendall(b"b")
+            if ending == "shutdown":
+                sock.shutdown(socket.SHUT_WR)
+            if ending != "close":
+                await asyncio.sleep(10)
+
+    events = [{"kind": "partition", "at": 0.5, "groups": [["client"]], "lasts": 2}]
+    if ending == "crash":
+        events.append({"kind": "crash", "at": 2, "agents": ["client"], "down": "forever"})
+    Simulation({"server": ["client"]}, agent, intercept=True, duration=5, faults={"event": events}).run()
+    assert received == expected
+
+
+def test_an_audited_run_refuses_time_sleep_before_it_sleeps():
+    woke = []
+
+    async def client():
+        time.sleep(0)  # noqa: ASYNC251
+        woke.append(True)
+
+    with pytest.raises(Nondeterministic, match=r"uses time.sleep \(.*test_blocking_calls.py"):
+        run(client)
+    assert not woke
+
+
+def test_a_search_names_time_sleep_at_the_first_call(caplog):
+    named = []
+
+    async def agent(node):
+        time.sleep(0)  # noqa: ASYNC251
+        named.append(caplog.text.count("calls time.sleep"))
+
+    with pytest.raises(Nondeterministic, match=r"uses time\.sleep"):
+        search([("a", "b")], agent, intercept=True)
+    assert named == [1, 1]
 
 
 def test_a_refusal_in_an_executor_takes_time_so_that_retries_do_not_spin():

@@ -82,6 +82,28 @@ def test_a_reused_client_does_not_stop_the_clock():
     assert simulate(program, faults=crash).run().results["client"] == "done"
 
 
+def test_a_reused_client_recovers_from_a_partition_that_outlasts_its_timeouts():
+    async def program():
+        client = aiomqtt.Client("broker", identifier="a")
+        while True:
+            with contextlib.suppress(aiomqtt.MqttError):
+                async with client:
+                    await client.subscribe("t", qos=1)
+                    if asyncio.get_running_loop().time() > 1:
+                        return "subscribed again"
+                    await anext(client.messages)
+            await asyncio.sleep(1)
+
+    # The client gives up on its SUBSCRIBE after 10 s, and must then be able to write DISCONNECT.
+    events = [
+        {"kind": "crash", "at": 1, "agents": ["broker"], "down": 0.1},
+        {"kind": "partition", "at": 1.5, "groups": [["client"]], "lasts": 30},
+    ]
+    assert simulate(program, faults={"event": events}, duration=60).run().results == {
+        "client": "subscribed again"
+    }
+
+
 async def talk(level=4, port=1883, messages=1):
     will = aiomqtt.Will("status", "off", retain=True)
     protocol = aiomqtt.ProtocolVersion(level)

@@ -326,7 +326,7 @@ class StreamSocket(SimulatedSocket):
     def connect(self, address: Address) -> None:
         if self._end is not None:
             state = self._end.state
-            raise _error(state.take_error() or (errno.EISCONN if state.established else errno.EALREADY))
+            raise _error(state.take_error() or (errno.EISCONN if state.has_opened else errno.EALREADY))
         self._bind_if_needed()
         table = self._table
         peer = table.resolver.to_id(address)
@@ -351,7 +351,7 @@ class StreamSocket(SimulatedSocket):
         if peer not in table.tcp.listeners and table.loop.time() > 0:
             table.loop.refused_connects += 1
             raise _error(errno.ECONNREFUSED)
-        self._adopt(table.tcp.connect(self._local, peer))
+        self._adopt(table.tcp.connect(self._local, peer, at_once=True))
         self.has_connected_at_once = True
 
     def list_poll_events(self) -> int:

@@ -18,6 +18,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._script_objects import copied_namespaces
+from vicinal.runner._agents.call_sites import locate_agent_code
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.interception.addresses import LOOK_UPS
 from vicinal.runner._agents.interception.callers import REAL_PACKAGES, find_calling_agent
@@ -113,9 +114,16 @@ def _look_up(name: str, sources: AgentSources, /, *args: Any, **kwargs: Any) -> 
 
 
 def _sleep(real_sleep: Callable[[float], None], sources: AgentSources, seconds: float) -> None:
-    """Leave the call to the audit, except in an executor, whose function may poll for ever."""
-    if sources.loop.is_in_executor:
+    """Refuse the call in an audited run, and in an executor, whose function may poll for ever.
+
+    Other runs may pass although they sleep, so they only name the call before it holds them up.
+    """
+    if sources.loop.is_audited or sources.loop.is_in_executor:
         sources.loop.refuse("time.sleep")
+    sources.loop.notice_once(
+        f"an agent calls time.sleep{locate_agent_code()}, which holds up the search in real time, and is "
+        "refused in an audited run; use asyncio.sleep, or replace that part"
+    )
     real_sleep(seconds)
 
 

@@ -76,8 +76,8 @@ class TcpNetwork:
 
     # Called by sockets
 
-    def connect(self, local: Address, peer: Address) -> TcpEnd:
-        """Begin a connection, and return the client's end."""
+    def connect(self, local: Address, peer: Address, *, at_once: bool = False) -> TcpEnd:
+        """Begin a connection, and return the client's end. With ``at_once``, it is writable from now on."""
         self._opened += 1
         client = TcpEnd(TcpState(self._opened, local[1], peer[1]), local, peer)
         server = TcpEnd(TcpState(self._opened, peer[1], local[1]), peer, local)
@@ -85,7 +85,7 @@ class TcpNetwork:
         client.connect_timer = self._clock.call_at(
             self._clock.now + _CONNECT_TIMEOUT, self._end_handshake, client
         )
-        client.state.connect()
+        client.state.connect(at_once=at_once)
         self.flush(client)
         return client
 
@@ -229,5 +229,6 @@ class TcpNetwork:
 
 def _is_finished(client: TcpState, server: TcpState) -> bool:
     """Return whether no program has a socket of this connection, and none will get one."""
-    can_be_accepted = server.established or (client.established and not server.broken)
+    completes_handshake = client.established or (client.seems_established and not client.broken)
+    can_be_accepted = server.established or (completes_handshake and not server.broken)
     return client.closed and (server.closed or not can_be_accepted)

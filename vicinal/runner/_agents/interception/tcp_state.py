@@ -26,6 +26,8 @@ class TcpState:
         room: the number of bytes that it can write.
         error: the ``errno`` that it has yet to see, or 0.
         established: whether the handshake was completed.
+        seems_established: whether the program has been told so, by a blocking ``connect`` that returned at
+            once. What it writes then waits for the handshake, even after it has closed its socket.
         broken: whether the connection was reset, refused or timed out.
         closed: whether the program has closed its socket.
         abandoned: whether this end has crashed or timed out. It then repeats only resets.
@@ -37,6 +39,7 @@ class TcpState:
         self.room = WINDOW_BYTES
         self.error = 0
         self.established = False
+        self.seems_established = False
         self.broken = False
         self.closed = False
         self.abandoned = False
@@ -44,6 +47,7 @@ class TcpState:
         self.received_eof = False
         self._ports = (port, peer_port)
         self._outbox: list[Segment] = []
+        self._before_handshake: list[tuple[Action, bytes, str | None]] = []
         self._sent = 0
         self._expected = 0
         self._early: dict[int, Segment] = {}
@@ -58,9 +62,14 @@ class TcpState:
         return self._expected, self._reads
 
     @property
+    def has_opened(self) -> bool:
+        """Whether the program's ``connect`` or ``accept`` has succeeded."""
+        return self.established or self.seems_established
+
+    @property
     def is_connected(self) -> bool:
         """Whether at least one direction is open."""
-        return self.established and not self.broken and not (self.sent_eof and self.received_eof)
+        return self.has_opened and not self.broken and not (self.sent_eof and self.received_eof)
 
     @property
     def is_readable(self) -> bool:
@@ -70,13 +79,14 @@ class TcpState:
     @property
     def is_writable(self) -> bool:
         """Whether a write would return or fail at once."""
-        return self.broken or self.sent_eof or (self.established and self.room > 0)
+        return self.broken or self.sent_eof or (self.has_opened and self.room > 0)
 
     # Called for the program
 
-    def connect(self) -> None:
-        """Begin the handshake."""
+    def connect(self, *, at_once: bool = False) -> None:
+        """Begin the handshake. With ``at_once``, the program need not wait for it."""
         self._send("connect")
+        self.seems_established = at_once
 
     def write(self, data: bytes, word: str | None) -> None:
         """Send bytes, for which there must be ``room``.
@@ -109,7 +119,8 @@ class TcpState:
     def close(self, *, reset: bool = False) -> None:
         """Close both directions. Unread bytes cause a reset, as on Linux."""
         self.closed = True
-        if self.broken or not self.established:
+        finishes_handshake = self.seems_established and not reset and not self.abandoned
+        if self.broken or not (self.established or finishes_handshake):
             self.broken = True
         elif reset or self.unread:
             self._reset()
@@ -169,6 +180,8 @@ class TcpState:
             case "accept":
                 self.established = True
                 self._send("connected")
+                while self._before_handshake:
+                    self._send(*self._before_handshake.pop(0))
             case "connected":
                 self.established = True
             case "data":
@@ -205,6 +218,9 @@ class TcpState:
         self._send("reset")
 
     def _send(self, action: Action, data: bytes = b"", word: str | None = None) -> None:
+        if self.seems_established and not self.established and action != "reset":
+            self._before_handshake.append((action, data, word))
+            return
         number = _OUT_OF_TURN if self.abandoned and action == "reset" else self._sent
         self._sent += 1
         self._outbox.append(Segment(word or action, *self._ports, data, action, self.connection, number))
