@@ -125,6 +125,26 @@ def test_a_missing_file_gives_a_notice_where_it_is_read(run, caplog, name, comma
     assert sum(f"{name} is missing" in line for line in caplog.messages) == notices
 
 
+def test_consensus_passes_its_check_without_the_record_that_its_count_came_from(tmp_path, caplog):
+    mechanism = {"name": "consensus", "primitive": "metropolis"}
+    environment = {"kind": "consensus", "values": {"a": 0.0, "b": 2.0}}
+    run = tmp_path / "run"
+    result = vicinal.run(
+        [("a", "b")], mechanism=mechanism, environment=environment, lockstep=True, plot=False, out=run
+    )
+    assert result.rounds_to_tolerance is not None
+    (run / "telemetry.parquet").unlink()
+    assert main(["check", str(run)]) == 0
+    assert sum("telemetry.parquet is missing" in line for line in caplog.messages) == 1
+
+
+@pytest.mark.extended("draws a figure")
+def test_a_figure_claims_no_sample_that_only_an_edited_scenario_states(run):
+    record = json.loads((run / "resolved.json").read_text())["record"]
+    edit_json(run / "resolved.json", record=record | {"agents": 1})
+    assert vicinal.plot(run, "convergence").axes[0].get_ylabel() == "largest error"
+
+
 @pytest.mark.parametrize(
     "key", ["error", "rounds_to_tolerance", "bytes_to_tolerance", "seconds_to_tolerance", "observed_rate"]
 )

@@ -40,12 +40,16 @@ def describe_missing_record(directory: Path, loaded: LoadedScenario | None = Non
     """
     if list_record_files(directory) or not (directory / "result.json").is_file():
         return None
-    names = read_json_object(directory / "result.json").get("recorded_names")
-    if names is None:
+    result = read_json_object(directory / "result.json")
+    if "recorded_names" in result:
+        has_recorded = bool(result["recorded_names"])
+    else:
         loaded = loaded or load_for_display(directory)
-        if not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract()):
-            return None
-    elif not names:
+        # Consensus may record nothing, but then it has no count either.
+        has_count = result.get("mechanism") == "consensus" and result.get("rounds_to_tolerance") is not None
+        may_skip = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
+        has_recorded = has_count or not may_skip
+    if not has_recorded:
         return None
     return (
         f"{directory / 'telemetry.parquet'} is missing, so what the run has recorded is left out; restore "

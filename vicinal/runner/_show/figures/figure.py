@@ -333,7 +333,9 @@ def _list_legend_entries(runs: Sequence[PlottedRun], panels: Sequence[FigurePane
 
 def _label_sample(axis: Axis, runs: Sequence[PlottedRun]) -> None:
     """Add to an axis' label how many agents its values cover, if some run has recorded only a sample."""
-    samples = sorted({tuple(sample) for run in runs if (sample := count_sample(run.loaded))})
+    stated = [(count_sample(run.loaded), len(run.record.agents)) for run in runs]
+    # An edited resolved.json may state a smaller sample than the record holds.
+    samples = sorted({tuple(sample) for sample, recorded in stated if sample and recorded <= sample[0]})
     if samples:
         axis.set_label_text(f"{axis.get_label_text()}\n({'; '.join(map(format_sample, samples))})")
 
