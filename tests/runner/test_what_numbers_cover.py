@@ -64,6 +64,20 @@ def test_a_count_from_all_agents_has_no_notice(run):
     assert (result.rounds_to_tolerance, result.notices) == (20, [])
 
 
+@pytest.mark.parametrize(("primitive", "notices"), [("metropolis", 1), ("maximum", 0)])
+def test_sampled_consensus_has_a_notice_only_if_it_lacks_a_count_for_that(tmp_path, primitive, notices):
+    result = vicinal.run(
+        [("a", "b")],
+        mechanism={"name": "consensus", "primitive": primitive},
+        environment={"kind": "consensus", "values": {"a": 0.0, "b": 2.0}},
+        overrides={"record.agents": 1},
+        lockstep=True,
+        plot=False,
+        out=tmp_path / "run",
+    )
+    assert sum("only 1 of 2 agents" in notice for notice in result.notices) == notices
+
+
 @pytest.mark.extended("draws figures")
 def test_figures_from_a_sample_say_so_without_their_titles(run, sweep, caplog):
     arguments = {"expected": 0.0, "overrides": STRICT | {"record.agents": 2}}

@@ -82,7 +82,8 @@ def _reads_record(loaded: LoadedScenario, result: Result) -> bool:
     """Return whether a run's numbers may come from its record. A bundled mechanism has only these two."""
     if not is_bundled(loaded.family) or isinstance(loaded.family, BareProtocol):
         return True
-    return result.numbers.get("observed_rate") is not None or "rounds_to_tolerance" in result.numbers
+    may_have_count = "rounds_to_tolerance" in result.numbers and not result.numbers.get("exact")
+    return may_have_count or result.numbers.get("observed_rate") is not None
 
 
 def _list_notices_in_table(result: Result) -> list[str]:
