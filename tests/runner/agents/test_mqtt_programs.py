@@ -7,8 +7,10 @@ import aiomqtt
 import gmqtt
 import pytest
 
-from benchmarks.mqtt_programs import MISTAKES, PROGRAMS, explore_program
-from vicinal.agents import Failure, Simulation, mqtt_broker
+from benchmarks import mqtt_programs
+from benchmarks.mqtt_programs import DEVICES, MISTAKES, PROGRAMS, explore_program
+from tests.docs.blocks import DOCS, blocks
+from vicinal.agents import Failure, Simulation, explore, mqtt_broker
 from vicinal.runner._agents.mqtt import narration
 
 
@@ -182,3 +184,38 @@ def test_a_search_finds_a_classic_mistake(mistake):
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_a_correct_program_passes_a_short_search_with_all_faults(program):
     assert explore_program(program, steps=5000, hold=True, stall=True, short_reads=True).runs >= 10
+
+
+def read_from_guide(name):
+    names = {}
+    exec(next(block.text for block in blocks(DOCS / "guides/mqtt-programs.md") if name in block.text), names)
+    return names[name]
+
+
+def test_the_guides_patch_shortens_the_default_keep_alive():
+    async def program():
+        async with aiomqtt.Client("broker"):
+            await asyncio.Event().wait()
+
+    with read_from_guide("short_keep_alive"):
+        assert "keep-alive 2 s" in fail(program, duration=1).diagram
+
+
+@pytest.mark.extended("a search takes seconds")
+@pytest.mark.parametrize("mistake", ["no will", "will not retained", None])
+def test_the_guides_final_crashes_show_mistakes_with_wills(mistake):
+    stay_dead = read_from_guide("stay_dead_after_a_crash")
+    device = DEVICES[0]
+
+    async def agent(node):
+        if node.id == device:
+            await stay_dead(node)
+        await mqtt_programs.agent(node)
+
+    def dead_is_offline(net):
+        return not (net.states["monitor"].get(device) and "dead" in net.states[device])
+
+    options = {"intercept": True, "duration": 30, "steps": 3000, "shrink": False}
+    graph = {"broker": [device, "monitor"]}
+    with pytest.raises(Failure, match="dead_is_offline") if mistake else contextlib.nullcontext():
+        explore(graph, agent, rules={"mistake": mistake}, eventually=[dead_is_offline], **options)
