@@ -17,7 +17,7 @@ import yaml
 from tests.docs.blocks import DOCS
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.test_docker import IN_PLAY, WAIT, RunningProject, until
-from tests.runner.launch import held
+from tests.runner.launch import held, late_crash
 from vicinal._cli import entry_point
 from vicinal.runner import run
 from vicinal.runner._deploy.kubernetes.project import DeployOptions, write_deployment
@@ -237,3 +237,35 @@ def test_async_agents_run_in_pods(play, tmp_path):
     states = json.loads((run_dir / "result.json").read_text())["states"]
     assert [state["total"] for state in states.values()] == [50] * 5
     assert entry_point.main(["check", str(run_dir)]) == 0
+
+
+def write_function_scenario(folder, edges):
+    shutil.copy(late_crash.__file__, folder)
+    mechanism = '{ name = "protocol", function = "late_crash:train" }'
+    (folder / "own.toml").write_text(f"topology.edges = {json.dumps(edges)}\nmechanism = {mechanism}")
+    return folder / "own.toml"
+
+
+def assert_lockstep_values(played, scenario):
+    """Wait for a deployment of a protocol function, compare it with lockstep, and return its result."""
+    assert played.process.wait(2 * WAIT) == 0, played.said + (played.out / "result").read_text()
+    (run_dir,) = (played.out / "runs").iterdir()
+    found = json.loads((run_dir / "result.json").read_text())
+    assert found["values"] == dict(run(scenario, lockstep=True, plot=False).values)
+    return found
+
+
+def test_a_protocol_function_runs_in_host_groups(play, tmp_path):
+    scenario = write_function_scenario(tmp_path, [["a", "b"], ["b", "c"], ["c", "d"]])
+    played = play(scenario=scenario, overrides=["broker.connections=group"], hosts=2)
+    assert_lockstep_values(played, scenario)
+    assert "party" in json.loads((played.out / "secrets" / "host-0.json").read_text())
+
+
+@pytest.mark.timeout(4 * WAIT)
+def test_a_replay_may_outlast_the_liveness_probe_and_the_stall_timeout(play, tmp_path):
+    scenario = write_function_scenario(tmp_path, [["a", "b"]])
+    recovery = 'recovery={ restart = true, durable = "snapshot" }'
+    rules = 'mechanism.rules={ folder = "/tmp", step_seconds = 3.5 }'  # 40 steps take 140 s
+    played = play(scenario=scenario, overrides=[recovery, rules])
+    assert assert_lockstep_values(played, scenario)["restarts"] == 1

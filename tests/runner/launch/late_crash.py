@@ -24,7 +24,7 @@ def train(config):
         if is_restarted and k == config.rules.get("stuck_in"):
             threading.Event().wait()
         if is_restarted and k < KILLED_IN:
-            time.sleep(REPLAY_STEP_SECONDS)
+            time.sleep(config.rules.get("step_seconds", REPLAY_STEP_SECONDS))
         if folder is not None and not is_restarted and k == KILLED_IN:
             Path(folder, "killed").touch()
             os.kill(os.getpid(), signal.SIGKILL)
