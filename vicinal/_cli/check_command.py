@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.transport import parse_url
-from vicinal.runner._blocking import run_blocking
 from vicinal.runner._record.files import read_json
 from vicinal.runner.errors import UserError
 
@@ -86,6 +85,7 @@ def main(arguments: argparse.Namespace) -> int:
             "--broker and --access must be given together: the broker to probe, and the credentials to use"
         )
 
+    from vicinal.runner._blocking import run_blocking
     from vicinal.runner._check.run_checks import build_check_report, run_all_checks
     from vicinal.runner._judge.recorded_run import load_recorded_run
     from vicinal.runner._record.stored_code import verify_archived_files
