@@ -64,7 +64,6 @@ def test_a_new_scenario_runs_and_its_run_can_be_shown_checked_and_swept(capsys):
     assert list(vicinal.sweep(result.run_dir, lockstep=True).welfare) == [result.welfare]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_gossip_template_gives_each_agent_a_number(validator):
     assert main(["new", "gossip.toml", "--mechanism", "consensus"]) == 0
     validator.validate(tomllib.loads(Path("gossip.toml").read_text("utf-8")))

@@ -72,7 +72,6 @@ def test_the_highest_bidder_pays_the_second_price_and_check_detects_another(tmp_
     assert "agent a01 reports payment = 0.0; the replay gives 7.0" in capsys.readouterr().out
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 def test_overbidding_in_a_second_price_auction_loses(over, tmp_path):
     assert deviate(AUCTION, "a02", "2", tmp_path, "--over", over) == (-2.0, -2.0)
@@ -175,7 +174,6 @@ def test_the_conformance_kit_finds_a_lie_that_pays_only_at_a_middle_size(tmp_pat
     assert finding.reason == "a gains 4.5 by scale 0.55"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_refused_lie_is_reported_and_does_not_change_the_verdict(tmp_path):
     finding = find_lies("RefusesSeven", tmp_path)
     assert not finding.broken

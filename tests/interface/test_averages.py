@@ -11,7 +11,6 @@ DIRECTED = nx.DiGraph([(0, 1), (1, 2), (2, 3), (3, 0), (0, 2)])
 INPUTS = {"private": dict(enumerate([0, 0, 1, 11])), "rules": {"rounds": 120}, "lockstep": True}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_one_sweep_compares_them_on_an_irregular_graph(tmp_path):
     values = np.random.default_rng(0).normal(size=(4, 2, 3))
     problem = INPUTS | {"private": dict(enumerate(values)), "expected": values.mean(axis=0)}

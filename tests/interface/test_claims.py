@@ -30,7 +30,6 @@ def run(tmp_path, loaded):
     return vicinal.run(loaded, lockstep=True, plot=False, out=tmp_path / "run")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
     result = run(tmp_path, load(tmp_path, "Moulin"))
     assert (result.welfare, result.optimal_welfare, result.passed) == (4.5, 5.5, True)
@@ -128,7 +127,6 @@ def test_a_malformed_distribution_is_refused(values, tmp_path):
         load(tmp_path, "Moulin", values)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_varies_the_parameter_of_a_custom_dynamic(tmp_path):
     overrides = {"learning.dynamics": f"{MODULE}:Inertia", "topology": {"generator": "complete", "agents": 3}}
     grid = {"learning.alpha": [0.0, 0.5]}

@@ -193,7 +193,6 @@ def test_a_sweep_counts_the_rounds_to_the_tolerance(tmp_path):
     assert table["kept"].to_pylist() == [True, True, False]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_figure_of_a_sweep_shows_the_convergence(tmp_path):
     pytest.importorskip("matplotlib")
     frame = vicinal.sweep(GRAPH, {"mechanism.rules.step": [0.3]}, lockstep=True, out=tmp_path, **PROBLEM)
@@ -202,7 +201,6 @@ def test_the_figure_of_a_sweep_shows_the_convergence(tmp_path):
         assert panels == ["rounds_to_tolerance", "observed_rate", "distance"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_comparison_has_a_bar_for_the_rounds_of_each_run(run):
     pytest.importorskip("matplotlib")
     runs = {str(step): run(rules={"step": step, "rounds": 90}) for step in (0.3, 0.7)}

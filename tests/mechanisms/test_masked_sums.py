@@ -224,7 +224,6 @@ def test_every_mode_gives_the_same_checked_bits_and_stores_no_key(tables, tmp_pa
     assert not any(secret.encode() in stored or bytes.fromhex(secret) in stored for secret in drawn)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_check_has_no_verdict_on_messages_but_detects_a_wrong_tax(tmp_path, capsys):
     run_and_check(tmp_path / "goods", GOODS, capsys, "--lockstep")
     evidence = load_recorded_run(tmp_path / "goods" / "run")

@@ -194,7 +194,7 @@ def test_a_complete_run_keeps_its_verdicts(scenario):
 
 
 @pytest.mark.skipif(sys.version_info >= (3, 12), reason="asyncio's streams take other steps than in 3.11")
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("further scenarios of the pinned digests over TCP")
 @pytest.mark.parametrize("search", PINNED["tcp searches"])
 def test_agents_over_tcp_keep_their_digests(search):
     assert compute_tcp_search(search) == PINNED["tcp searches"][search]

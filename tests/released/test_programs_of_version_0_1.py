@@ -78,7 +78,6 @@ def test_the_contraction_bound_and_the_welfare_ratio_have_verdicts(tmp_path):
     assert verdicts["welfare ratio"] == verdicts["welfare-guarantee"] == "pass"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("value", [3, {"a": 1}, ["a"]], ids=["number", "dict", "list"])
 def test_a_subclass_may_report_metrics_under_names_that_results_got_later(tmp_path, monkeypatch, value):
     names = ("notices", "presentation", "outcome_table", "passed", "checks")

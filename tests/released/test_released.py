@@ -204,7 +204,6 @@ def reworded(title, capacity=9.0):
     return "./star-9.toml"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_plays_only_its_missing_runs_with_its_own_defaults(sweep):
     before = (sweep / "cells.jsonl").read_text()
     for last in (3, 4):  # the second pass reads the sweep.json that the first pass upgraded

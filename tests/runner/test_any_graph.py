@@ -158,7 +158,6 @@ def test_bundled_code_refuses_the_graph(case, bundled):
         vicinal.run(CASES[case][0], **bundled, lockstep=True)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_names_a_graph_of_its_grid_that_is_not_connected(caplog, capsys):
     folder = run([("a", "b")], private={"a": 0, "b": 4}, expected=2, lockstep=True).run_dir
     scenario = f"{folder}/resolved.json"
@@ -184,7 +183,6 @@ def test_the_largest_component_is_not_advised_if_it_is_a_single_agent(tmp_path):
         vicinal.run(file, mechanism="private-goods")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_advice_for_a_leaders_matrix_works(caplog):
     matrix = np.array([[0, 0], [1, 0]])
     options = {"private": {0: 4.0, 1: 0.0}, "lockstep": True}
@@ -226,7 +224,7 @@ def test_edges_that_are_declared_directed_keep_their_directions(case):
     assert ("each edge goes both ways" in notices) == (case == "nx.Graph")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the grid of directions for a graph file, with listed edges")
 def test_a_grid_can_declare_listed_edges_directed():
     problem = {"protocol": follow, "private": {0: 7.0, 1: 0.0, 2: 0.0}, "expected": 7.0}
     rows = vicinal.sweep(CHAIN, {"topology.directed": (False, True)}, lockstep=True, **problem)
@@ -262,7 +260,6 @@ def test_a_baseline_without_links_is_summarised_checked_and_drawn():
         assert not point.get_clip_on()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_label_of_a_colour_bar_fits_beside_a_path():
     figure = vicinal.plot(run(nx.path_graph(INPUTS), lockstep=True), "graph")
     figure.draw_without_rendering()

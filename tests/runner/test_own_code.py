@@ -88,7 +88,6 @@ def test_an_edit_takes_effect(source, file, old, new):
     assert importlib.reload(module).FACTOR == 2
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_check_names_the_files_and_detects_a_change(archived, capsys):
     assert main(["check", "r"]) == 0
     assert "street/tariff.py" in capsys.readouterr().err

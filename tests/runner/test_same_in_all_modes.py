@@ -56,7 +56,6 @@ def test_the_first_round_and_agent_that_differ_are_named(user_module):
         assert_same_in_all_modes(PAIR, protocol=module.protocol, **QUICK)
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_a_different_result_is_shown_with_the_notice_that_explains_it(user_module):
     module = user_module("""
@@ -102,7 +101,7 @@ def test_asynchronous_agents_and_a_single_mode_are_refused():
 
 
 @pytest.mark.processes
-@pytest.mark.extended("starts processes")
+@pytest.mark.extended("repeats the comparison of all modes, with many generated messages")
 @pytest.mark.parametrize("threads", [1, 2])
 def test_generated_messages_give_equal_results_in_all_modes_with_exact(tmp_path, threads):
     # BLAS reads its number of threads when it is loaded, so this needs a new process.

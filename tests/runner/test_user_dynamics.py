@@ -53,7 +53,6 @@ def test_local_dynamic_is_used_and_stored_with_the_record(tmp_path):
     assert (tmp_path / "run" / f"{name}.py").read_text() == CODE
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_custom_dynamic_takes_other_rounds_than_cournot(tmp_path):
     path, _ = write(tmp_path)
     results = [

@@ -51,7 +51,6 @@ def test_the_advice_on_a_graph_file_works(case, capsys):
     assert main(["show", "own.json", "--set", f"topology.{key}={json.dumps(value)}"]) == 0
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_graph_file_can_be_read_as_directed_also_in_a_grid():
     Path("ring.txt").write_bytes(RING)
     options = {"mechanism": CONSENSUS, "lockstep": True}

@@ -90,7 +90,7 @@ def test_all_table_formats_give_the_same_scenario(table):
     assert scenario_from_arguments(RING, utilities=table, capacities=[8.0]).utilities == WANTED
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("a further library of tables; the core has pandas and Arrow")
 def test_polars_frame_gives_the_same_scenario():
     polars = pytest.importorskip("polars")
     assert (

@@ -40,7 +40,6 @@ def save(frame, folder, rng):
     return frame, folder / "t.csv", folder / "t.xlsx"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("seed", range(10))
 def test_order_and_dialect_change_nothing(seed, tmp_path):
     rng = random.Random(seed)
@@ -205,7 +204,6 @@ def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     assert all("expected" in error for error in errors)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("suffix", [*preference_files.RANKING_FORMATS, preference_files.CATEGORY_SUFFIX])
 def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     head = "# NUMBER ALTERNATIVES: 3\n# NUMBER CATEGORIES: 2\n# ALTERNATIVE NAME 1: a\n"

@@ -127,7 +127,6 @@ def test_identical_cars_take_turns_on_a_cable_that_fits_one():
     assert [bill["bought"] for bill in result.bills.values()] == pytest.approx([8.28] * 3)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_energy_that_no_charger_can_deliver_is_reported():
     agents = {"car": CAR | {"energy": 12.0}, "house": LOAD}
     result = run(instances.scenario(street(agents, 4, upper=[7.0, 4.0, 4.0, 4.0])))

@@ -70,7 +70,6 @@ def test_contribution_games_meet_the_tolerance(game):
     assert largest_gain(policy_of(loaded)) <= 1e-6
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("agents", "moving"), [(2, True), (3, False)])
 def test_random_games_are_solved_and_altered_tables_are_rejected(agents, moving):
     game, settings = sample_game(1, agents, moving=moving), terms(stages=2)

@@ -209,7 +209,6 @@ def test_resolved_scenario_round_trips(tmp_path):
         assert (again.hash, again.utilities) == (first.hash, first.utilities)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_mechanism_passes_the_conformance_checks():
     report = check_scenario(load_scenario("contribution-ring-5", ["environment.stages=3"]), storms=4)
     assert not report.broken, str(report)

@@ -403,7 +403,6 @@ def test_play_resumes_from_every_snapshot(name):
     assert checked >= 60
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_diverging_play_is_stopped_and_reported():
     graph = tree(7)
     contract = rules(

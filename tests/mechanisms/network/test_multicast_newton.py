@@ -176,7 +176,6 @@ def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result():
         assert abs(result.allocation - optimum.allocation[i]) <= tolerance
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_restored_receiver_continues_bit_for_bit():
     contracts = instances.tree()
     takers = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}

@@ -240,7 +240,6 @@ def test_resolved_scenario_round_trips(tmp_path):
     assert load_scenario(path).hash == loaded.hash
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_market_result_is_unchanged_by_network_faults():
     loaded = load_scenario(LOG, ["faults.loss=0.2", "faults.delay=[0.0, 0.1]"])
     reports, _ = run_virtual(loaded.parts("test"), 0, faults=loaded.spec.faults)
@@ -250,7 +249,6 @@ def test_market_result_is_unchanged_by_network_faults():
     } == calm.allocation
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_published_figures_come_from_recorded_runs(tmp_path, monkeypatch):
     from vicinal.mechanisms.proportional._experiments.reproduction import instances, reproduction
 

@@ -250,7 +250,6 @@ def test_max_rounds_stops_all_agents_unconverged():
     assert {(r.play_rounds, r.satisfied) for r in got.results.values()} == {(4, False)}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("variant", ["anchored", "weighted"])
 def test_resuming_from_any_snapshot_repeats_its_message_and_result(variant):
     graph = GRAPHS["tree"]

@@ -211,7 +211,6 @@ def test_a_dynamic_that_never_learns_does_not_converge():
     assert {"adaptive", "converges"} <= set(broken)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_check_uses_the_given_contracts():
     from tests.mechanisms.testing.mutants import builder
 

@@ -100,13 +100,11 @@ def test_each_mutant_fails_only_its_own_check(contract):
     assert set(check(contract, TREE if needs_strangers else PATH).broken) == BROKEN[contract]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_reading_hidden_state_is_distinguished_from_nondeterminism():
     assert check(mutants.SharesState, PATH)["deterministic"].number == 0
     assert check(mutants.RandomResponse, PATH).unchecked == ("distributed", "contraction")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages():
     _, nash = instance(builder(xi=0.99), TREE)
 
@@ -120,7 +118,6 @@ def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages(
     assert report.broken == ("best response is best",)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_prize_at_the_nash_message_only_is_caught_there():
     honest, nash = instance(builder(), TREE)
 
@@ -136,7 +133,7 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
     assert "a message of zeros" in report["no profitable deviation"].reason
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("a further wrong Nash message; the core has one")
 def test_nash_message_wrong_in_an_unread_field_is_not_a_fixed_point():
     _, nash = instance(builder(), TREE)
     # Corrupt agent n03's copy of n04's demand. No agent reads that copy, because n03 is a leaf. The
@@ -155,7 +152,7 @@ def test_a_given_nash_message_that_is_wrong_is_found_out(wrong):
     assert "fixed point" in check(PrivateGoods, nash={**nash, "n00": nash["n00"] + wrong}).broken
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("a further mutant; the core has others")
 def test_overallocation_is_infeasible():
     report = check(PrivateGoods, build=builder(capacity=CAPACITY + 1))
     assert report.broken == ("feasible",)
@@ -269,7 +266,7 @@ def test_a_price_taking_market_is_not_strategy_proof():
     assert "efficient" not in report.broken
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("a further mutant; the core has others")
 def test_discount_for_one_agent_breaks_efficiency_and_budget_balance():
     assert check(mutants.DiscountsFirstAgent, PATH).broken == ("efficient", "budget balance")
 
@@ -277,7 +274,6 @@ def test_discount_for_one_agent_breaks_efficiency_and_budget_balance():
 # Tests of check_mechanism itself -------------------------------------------------------------------------
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_report_is_an_assertion_with_the_whole_table():
     report = check(mutants.Fee)
     with pytest.raises(BrokenLaw, match="budget balance") as error:
@@ -290,13 +286,11 @@ def test_the_report_is_an_assertion_with_the_whole_table():
     assert "taxes sum to 0.05" in text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_report_is_a_function_of_its_arguments():
     reports = [str(check(mutants.PriceTaking, PATH, seed=seed)) for seed in (0, 0, 1)]
     assert reports[0] == reports[1] != reports[2]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_unclaimed_property_is_not_checked():
     report = check(mutants.Fee, PATH, without=["budget balance"])
     report.raise_if_broken()
@@ -315,7 +309,6 @@ def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
     assert "rejects invalid messages" in str(finding)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_without_a_problem_welfare_is_not_judged():
     utilities = samples.quadratics(TREE, eta=5.0)
     report = check_mechanism(builder(), TREE, utilities)
@@ -327,7 +320,6 @@ def test_contracts_of_other_agents_are_refused():
         check_mechanism(builder(), samples.binary_tree(3), samples.quadratics(TREE), Shares([5.0]))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_equilibrium_that_play_does_not_find_is_solved_for():
     """Test that Newton's method finds the equilibrium when best responses diverge.
 
@@ -340,7 +332,6 @@ def test_an_equilibrium_that_play_does_not_find_is_solved_for():
     check(None, build=builder(margin=0.2)).raise_if_broken()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_no_equilibrium_is_reported_as_such():
     class Chases(mutants.EqualSplit):
         def best_response(self, view):

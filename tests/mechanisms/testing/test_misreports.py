@@ -108,7 +108,6 @@ def test_the_honest_size_is_no_lie_although_it_changes_the_type_of_an_input(monk
     assert re.findall(r"\d+", check_shop().reason) == ["18"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_pass_is_exact_after_every_other_declared_word():
     finding = check_no_lie_pays(load(Gift, ["red", "red"]))
     assert (finding.number, re.findall(r"\d+|exact", finding.reason)) == (0, ["2", "exact"])
@@ -127,7 +126,6 @@ def test_a_bundled_mechanism_is_tried_with_its_own_strategies():
     assert "false inputs" not in finding.reason
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_every_false_size_counts_if_it_changes_the_payoff():
     loaded = scenario_from_arguments(build_scenario("proportional"))
     strategies = loaded.family.plugin_hooks.deviations.strategies.values()
@@ -135,14 +133,12 @@ def test_every_false_size_counts_if_it_changes_the_payoff():
     assert f" {lies} " in check_no_lie_pays(loaded).reason
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_record_without_a_gain_passes_with_a_notice_of_what_was_not_varied(caplog):
     finding = check_no_lie_pays(load(GiftForAnOrder, [Order(price=1.0, size=2.0, owner="x")] * 2))
     assert "holds" in str(finding)
     assert "owner" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_environment_that_varies_inputs_in_its_own_way_is_searched(monkeypatch):
     loaded = load(Subsidy, [10.0, 10.0])
     environment = type(loaded.environment)

@@ -247,7 +247,6 @@ def test_malformed_utility_skips_the_remaining_checks():
     assert len(report.unchecked) == 6
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_properties_are_checked_on_the_requested_range():
     """Test that ``check_utility`` examines only the requested region. A utility that is correct only for
     allocations of at least 50 must pass in such a region.
@@ -261,7 +260,6 @@ def test_properties_are_checked_on_the_requested_range():
     check_utility(OnlyLarge(), around=np.array([100.0, 100.0]), size=5.0).raise_if_broken()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_unclaimed_property_is_not_checked():
     check_utility(Clipped(), without=["demand"]).raise_if_broken()
     with pytest.raises(ValueError, match="honesty"):

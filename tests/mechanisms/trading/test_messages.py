@@ -72,7 +72,6 @@ def faults(*events):
     return "faults={event=[" + ",".join(events) + "]}"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_others_share_the_capacity_of_an_agent_that_leaves(tmp_path):
     gone = faults('{kind="leave",at=0.3,agents=["a08"]}')
     result = run("trading-links-10", overrides=[gone], virtual=True, plot=False, out=tmp_path / "run")
@@ -80,7 +79,6 @@ def test_others_share_the_capacity_of_an_agent_that_leaves(tmp_path):
     assert result.passed
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_agent_that_needs_a_lost_link_gets_and_uses_nothing(tmp_path):
     gone = faults('{kind="leave",at=0.3,agents=["l06"]}')
     result = run("trading-links-10", overrides=[gone], virtual=True, plot=False, out=tmp_path / "run")

@@ -102,7 +102,6 @@ def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkey
     assert ended.results["a2"].allocation == pytest.approx([9.0], rel=1e-5)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_long_plateau_is_no_stall(tmp_path):
     result = solve(tmp_path / "run", {"l1": 1.0, "l2": 1.00004}, {"a1": ["l1", "l2"], "a2": ["l1", "l2"]})
     assert 512 < result.play_rounds < 1000

@@ -201,7 +201,6 @@ def test_the_cap_enters_the_payment_of_an_indispensable_agent():
     assert high.imbalance - low.imbalance == pytest.approx(-2 * (1e4 - 10))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_market_price_above_the_cap_gives_a_warning():
     assert not run(problems.three_agents({"price_cap": 4.0})).payment_summary[1:]
     result = assert_matches_reference(problems.three_agents({"price_cap": 2.0}))
@@ -250,7 +249,6 @@ def test_nobody_pays_if_the_market_does_not_converge(scenario):
     assert result.payment_summary[0].startswith("nobody pays")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_infeasible_market_is_reported_as_such():
     result = run(problems.generators(high=4.0))
     assert result.verdict.startswith("infeasible")

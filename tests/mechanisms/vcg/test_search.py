@@ -42,7 +42,6 @@ def test_the_vcg_tax_bounds_the_gain_in_the_market():
     assert 0 < found.gain < found.bound
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_exit_code_is_1_only_if_a_false_input_pays_with_vcg(monkeypatch):
     def deviate(rule):
         Path("case.json").write_text(json.dumps(problems.three_agents(payments=rule)))

@@ -138,7 +138,6 @@ def test_isolated_agent_ends_with_its_own_value():
     assert net.agents["a"].result.value == (0.1,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_agent_that_returns_after_being_given_up_is_readmitted():
     net = network(seed=1)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -152,7 +151,7 @@ def test_agent_that_returns_after_being_given_up_is_readmitted():
     assert_equals_lockstep_of_what_is_left(net)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the readmission of a crashed agent, with a paused one")
 def test_an_agent_that_was_only_slow_is_taken_back_by_all_its_neighbours():
     net = network(seed=2)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -214,7 +213,6 @@ def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_whe
     assert_equals_lockstep_of_what_is_left(net, slowly)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_agents_that_would_wait_wait_for_one_that_joins_late():
     late = {"event": [{"kind": "join", "at": 20.0, "agents": ["c"]}]}
     net = Network(parts_of(RING, contract=SET, private=VALUES), long, faults=late)
@@ -224,7 +222,6 @@ def test_agents_that_would_wait_wait_for_one_that_joins_late():
     net.assert_equals_lockstep()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_agent_that_joins_after_the_end_triggers_a_recomputation():
     late = {"event": [{"kind": "join", "at": 10 * GRACE, "agents": ["c"]}]}
     net = network(faults=late)
@@ -257,7 +254,6 @@ def plain_averaging(part, resume=None):
     return ratio(part.utility["value"][0], part.hears, max_rounds=800, resume=resume)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("kill", [False, True])
 def test_loss_tolerant_protocol_is_notified_and_keeps_its_epoch(kill):
     net = network(make=plain_averaging, synchrony="free", tick=0.05)

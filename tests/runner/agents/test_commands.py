@@ -66,7 +66,6 @@ def read_page_data(path):
     return json.loads(Path(path).read_text().partition('id="saved">')[2].partition("</script>")[0])["run"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_virtual_run_is_shown_in_seconds(command, scenario):
     printed = command("run", scenario, "--virtual", "--out", "run") + command("show", "run")
     assert "virtual time       2.0 s" in printed
@@ -176,7 +175,7 @@ def test_simulate_prints_shrunk_faults_and_a_command_that_replays_them(command, 
     assert printed.splitlines()[1] in command(*replay, code=1)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the replay of an explored failure, through the command")
 def test_explore_prints_a_command_that_replays_its_failure(command, scenario):
     printed = command("simulate", scenario, "--explore", "--quiet", code=1, settings=["mechanism.fifo=true"])
     assert "FAILED; shrunk" in printed.splitlines()[0]
@@ -244,7 +243,6 @@ def test_other_mechanisms_refuse_stalls_and_short_reads(command, setting):
     assert "only simulated async agents" in command("run", "ring-12", "--virtual", code=2, settings=[setting])
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_simulate_notices_the_order_of_a_set(command, scenario):
     settings = [*MISBEHAVE, "mechanism.function=async_examples:send_in_set_order"]
     assert "PYTHONHASHSEED" in command("simulate", scenario, "--seeds", "0-1", code=1, settings=settings)

@@ -40,7 +40,6 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
     assert len(tactics) == 4
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_held_messages_arrive_before_the_quiet_period():
     latest = []
 
@@ -79,7 +78,6 @@ def test_shrinking_leaves_the_held_messages_that_matter(without):
     assert again.value.digest == found.digest
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_fewer_than_half_of_the_listed_agents_crash_for_ever():
     missing = set()
 
@@ -138,7 +136,6 @@ def test_jobs_add_up_the_searches_of_their_seeds(caplog):
     assert replace(here, sometimes={}) == replace(together, sometimes={})
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplog):
     def is_missing(net):
@@ -154,7 +151,6 @@ def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplo
     assert "not checked: no condition was given" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_search_goes_on_past_an_undecided_run_and_does_not_shrink_it():
     calls = []
 

@@ -123,7 +123,6 @@ def draw_failure(faults, last):
     return caught.value.diagram
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_diagram_shows_disturbed_messages_long_before_the_failure():
     cut = {"kind": "cut", "at": 0.45, "links": [["a", "b"]], "lasts": 0.1}
     diagram = draw_failure({"event": [HOLD, cut], "delay": [0.05, 0.05], "until": 0.15}, last=1400)

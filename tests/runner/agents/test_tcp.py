@@ -245,7 +245,7 @@ def test_a_half_open_connection_is_found_shrunk_and_replayed():
     assert replayed.value.digest == found.digest
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("a further scenario of TCP clients under faults")
 def test_a_subscriber_with_a_timeout_passes():
     assert explore(PAIR, subscriber, rules={"timeout": 1}, hold=True, steps=4000, **SEARCH).runs > 20
 

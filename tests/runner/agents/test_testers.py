@@ -51,7 +51,6 @@ def test_no_kind_of_plan_strikes_a_spared_agent():
     assert list_struck_agents(["tester", "s0"]) == expected
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_pass_says_who_was_spared():
     def tester_never_crashed(net):
         return not net.states.get("tester", {}).get("restarted")

@@ -55,7 +55,6 @@ def test_plain_traffic_gives_no_notice(caplog):
     assert NOTICE not in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_failure_of_a_later_seed_shrinks_and_replays():
     seeds_run = []
 
@@ -76,7 +75,7 @@ def test_a_failure_of_a_later_seed_shrinks_and_replays():
     assert again.value.time == found.value.time
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the test of a handshake's length, with more sizes")
 @pytest.mark.parametrize("paddings", [[0, 20_000], range(500, 1100, 3)], ids=["few", "many"])
 def test_runs_repeat_with_certificates_of_any_size(paddings):
     """The handshakes of "many" cross the length of a segment in both directions."""

@@ -11,7 +11,7 @@ from vicinal._cli.entry_point import main
 from vicinal.agents import Simulation, launch
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the simulated agent with arrays, through a scenario")
 @pytest.mark.parametrize("virtual", [True, pytest.param(False, marks=pytest.mark.processes)])
 def test_a_scenario_returns_arrays_and_passes_the_check(virtual):
     problem = pair_problem()
@@ -36,7 +36,6 @@ def test_a_simulated_agent_restarts_with_its_original_arrays():
     assert_answer(simulation.run().results, problem)
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_launch_takes_arrays_only_with_the_key():
     problem = pair_problem()

@@ -27,7 +27,6 @@ def files_of(problem, agent):
     }
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_container_mounts_only_the_arrays_of_its_agent_and_the_rules(tmp_path):
     problem = pair_problem(4)
     np.save("answer.npy", np.ones(4))

@@ -89,7 +89,6 @@ def test_a_restarted_agent_gets_its_original_arrays():
     assert_answer(result.values, problem)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_scenario_keeps_a_copy_of_its_files_for_as_long_as_it_exists(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     problem = pair_problem()
@@ -149,7 +148,6 @@ def test_a_returned_array_must_be_finite():
         run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_without_the_key_large_arrays_become_lists_with_a_notice():
     private = {"a": np.zeros(100_001, bool), "b": {"array_file": "b.npy"}}
     warned = []

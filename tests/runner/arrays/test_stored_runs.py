@@ -75,7 +75,6 @@ def test_the_replay_compares_arrays_within_its_tolerance(change, code, run, caps
     assert ("value[1234]" in capsys.readouterr().out) == bool(code)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_altering_the_input_of_one_run_changes_no_other_run(tmp_path):
     problem = pair_problem()
     loaded = load_scenario(write_scenario(tmp_path, problem))

@@ -28,7 +28,6 @@ def sweep(source, grid=None, **arguments):
     return vicinal.sweep(source, grid, lockstep=True, library="pyarrow", **arguments)["mean"].to_pylist()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_grid_of_arrays_stores_each_once(jobs, tmp_path):
     problem = pair_problem()
@@ -82,7 +81,6 @@ def uploads(monkeypatch):
     return sent
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 @pytest.mark.broker
 def test_a_dask_worker_gets_only_the_arrays_of_its_agents(url, uploads, tmp_path, capsys):  # noqa: F811

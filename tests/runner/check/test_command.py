@@ -184,14 +184,12 @@ def test_path_that_is_not_a_directory_is_a_usage_error(tmp_path, capsys):
 # -- Tests of `vicinal check` on runs with other execution modes or settings --
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_asynchronous_run_passes_all_checks_that_need_no_rounds(tmp_path):
     lines = played(tmp_path, "star-9", "synchrony.mode=free")
     assert lines.pop(CONTRACTION).verdict == "does not apply"
     assert {line.verdict for line in lines.values()} == {"pass"}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_dynamics_with_memory_have_no_per_round_contraction_factor(tmp_path):
     lines = played(tmp_path, "star-9", "learning.dynamics=k-period", "learning.k=2")
     assert lines.pop(CONTRACTION).verdict == "does not apply"
@@ -241,7 +239,6 @@ class Bent:
 """
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", list(sys.path))
     (tmp_path / "bent.py").write_text(CUSTOM)

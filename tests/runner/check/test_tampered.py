@@ -72,7 +72,6 @@ def test_untampered_run_passes_every_check(recorded, kind):
     assert found == dict.fromkeys([name for name in (*CHECK_ORDER, "outcome") if name != PROBE_CHECK], "pass")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_check_does_not_trust_the_runs_own_verdict(main_job):
     path = main_job / "result.json"
     path.write_text('{"mode": "virtual", "allocation_error": 7.0, "tolerance": 0.0}')
@@ -103,7 +102,6 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
     assert failed(main_job) == (EFFICIENCY, "outcome")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_altered_unused_proxy_fails_only_the_nash_message_check(main_job):
     def repeat_wrongly(accounts):
         # Each agent's message relays the other agents' demands. Falsify one such demand in the message of
@@ -126,25 +124,21 @@ def test_payoff_inconsistent_with_messages_fails_the_deviation_check(main_job, b
     assert failed(main_job) == (DEVIATION, "outcome")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_overallocation_after_convergence_fails_only_feasibility(main_job):
     tampering.alter_measurement(main_job, "allocation", lambda rounds: {(rounds[-3], "a05"): 1e-3})
     assert failed(main_job) == (FEASIBILITY,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_infeasible_shares_before_convergence_are_not_a_violation(main_job):
     tampering.alter_measurement(main_job, "allocation", lambda rounds: {(rounds[10], "a05"): 1e-3})
     assert not failed(main_job)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_money_that_vanishes_fails_taxes_alone(main_job):
     tampering.alter_measurement(main_job, "tax", lambda rounds: {(rounds[-1], "a05"): -0.1})
     assert failed(main_job) == (TAXES,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_agent_that_pays_for_others_fails_individual_rationality_alone(main_job):
     tampering.alter_measurement(
         main_job, "tax", lambda rounds: {(rounds[-1], "a24"): 0.1, (rounds[-1], "a05"): -0.1}
@@ -152,7 +146,6 @@ def test_an_agent_that_pays_for_others_fails_individual_rationality_alone(main_j
     assert failed(main_job) == (RATIONALITY,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_residual_that_grows_fails_the_contraction_alone(main_job):
     tampering.alter_measurement(main_job, "residual", lambda rounds: {(rounds[100], "a05"): 20.0})
     assert failed(main_job) == (CONTRACTION,)
@@ -203,7 +196,7 @@ def test_message_outside_the_graph_fails_only_distributedness(main_job, change):
     assert failed(main_job) == (DISTRIBUTEDNESS_CHECK,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the altered messages of the main job, with another contract")
 def test_a_forged_message_of_a_summary_contract_is_found(recorded, tmp_path):
     forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
 
@@ -214,14 +207,12 @@ def test_a_forged_message_of_a_summary_contract_is_found(recorded, tmp_path):
     assert {NASH, DEVIATION} <= set(failed(forged))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_residual_after_the_diameter_fails_an_exact_summary_contract(recorded, tmp_path):
     forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
     tampering.alter_measurement(forged, "residual", lambda rounds: {(rounds[-2], "a05"): 1e-9})
     assert failed(forged) == (CONTRACTION,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_feature_amounts_that_differ_fail_feasibility_of_a_public_good_alone(recorded, tmp_path):
     forged = tampering.copy_run(recorded("public-tree-31"), tmp_path / "forged")
     tampering.alter_measurement(forged, "allocation", lambda rounds: {(rounds[-2], "a05"): 1e-3})
@@ -305,7 +296,6 @@ def test_consensus_is_compared_with_the_exact_value_to_the_last_bit(recorded, tm
     assert failed(forged) == (EFFICIENCY,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_estimate_beyond_all_inputs_fails_feasibility_alone(recorded, tmp_path):
     forged = tampering.copy_run(recorded("consensus-ratio-tree-31"), tmp_path / "forged")
     assert not failed(forged)
@@ -313,7 +303,6 @@ def test_an_estimate_beyond_all_inputs_fails_feasibility_alone(recorded, tmp_pat
     assert failed(forged) == (FEASIBILITY,)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_result_of_an_agent_that_left_before_a_new_epoch_is_not_checked(tmp_path):
     events = 'faults.event=[{kind="leave", at=60.0, agents=["a07"]}, {kind="join", at=61.0, agents=["a09"]}]'
     run("leaving-er-12", overrides=[events], virtual=True, plot=False, out=tmp_path / "run")

@@ -105,7 +105,6 @@ async def test_cancelled_run_leaves_nothing_on_the_workers(url, gate):
     assert not [text for text in said if "left something behind" in text or "by themselves" in text]
 
 
-@pytest.mark.extended("starts processes")
 def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, capsys, monkeypatch):
     monkeypatch.setattr(
         worker_tasks, "run_agent_process", lambda *message: worker_tasks.TaskExit(-9, "it was killed")

@@ -55,7 +55,6 @@ def test_the_context_holds_this_build_and_nothing_of_the_project(generate, tmp_p
     assert "node/__init__.py" in names
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_other_requirements_give_another_tag_and_no_option_gives_the_plain_project(generate, tmp_path):
     (tmp_path / "needs.txt").write_text("tabulate\n")
     _, plain = generate()

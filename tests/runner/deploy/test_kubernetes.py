@@ -107,7 +107,6 @@ def test_no_policy_and_no_service_selects_pods_of_others(tmp_path, nats):
     assert {selector["app.kubernetes.io/name"] for selector in selectors} == {"vicinal"}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_rewriting_for_nats_leaves_no_old_files_and_hides_passwords(tmp_path):
     write_deployment(tmp_path)
     made, _, objects = write_deployment(tmp_path, namespace="lab", nats=True)

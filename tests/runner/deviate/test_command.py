@@ -129,7 +129,6 @@ def test_documented_example_class_is_a_valid_strategy(tmp_path, capsys, monkeypa
     assert late["learning"]["payoffs"] != early.learning.payoffs
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_false_equilibrium_gives_a_failing_exit_code(tmp_path, capsys, monkeypatch):
     from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 
@@ -210,7 +209,6 @@ def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
     assert down != up
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_misreport_too_small_to_change_the_payoff_still_changes_a_report(tmp_path, capsys):
     lie = ("--agent", "a02", "--strategy", "shift", "--size", "1e-7", *PLAIN)
     _, said, _ = run_command(capsys, "deviate", "star-9", *lie, "--out", tmp_path / "out")
@@ -224,7 +222,6 @@ def test_strategies_are_listed_in_the_help_but_not_in_a_usage_error(capsys, argu
     assert ("free-ride: " in "".join(capsys.readouterr())) == bool(arguments)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_plot_redraws_a_deviation_and_other_commands_say_what_it_is(tmp_path, capsys):
     out = tmp_path / "out"
     run_command(capsys, *CORN, *PLAIN, "--strategy", "exaggerate", "--size", "0.7", "--out", out)

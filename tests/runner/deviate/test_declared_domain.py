@@ -73,13 +73,12 @@ def test_every_declared_word_is_tried_and_the_result_is_exact(mechanism, caplog)
     assert not caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the search of every declared word, through the kit")
 def test_the_kit_fails_on_a_declared_word_that_nobody_holds():
     finding = check(declared.Braess, ["up", "up"])
     assert (finding.broken, finding.reason[:11]) == (True, "a gains 0.6")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_plain_text_is_not_checked(caplog):
     loaded = load(declared.BraessWithText, ROUTES)
@@ -110,7 +109,6 @@ def test_a_limit_that_leaves_out_a_declared_word_is_not_checked(caplog):
     assert "not checked: the limit of runs left too few" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_report_of_zero_avoids_a_fee():
     (found,) = vicinal.search_false_inputs(load(declared.EntryFee, [3.0, 7.0]), ["a"])
     assert (found.gain, found.input) == (5, {"value": 0})
@@ -149,7 +147,6 @@ def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     assert "not checked: a gains" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
     sides = {"sell": (20.0, 1.0, 2.0), "buy": (12.0,)}
@@ -181,7 +178,6 @@ def test_a_role_outside_a_record_does_not_count_either(mechanism, inputs, caplog
     assert "not checked: a gains 1 with" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
     tickets = [{"student": False}] * 2
@@ -199,7 +195,6 @@ def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
     assert "not checked: the gain of a, whose" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
     arguments = {"utilities": {"a": 3.0, "b": None}, "lockstep": True, "library": "pandas"}
@@ -211,7 +206,6 @@ def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
     assert gap in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_agents_with_only_declared_choices_displace_no_other(caplog):
     private = {f"a{k:02}": ["x"] for k in range(12)} | {"last": ["x", "y"]}

@@ -119,7 +119,6 @@ def test_an_equilibrium_says_if_its_last_search_was_cut_short(caplog):
     assert "not checked: the last search of a, b ended at the limit of 3 runs" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_a_list_of_whole_numbers_moves_as_a_whole(caplog):
     # At [4, 4] against [4, 4], b gains by lowering both bids, but not by lowering one.
@@ -146,7 +145,6 @@ def test_flooding_whole_numbers_names_the_remedy():
         next(set_flooding("a", (10,), ["b"], 1))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys, caplog):
     values = {"a": [10.0, 10.0, 10.0], "b": [8.0, 8.0, 1.0]}

@@ -70,7 +70,6 @@ def test_the_search_buries_a_rival_in_a_ranking_of_words_or_numbers(name):
     assert (found.gain, found.input) == (1, {"value": list(map(name, "BCDA"))})
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_any_exception_from_a_false_input_makes_it_unusable():
     found = search(unguarded.FragileOptimum, BIDS)
     assert found.skipped
@@ -91,7 +90,6 @@ def test_an_endless_trial_is_cut_off_and_unusable(in_thread, monkeypatch, caplog
     assert caplog.text.count("a reports value = -") == 1
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_lie_with_a_foreign_sign_comes_with_the_best_without(tmp_path, capsys):
     values = {"a": 14.0, "b": 10.0, "c": 6.0}
     scenario = {"topology": {"edges": PATH}, "environment": {"values": values}}
@@ -128,7 +126,6 @@ def bid_for(room):
     return {i: {"value": value, "room": room} for i, value in zip("abc", (10.0, 7.0, 2.0), strict=True)}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.vicinal_unchecked
 def test_the_kit_gives_no_verdict_on_a_field_that_may_be_public(caplog):
     with caplog.at_level(logging.WARNING):
@@ -153,7 +150,6 @@ def test_the_numbers_of_a_list_may_be_public_unless_they_are_a_ranking(entry, ma
     assert has_several_fields(entry) is may_be_public
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_list_of_words_stays_in_a_record_with_numbers():
     assert not search(unguarded.RoomAuction, bid_for(["north", "upstairs"])).pays
     student = {"side": "student", "ranking": ["x", "y"]}

@@ -66,7 +66,6 @@ def test_random_games_agree_with_brute_force():
     assert {bool(found) for found in results if found.exact} == {False, True}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_all_profiles_are_tried_only_within_the_runs(caplog):
     (equilibrium,) = search(HIDE_AND_SEEK, runs=9)
     assert equilibrium.reports == {"0": "z", "1": "z"}
@@ -118,7 +117,6 @@ class Gift(DirectMechanism[float | None]):
         return value * allocation[0]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("find", [vicinal.find_equilibria, vicinal.search_false_inputs])
 @pytest.mark.parametrize("refuses_none", [False, True])
 def test_a_declared_value_is_named_if_only_the_utility_raises_on_it(find, refuses_none, caplog):

@@ -183,7 +183,6 @@ def test_the_search_for_lies_needs_an_honest_run_that_passes(truth, advice):
         vicinal.search_false_inputs(load(Moody, [truth, "fine"]))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_play_starts_despite_a_broken_claim_but_not_without_an_outcome(caplog):
     assert vicinal.find_equilibria(load(Moody, ["dear", "fine"]), "a")[0].reports["a"] == "fine"
     assert "ignores `claims`" in caplog.text

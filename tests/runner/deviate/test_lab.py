@@ -218,7 +218,6 @@ def test_price_taker_of_a_public_good_causes_reported_divergence():
     assert json.loads(json.dumps(report.as_dict(), allow_nan=False))["points"][1]["learning"]["payoffs"] == {}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_several_deviators_are_evaluated_jointly_and_unilaterally():
     agents = ("a02", "a05")
     together = measure_deviation_gains(stage("private"), DeviateOptions(agents, "shift", (1.0,)))
@@ -242,7 +241,7 @@ def test_contract_that_charges_no_tax_is_detected(monkeypatch):
     assert report.best_unilateral_deviation[2] == 1.0
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats a deviation in lockstep, on the virtual network")
 def test_the_virtual_network_gives_the_same_bits():
     sizes = (0.8,)
     loaded = stage("public").loaded

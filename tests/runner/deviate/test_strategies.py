@@ -23,7 +23,6 @@ from vicinal.node.utilities import Quadratic
 SEEN = StrategyContext("a1", 3, np.array([2.0]), Quadratic(np.array([-1.0]), np.array([5.0])))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @given(
     scale=st.floats(0.1, 10.0),
     shift=st.floats(-5.0, 5.0),

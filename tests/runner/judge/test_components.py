@@ -136,7 +136,6 @@ def test_agent_count_not_explained_by_a_later_epoch_is_refused():
             components_from_reports({**reports, "d": report("e", 1, 4)}, LINE)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_late_departure_discards_results_behind_it_if_the_others_restart():
     ring = 'topology={nodes=["a","b","c","d","e","f"], edges=[["a","b"],["b","c"],["c","d"],["d","e"],["e","f"],["f","a"]]}'  # noqa: E501
     events = (

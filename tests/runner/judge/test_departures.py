@@ -206,7 +206,6 @@ def test_an_overused_link_fails_the_check_without_code(tmp_path):
     assert list_names(checks, "fail") == {"shared-capacity"}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_result_passes_although_its_agent_took_all_measurements_along(tmp_path):
     subject = get_subject("unicast")
     subject.run(SITUATIONS["leaves with its result"](subject), out=tmp_path / "run")
@@ -221,7 +220,6 @@ def run_in_processes(mechanism, **sections):
     return vicinal.run(scenario | sections, hosts=4, plot=False)
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_a_process_may_leave_without_a_scheduled_fault():
     result = run_in_processes("SaleWithQuitter")

@@ -126,7 +126,6 @@ def test_a_link_serves_only_the_component_of_its_holder(mechanism, tmp_path):
     assert "shared-capacity" in check(tmp_path / "run").failed
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_agent_resumes_from_a_snapshot_with_its_members_share():
     loaded = scenario_from_arguments(scenario(GOODS, "members"))
     network = Network(loaded.parts("run"), protocol_of, faults={"event": [SPLIT]}, snapshot_every=1)

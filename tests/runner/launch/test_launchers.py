@@ -88,7 +88,6 @@ async def started_hosts(count, modules=()):
         await hosts.close()
 
 
-@pytest.mark.extended("starts processes")
 async def test_secrets_are_in_no_command_line_or_environment(monkeypatch):
     secrets = []
 

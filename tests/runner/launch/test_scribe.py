@@ -58,7 +58,6 @@ async def suspend_recorder(mine: RecorderProcess) -> None:
     os.kill(recorder, signal.SIGSTOP)
 
 
-@pytest.mark.extended("starts processes")
 async def test_recorder_cancelled_before_it_listens_is_ended_without_waiting(silent, tmp_path):
     warnings: list[str] = []
     mine = scribe(silent, tmp_path, warnings)
@@ -72,7 +71,6 @@ async def test_recorder_cancelled_before_it_listens_is_ended_without_waiting(sil
     assert not warnings  # a restart would have caused a warning
 
 
-@pytest.mark.extended("starts processes")
 async def test_recorder_whose_end_is_not_waited_for_is_ended(silent, tmp_path):
     mine = scribe(silent, tmp_path, [])
     starting = asyncio.create_task(mine.start())

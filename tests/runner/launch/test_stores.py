@@ -98,7 +98,6 @@ async def test_unwritable_store_folder_is_a_usage_error(tmp_path, monkeypatch):
     assert not (tmp_path / "run").exists()
 
 
-@pytest.mark.extended("starts processes")
 async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp_path, monkeypatch):
     def full(*_: Any, **__: Any) -> None:
         raise OSError(28, os.strerror(28))

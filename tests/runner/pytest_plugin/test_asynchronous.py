@@ -97,7 +97,6 @@ async def test_links_between_processes_stay_down_until_they_heal(process_network
     assert "".join(report["result"] for report in reports.values()) == leaders
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.asyncio
 async def test_an_error_beside_the_processes_ends_the_run(process_network):
     async def during(net):
@@ -117,7 +116,6 @@ async def test_fixtures_refuse_an_async_agent(virtual_network, process_network):
         await process_network(PATH, agent)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("as_class", [False, True])
 def test_scenarios_run_check_and_simulate(tmp_path, as_class):
     election = {

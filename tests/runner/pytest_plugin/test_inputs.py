@@ -71,7 +71,7 @@ async def test_processes_take_a_function_that_returns_plain_values(process_netwo
     assert [reports[node]["result"] for node in RING] == [1.5, [0.0, 1.0], None, ["text", 2]]
 
 
-@pytest.mark.extended("starts processes")
+@pytest.mark.extended("repeats the copying of a script's function, through the fixture")
 @pytest.mark.processes
 async def test_processes_take_a_local_function(process_network):
     factor = 3

@@ -120,7 +120,6 @@ has_type_statement = pytest.mark.skipif(sys.version_info < (3, 12), reason="need
 defers_hints = pytest.mark.skipif(sys.version_info < (3, 14), reason="needs Python 3.14")
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_ordinary_constructs_give_the_same_result_in_a_new_process(script):
     copies = {}

@@ -148,7 +148,6 @@ def test_a_protocol_may_be_a_method_or_a_callable_object(script):
         assert vicinal.run(PAIR, protocol=protocol, lockstep=True, plot=False).values["a"] == 3
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_closure_is_kept_only_as_long_as_its_scenario(script):
     main = script(MIX.format(3))
     loaded = scenario_from_arguments(PAIR, protocol=partial(main.mix))

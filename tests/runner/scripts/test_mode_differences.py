@@ -38,7 +38,6 @@ def test_a_sweep_names_a_bound_object_only_if_agents_change_it(script, caplog, p
     assert (f"the agents changed {label}," in caplog.text) == bool(step)
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_a_run_explains_copies_and_relative_paths(script, caplog):
     main = script("""

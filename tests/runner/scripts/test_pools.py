@@ -150,7 +150,6 @@ def test_a_sweep_names_a_changed_variable_of_any_function_once(user_module, capl
 
 
 @pytest.mark.processes
-@pytest.mark.extended("starts processes")
 @pytest.mark.parametrize(
     ("source", "obstacle"),
     [

@@ -56,7 +56,6 @@ def holds(data, text):
     return any(form in data for form in (text[:30], *(base64.b64encode(text[k : k + 30]) for k in range(3))))
 
 
-@pytest.mark.extended("starts processes")
 def test_the_pickle_is_not_published_or_stored_or_loaded_from_a_run(script, tmp_path, monkeypatch, capsys):
 
     main = script("""
@@ -123,7 +122,6 @@ async def tap(address, traffic):
         yield replace(address, port=server.sockets[0].getsockname()[1])
 
 
-@pytest.mark.extended("starts processes")
 def test_launch_names_a_changed_variable_and_a_module_needs_no_cloudpickle(user_module, caplog):
     module = user_module("""
         import sys

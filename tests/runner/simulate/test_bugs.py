@@ -61,7 +61,6 @@ def test_buggy_driver_fails_on_some_seed_and_the_correct_one_does_not(driver, fi
     assert simulate_case(case, make_agent=AgentDriver).violations == []
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     ("driver", "first", "every"),
     [(bugs.ForgetsPrevious, 140, 0.11), (bugs.LeavesEarly, 113, None)],
@@ -136,7 +135,6 @@ def test_a_stopping_rule_that_is_wrong_is_found(monkeypatch, counters, said):
     assert any(said in text for texts in broken for text in texts), broken
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_failing_lockstep_run_is_reported_as_a_violation(monkeypatch):
     case = next(case for case in small_cases() if "private-goods" in case.instance.name)
     broken = replace(case.instance.reference_run(), results={}, broken=["Misaligned: round 3"])

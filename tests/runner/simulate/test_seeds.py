@@ -117,7 +117,6 @@ def test_the_command_prints_one_object_with_json(capsys):
     assert (said["seeds"], said["failed"]) == (2, [])
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_command_simulates_a_scenario_with_its_own_faults(capsys):
     arguments = ["simulate", "feeder-8", "--seeds", "5-6", "--trace", "--set", "stopping.tolerance=0.1"]
     faults = ["--set", "faults.loss=0.1", "--set", "faults.until=2"]
@@ -135,7 +134,6 @@ def test_scenario_that_removes_agents_is_compared_with_the_remaining_ones():
     assert verdict.faults == {"crash": 1, "leave": 1, "join": 1}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_scenario_that_drops_silent_agents_is_simulated_that_way():
     going_on = ["recovery.on_down='continue'", "recovery.grace=2.0", "topology.agents=6"]
     assert run_seed(1, [load_scenario("ring-12", going_on)]).violations == []
@@ -182,7 +180,6 @@ def test_sigterm_ends_the_command_and_fails_no_seed(monkeypatch, capsys):
     assert capsys.readouterr() == ("", "vicinal: ended by SIGTERM\n")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_scheduled_kind_that_never_strikes_keeps_its_key(capsys):
     late_crash = 'faults.event=[{kind="crash", at=1000, agents=["a01"], down=1}]'
     assert entry_point.main(["simulate", "star-9", "--seeds", "0", "--set", late_crash, "--json"]) == 0

@@ -121,7 +121,6 @@ def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monk
     assert "differs in its scenario" in errors
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
     grid = ("--grid", "topology.agents=4,6", "--grid", 'topology={generator="star",agents=5}')
     command = (*SMALL, *grid, "--seeds", "0", "--lockstep", "--out", tmp_path)
@@ -138,7 +137,6 @@ def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
         assert len(played) == 4
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_network_sweep_of_format_1_keeps_counting_steps(tmp_path, capsys):
     command = ("sweep", "network-corn-5", "--lockstep", "--out", tmp_path)
     run_command(capsys, *command, "--seeds", "0")
@@ -152,7 +150,6 @@ def test_a_network_sweep_of_format_1_keeps_counting_steps(tmp_path, capsys):
     assert "play_rounds counts steps" in errors
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_damaged_line_is_named_and_left(tmp_path, capsys, played):
     out = tmp_path / "out"
     run_command(capsys, *SMALL, "--seeds", "0-2", "--out", out)
@@ -266,7 +263,6 @@ def test_metrics_that_are_asked_for_are_shown_and_a_figure_is_drawn(tmp_path, ca
     assert (out / "sweep.png").read_bytes().startswith(b"\x89PNG")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_dollar_sign_in_a_value_is_no_formula_in_the_figure(tmp_path):
     entries = [
         {"parameters": {"a": a, "b": "$_$"}, "runs": 1, "metrics": {"rounds": MeanEstimate(1, 2.0)}}
@@ -276,7 +272,6 @@ def test_dollar_sign_in_a_value_is_no_formula_in_the_figure(tmp_path):
     assert (tmp_path / "sweep.png").exists()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_seeds_without_effect_give_no_statistics(tmp_path, capsys):
     asked = ("--seeds", "0-1", "--jobs", "1", "--quiet", "--lockstep")
     code, said, errors = run_command(capsys, "sweep", "network-corn-5", *asked, "--out", tmp_path / "same")

@@ -120,7 +120,6 @@ def test_seeds_are_alike_unless_the_code_reads_one(folder, capsys, line, alike):
     assert ("seeds change nothing" in printed.err) is alike
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_run_above_the_tolerance_is_told_from_one_that_failed(caplog):
     runs = vicinal.sweep(GRAPH, {"mechanism.rules.rounds": [3]}, curves=True, **PROBLEM)
     assert f"not reached: the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
@@ -139,7 +138,6 @@ def test_a_piped_summary_keeps_each_row_whole():
     assert f"{name}  3 (3 failed checks)" in console.file.getvalue()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.filterwarnings("ignore:overflow encountered", "ignore:invalid value encountered")
 def test_a_run_that_raises_an_error_keeps_its_curve(tmp_path):
     runs = vicinal.sweep(GRAPH, {"mechanism.rules.step": [0.25, 1e40]}, curves=True, out=tmp_path, **PROBLEM)
@@ -163,7 +161,6 @@ def test_async_agents_have_curves_against_seconds(tmp_path):
     assert (curve[1.0], curve[1.5], runs["seconds_to_tolerance"][0]) == (1.0, 0.5, 1.5)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folder, capsys, monkeypatch):
     monkeypatch.setattr(
         "vicinal.runner._show.figures.canvas.save_figure", lambda _, path, *__: Path(path).touch()
@@ -191,7 +188,6 @@ def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folde
     assert "curve." not in capsys.readouterr().out
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_edit_of_any_function_in_the_grid_is_noticed(folder, capsys):
     assert main([*COMMAND, BOTH]) == 0
     (first,) = Path("runs").iterdir()

@@ -22,7 +22,6 @@ def append(name, text):
     Path(name).write_text(Path(name).read_text() + text)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_rows_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
     check_edits(
         [("values.csv", 1, 1), ("edited_helper.py", 1, 1), ("second.csv", 1, 0), ("gain.txt", 1, 0)], seeds=1
@@ -42,7 +41,6 @@ def test_rows_from_several_jobs_equal_those_of_a_fresh_sweep_after_any_edit(quar
     check_edits(draw_edits(seed=3)[quarter::4], jobs=2)
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_jobs_keep_large_files_that_are_deleted_during_the_sweep(monkeypatch):
     monkeypatch.setattr(snapshot, "_MAX_PICKLED_BYTES", 0)
@@ -106,7 +104,6 @@ def test_an_edited_hidden_file_in_an_included_folder_gets_a_notice(caplog):
     assert "extras/.env changed after the sweep" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_data_that_are_saved_in_another_form_resume(caplog):
     before = sweep(seeds=1, out="out")
     append("first.csv", "\n")
@@ -115,7 +112,6 @@ def test_data_that_are_saved_in_another_form_resume(caplog):
     assert caplog.text.count("first.csv changed, but not in what vicinal reads") == 1
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_any_edit_counts_in_a_graph_file_that_the_code_names_too():
     append("edited_mean.py", 'WEIGHTS = "first.csv"')
     sweep(seeds=1, out="out")
@@ -139,14 +135,12 @@ load_own_scenarios({})
 """
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_import_and_an_expected_answer_may_write_and_load_their_own_scenarios():
     append("edited_mean.py", LOAD_OWN_SCENARIOS)
     rows = sweep(seeds=1, overrides={"mechanism.expected": "edited_mean:load_own_scenarios"})
     assert [row["error"] for row in rows] == [None, None]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_each_version_of_the_data_resumes_in_its_own_default_folder():
     for version in (0, 1, 0, 1):
         write("second.csv", version)
@@ -154,7 +148,6 @@ def test_each_version_of_the_data_resumes_in_its_own_default_folder():
     assert [log.read_text().count("\n") for log in Path("runs").glob("*/cells.jsonl")] == [2, 2]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_digest_of_a_file_outlasts_a_grid_without_it():
     sweep(seeds=1, out="out")
     write("second.csv", 1)
@@ -229,7 +222,6 @@ def edit_and_crash(config):
 
 
 @pytest.mark.processes
-@pytest.mark.extended("starts processes")
 @pytest.mark.parametrize(("name", "start"), [("edited_mean.py", "fork"), ("edited_helper.py", "spawn")])
 def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, start, monkeypatch):
     monkeypatch.setenv("VICINAL_START", start)
@@ -276,7 +268,7 @@ def test_a_sweep_stops_at_an_edited_module_that_copied_code_imports(monkeypatch)
         vicinal.sweep([(0, 1)], **problem, seeds=2, lockstep=True, jobs=2)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("repeats the edit of a file that the code names, beside a harmless edit")
 def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
     append("edited_mean.py", 'WEIGHTS = "first.csv"')
     sweep(seeds=1, out="out")
@@ -286,7 +278,6 @@ def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
         sweep(seeds=1, out="out")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_rows_without_digests_count_as_verified_only_once_all_were_compared():
     sweep(seeds=1, out="out")
     path = Path("out/sweep.json")

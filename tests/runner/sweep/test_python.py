@@ -88,7 +88,6 @@ def sweep_one_round(source, out, grid=None, **options):
     )
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_values_are_stored_as_they_would_be_typed_and_text_stays_text(tmp_path):
     titles = ["two-words", "true", "a,b"]
     table = sweep_one_round(

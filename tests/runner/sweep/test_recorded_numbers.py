@@ -32,7 +32,6 @@ def test_a_row_has_the_mean_of_the_agents_latest_values_on_every_axis(tmp_path):
     assert not any("weights" in column for column in row)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_figure_shows_the_median_of_the_seeds_and_says_how_it_combines_agents(tmp_path):
     sweep(tmp_path, seeds=[0, 1, 5], lockstep=True)
     loss, odd = vicinal.plot_sweep(tmp_path, ["loss", ODD_NAME], x="bytes").axes
@@ -60,7 +59,6 @@ def test_a_notice_lists_the_names_beyond_the_limit(tmp_path, caplog):
     assert "left out m16, m17" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_command_prints_draws_and_exports_a_recorded_name_verbatim(tmp_path, capsys):
     function = f"{training.__name__}:descend"
     scenario = {

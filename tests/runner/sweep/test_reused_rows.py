@@ -13,7 +13,6 @@ from vicinal._cli.entry_point import main
 pytestmark = pytest.mark.usefixtures("study")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_reused_rows_are_counted_in_one_line(capsys):
     sweep({}, seeds=1, out="out")
     assert capsys.readouterr().err == ""
@@ -23,7 +22,6 @@ def test_reused_rows_are_counted_in_one_line(capsys):
     assert "choose another --out" in line
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
     sweep({}, seeds=1)
     sweep({}, seeds=1, progress=False)
@@ -32,7 +30,6 @@ def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
     assert capsys.readouterr().err == ""
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_module_variable_is_named_for_as_long_as_it_differs(caplog):
     module = Path("edited_mean.py")
     module.write_text(module.read_text().replace("1.00 *", "STEP *") + "STEP = 1")
@@ -67,7 +64,6 @@ def test_an_edited_file_in_the_working_folder_is_named(tmp_path, caplog, monkeyp
     assert "load.txt changed after" in caplog.text
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_skipped_link_is_named_with_advice_that_works(caplog):
     Path("elsewhere").mkdir()
     Path("extras/shared").symlink_to("../elsewhere")

@@ -51,7 +51,6 @@ def test_the_totals_of_what_was_sent_are_added_to_a_stored_sweep_and_stay(lockst
     assert vicinal.plot_sweep(table[:1], "messages").axes[0].get_ylabel() == "messages"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_loss_that_ends_as_nan_keeps_its_number_and_its_run_is_named_also_when_reused(sweep, caplog):
     for _ in range(2):
         table = sweep(train, [0, 2], curves=True)
@@ -65,7 +64,6 @@ def test_a_name_that_ends_in_a_threshold_is_no_entry_of_an_array(sweep):
     assert names == ["recorded.loss", "recorded.recall@0.0", "recorded.recall@0.1"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_rows_of_an_earlier_definition_resume_with_a_notice_each_time(sweep, tmp_path, caplog):
     sweep(train, [1], expected=[0, 0])
     sweep(train, [1], expected=[0, 0])
@@ -79,7 +77,6 @@ def test_rows_of_an_earlier_definition_resume_with_a_notice_each_time(sweep, tmp
     assert caplog.text.count("0.7 or earlier") == 2
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_diverged_means_become_stars_and_leave_the_axis_to_the_others(sweep):
     [axes] = vicinal.plot_sweep(sweep(train, [1.0, 2.0, 1e17], curves=True), "loss").axes
     assert [line.get_xdata().tolist() for line in axes.lines if line.get_marker() == "*"] == [[1e17]]

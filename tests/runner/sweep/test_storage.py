@@ -25,7 +25,6 @@ def fail_with(code):
     return Mock(side_effect=OSError(code, os.strerror(code)))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_notice_gives_the_options_that_include_earlier_runs(capsys):
     main([*SWEEP, "--seeds", "0-1", "--grid", "stopping.tolerance=0.1"])
     main([*SWEEP, "--seeds", "1", "--grid", "stopping.tolerance=0.2"])

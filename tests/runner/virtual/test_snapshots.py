@@ -106,7 +106,7 @@ def test_a_skipped_snapshot_leaves_the_one_before():
     assert run(keep({1}, rounds=150, since=100), in_round_141).values["a"] == 64
 
 
-@pytest.mark.extended("starts processes")
+@pytest.mark.extended("repeats the notice of a changed type, in processes")
 @pytest.mark.processes
 def test_agents_in_processes_give_the_notice_once(user_module, caplog):
     module = user_module("""

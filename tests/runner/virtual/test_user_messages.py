@@ -188,7 +188,6 @@ def test_a_replay_delivers_what_the_run_delivered(mode):
     assert replay_passes(run(send_body, mode, rules={"body": "list"}))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_the_replay_of_a_run_in_processes_has_one_blas_thread():
     with threadpool_limits(1):
         result = run(count_blas_threads, "virtual")

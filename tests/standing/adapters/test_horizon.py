@@ -135,7 +135,6 @@ def test_the_state_survives_an_outage_and_a_report_replaces_it():
         assert 5000 <= meter.energy("a", 8, 12) <= 5020
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_an_infeasible_horizon_is_rationed_without_harming_a_modest_member():
     inputs = {"a": car(100, 3), "b": car(10, 3), "c": {"device": "load", "power": 1}}
     meter = Meter(garage({"a": 2, "b": 4, "c": 6}, periods=3), inputs)

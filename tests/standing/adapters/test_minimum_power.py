@@ -64,7 +64,6 @@ def test_a_horizon_that_a_heat_pump_makes_infeasible_is_rationed_at_the_cap():
     assert [(proposals[i].steps, proposals[i].price) for i in "ab"] == [((4000,), (CAP,)), ((6000,), (CAP,))]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("may_repeat", "left"), [(False, 20 - 4.14), (True, 20 - 3 * 4.14)])
 def test_a_message_with_the_same_energy_is_a_new_reading_unless_it_is_redelivered(may_repeat, left):
     idle = {"device": "vehicle", "energy": 0, "power": 4.14, "min_power": 4.14}

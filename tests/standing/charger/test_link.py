@@ -244,7 +244,6 @@ async def test_an_excess_stops_the_acknowledgements_until_the_charger_obeys(benc
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_the_profile_is_sent_again_after_a_boot_a_reconnection_and_a_restart(bench, monkeypatch):
     monkeypatch.setattr(session, "_BOOT_SECONDS", 0)
     charger = await bench.commission()
@@ -268,7 +267,6 @@ async def test_the_profile_is_sent_again_after_a_boot_a_reconnection_and_a_resta
     assert "not commissioned" in bench.problems["charger"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_metered_energy_reaches_the_plan_and_the_ledger_across_a_restart(bench):
     def needed():
         bench.link.report_energy()

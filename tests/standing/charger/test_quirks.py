@@ -256,7 +256,6 @@ def test_aligned_values_that_are_too_frequent_to_show_an_interval_still_show_a_w
     assert supervisor.clock_error == -3600
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(("watts", "excess"), [(7000, False), (13_000, True)])
 async def test_the_power_of_an_aligned_value_is_compared_with_its_interval(bench, watts, excess):
     charger = await bench.commission()

@@ -68,7 +68,6 @@ def claim(bench, start=None):
     return bench.network.adapter.describe_charging(bench.member.check_input(values))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("forgets", [False, True])
 async def test_the_register_shows_an_excess_while_the_agent_was_down(bench, forgets):
     charger = await bench.commission()
@@ -126,7 +125,6 @@ async def test_a_stored_reading_is_compared_with_the_limit_of_its_time(bench, ag
     assert bool(findings(bench, "excess")) == excess
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("status", ["Available", "SuspendedEV"])
 async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share(bench, status):
     await restart(bench, CAPPED)
@@ -145,7 +143,6 @@ async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share
     assert charger.amperes() == 15.9
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_an_excess_is_recorded_in_the_interval_in_which_it_ends(bench):
     charger = await bench.commission()
     assert await bench.offer((0, 0))
@@ -185,7 +182,6 @@ async def test_a_charging_car_without_readings_gets_no_acknowledgement(bench):
     assert await bench.offer((0, 11))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_a_lasting_excess_stops_the_transaction_until_the_car_has_left(bench):
     await restart(bench, CAPPED, autostart=True, on_plug_in=USUAL)
     charger = await bench.commission(stops=True)
@@ -388,7 +384,6 @@ async def test_the_link_sets_the_minimum_power(bench):
         assert bool(bench.problems["charger power"]) == mismatch
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_a_full_car_releases_its_claim_and_regains_it_on_waking(bench):
     await restart(bench, CAPPED)
     charger = await bench.commission()
@@ -418,7 +413,6 @@ async def test_a_car_that_was_offered_nothing_keeps_its_claim(bench):
     assert claim(bench).energy == 30
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_plugging_in_starts_the_usual_request_once_for_each_visit(bench):
     await restart(bench, CAPPED, on_plug_in=USUAL)
     charger = await bench.commission()

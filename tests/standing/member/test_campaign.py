@@ -32,14 +32,13 @@ def test_campaign_detects_a_missing_rule(monkeypatch, module, first):
     assert any(text.startswith("capacity") for seed in seeds for text in Trial(seed).run())
 
 
-@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.extended("a further missing rule that the campaign detects as an overload")
 def test_campaign_detects_members_that_trust_a_new_or_restored_ledger(monkeypatch):
     monkeypatch.setattr(LimitKeeper, "_forget_share", lambda self, doubt: None)
     monkeypatch.setattr(LimitKeeper, "give_up_share", lambda self: False)
     assert any(text.startswith("capacity") for seed in range(21, 120, 5) for text in Trial(seed).run())
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_campaign_detects_rows_that_are_not_rebuilt(monkeypatch):
     monkeypatch.setattr(LedgerComparison, "_add_rebuilt", lambda self, rows: None)
     assert any(text.startswith("settlement") for seed in range(0, 100, 5) for text in Trial(seed).run())

@@ -55,7 +55,6 @@ def test_schedule_lists_the_turns_of_a_day():
         assert [schedule.limit_at(hour * 3600 + s) for s in (9, 10, 3599)] == [(0,), held, held]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize(
     "turns",
     [

@@ -96,7 +96,6 @@ async def test_a_folder_whose_path_has_a_line_break_is_refused(make_garage, caps
     assert not out.exists()
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_an_invalid_or_unsafe_change_leaves_the_folder_unchanged(make_garage, capsys):
     garage = make_garage()
     before, text = contents(garage.folder), garage.source.read_text()
@@ -120,7 +119,6 @@ async def test_an_invalid_or_unsafe_change_leaves_the_folder_unchanged(make_gara
     assert contents(garage.folder) == before
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.broker
 async def test_a_member_takes_over_from_another_while_the_network_runs(make_garage, agent_log, monkeypatch):
     garage = make_garage()
@@ -154,7 +152,6 @@ async def test_a_member_takes_over_from_another_while_the_network_runs(make_gara
     await b.feed.skip().until(confirmed(members=3, price=5 / 3))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.broker
 async def test_a_broken_file_is_ignored_and_other_rules_are_named_by_both_sides(make_garage, agent_log):
     garage = make_garage()
@@ -168,7 +165,6 @@ async def test_a_broken_file_is_ignored_and_other_rules_are_named_by_both_sides(
     await c.feed.until(lambda each: "rules" in str(each["reason"]))
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.broker
 @pytest.mark.parametrize("server", [pytest.param("mosquitto", marks=pytest.mark.mosquitto)], indirect=True)
 async def test_a_separate_mosquitto_admits_a_member_on_sighup(make_garage, server):

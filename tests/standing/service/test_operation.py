@@ -75,7 +75,6 @@ async def test_certificates_passwords_and_inputs_change_without_a_restart(make_g
     assert await broker.wait() == 0
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 async def test_a_certificate_that_agents_would_refuse_is_not_installed(make_garage, tmp_path, capsys):
     garage, authority = make_garage(scheme="mqtts"), CertificateAuthority("own", 1)
     before = (garage.folder / "broker/certificate.pem").read_bytes()

@@ -142,7 +142,6 @@ def test_hidden_debts_are_attributed_and_rebuilt(tmp_path, settle, command, deni
     ]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_only_a_roster_tells_a_deleted_row_from_an_offline_member(tmp_path, settle):
     write_ledgers(tmp_path)
     delete_debts(tmp_path / "a")

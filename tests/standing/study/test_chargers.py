@@ -20,7 +20,6 @@ def failed(summary):
     return {check["name"]: check["text"] for check in summary["checks"] if not check["passed"]}
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_cars_whose_shares_are_below_their_minimum_charge_one_after_another(study):
     network = CAPPED | {"topology": ring("abc"), "fallback": dict.fromkeys("abc", 3.333)}
     code, summary = study(
@@ -78,7 +77,6 @@ def test_a_network_of_goods_fails_if_a_charger_cannot_draw_its_limit(study):
     assert figures(summary, "charged")["b"] == 0 < figures(summary, "charged")["a"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("network", [CARS, CAPPED])
 @pytest.mark.parametrize(
     ("first", "second", "energy"),

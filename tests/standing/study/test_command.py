@@ -92,7 +92,6 @@ def test_shared_links_are_listed_for_the_members_that_use_them(study):
     assert (a + b, b + c, 1 / (1 + b)) == pytest.approx((4, 9, 1 / (1 + a) + 1 / (1 + c)), abs=1e-3)
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_vote_is_reported_and_drawn_by_the_names_of_its_alternatives(study, tmp_path, capsys):
     network = {
         "environment": {"kind": "alternatives", "alternatives": ["tea", "$\\coffee$"]},

@@ -107,7 +107,6 @@ def test_incompatible_options_are_refused(
     assert "expected at most 4" in refused(capsys, *[private] * 5, "--what", "graph")
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_directory_that_is_no_finished_run_is_named(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):

@@ -68,7 +68,6 @@ def test_a_callers_own_title_is_kept(runs: dict[str, Path], axes):
     assert axes.get_title("right") == "mine"
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_a_new_figure_has_the_chosen_panel_and_is_saved_and_shown(runs: dict[str, Path], tmp_path: Path):
     drawn = vicinal.plot(runs["exact"], ["graph"], width="column", headline=False, out=tmp_path / "f.svg")
     assert (drawn.get_figwidth(), drawn.get_suptitle(), len(drawn.axes)) == (3.5, "", 1)

@@ -107,7 +107,6 @@ def test_journal_records_events_and_reads_only_complete_lines(tmp_path: Path) ->
     assert json.loads((tmp_path / "events.jsonl").read_text().splitlines()[0])["agents"] == ["a", "b"]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
 def test_virtual_time_faults_are_placed_between_the_right_rounds(tmp_path: Path) -> None:
     out = tmp_path / "run"
     crash = 'faults.event=[{kind = "crash", at = 0.3, agents = ["a03"], down = 0.5}]'
