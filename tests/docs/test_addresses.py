@@ -38,6 +38,7 @@ RELEASED = {
     "recipes.md": "recipes",
     "reference/index.md": "reference",
     "reference/limits.md": "limits",
+    "reference/limits.md#host-groups": "limits",
     "tutorial/index.md": "tutorial",
     "upgrading.md": "upgrading",
 }
