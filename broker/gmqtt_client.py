@@ -46,6 +46,8 @@ KEEPALIVE = 30
 # Replies to one read are sent together, unless handling it takes longer than this many seconds. An agent that
 # is a round behind takes two steps in a row, and its neighbours would otherwise idle during the second.
 _MAX_BATCH_SECONDS = 0.02
+# For the same reason, a reply is sent at once if it alone took this long, as the step of a host group does.
+_SLOW_REPLY_SECONDS = 0.0003
 # The CONNACK code of a broker that is starting or stopping. The client should retry later.
 _SERVER_UNAVAILABLE_CODE = 3
 # MQTT 3.1.1 has no code for a keep-alive that is too long, so Mosquitto answers with this one.
@@ -237,7 +239,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         # `_input_paused` is true while reading from the socket is paused. It is not named `_paused`, because
         # asyncio uses that attribute for paused writing.
         self._reading = self._input_paused = False
-        self._batch_deadline = 0.0
+        self._read_at = self._replied_at = 0.0
 
     @property
     def connection(self) -> Any:
@@ -265,7 +267,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         # The on_message callback may publish replies. Send them as soon as this input is handled, instead of
         # in the next event loop iteration.
         self._reading = True
-        self._batch_deadline = time.monotonic() + _MAX_BATCH_SECONDS
+        self._read_at = self._replied_at = time.monotonic()
         self._dispatch_packets(data)
         self._reading = False
         self.flush()
@@ -380,8 +382,11 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         self._room = room
         out.append(head)
         out.append(payload)
-        if self._reading and time.monotonic() > self._batch_deadline:
-            self.flush()
+        if self._reading:
+            now = time.monotonic()
+            if now - self._read_at > _MAX_BATCH_SECONDS or now - self._replied_at > _SLOW_REPLY_SECONDS:
+                self.flush()
+            self._replied_at = now
         return True
 
     def flush(self) -> None:

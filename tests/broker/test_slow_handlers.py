@@ -9,10 +9,14 @@ from tests.broker.limited import LimitedBroker
 from vicinal.broker import gmqtt_client
 from vicinal.broker.mqtt import make_transport
 
+LIMITS = ("_MAX_BATCH_SECONDS", "_SLOW_REPLY_SECONDS")
 
-@pytest.mark.parametrize(("batch_seconds", "is_sent_at_once"), [(-1.0, True), (3600.0, False)])
-async def test_only_the_replies_of_a_quick_handler_are_batched(batch_seconds, is_sent_at_once, monkeypatch):
-    monkeypatch.setattr(gmqtt_client, "_MAX_BATCH_SECONDS", batch_seconds)
+
+@pytest.mark.parametrize("exceeded", [*LIMITS, None])
+async def test_only_the_replies_of_a_quick_handler_are_batched(exceeded, monkeypatch):
+    for limit in LIMITS:
+        monkeypatch.setattr(gmqtt_client, limit, -1.0 if limit == exceeded else 3600.0)
+    is_sent_at_once = exceeded is not None
     has_arrived = asyncio.get_running_loop().create_future()
 
     def reply(topic, payload):
