@@ -134,8 +134,9 @@ def test_agents_that_are_down_at_the_end_have_no_state(command, scenario):
 def test_an_exception_keeps_the_record_and_the_diagram(command, scenario, mode):
     settings = [*MISBEHAVE, "mechanism.rules.how=raise"]
     printed = command("run", scenario, *mode, "--quiet", "--out", "run", code=1, settings=settings)
-    assert printed.count("\n") == 1
-    assert "agent a raised OSError: broken" in printed
+    *traceback, error = printed.splitlines()
+    assert (traceback[0], traceback[-1]) == ("Traceback (most recent call last):", "OSError: broken")
+    assert "agent a raised OSError: broken" in error
     assert ",before,1.0" in command("export", "run", "--table", "record")
     command("page", "run", "--save", "page.html")
     assert ["delivered", "a", "b", "'hello'"] in [

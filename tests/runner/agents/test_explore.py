@@ -59,7 +59,7 @@ async def witness(node):
 
 
 def list_messages(world):
-    return [entry for entry in world.trace._last if entry[3] is not None and entry[1] == "delivered"]
+    return [entry for entry in world.trace._events.last if entry[3] is not None and entry[1] == "delivered"]
 
 
 @pytest.mark.extended("takes over a quarter of a second")

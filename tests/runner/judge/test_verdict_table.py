@@ -262,12 +262,12 @@ CASES = [
 ]
 
 WITHOUT_VERDICT = {
-    *("join", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
+    *("join", "mqtt_broker", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
     *(f"vicinal {name}" for name in ("agent", "completion", "compose", "cut", "deploy", "export", "heal")),
     *(f"vicinal {name}" for name in ("network", "new", "plot", "scenarios", "schema")),
 }
 # They show the result of `run`, in the same words.
-LIKE_RUN = {"run_async", "vicinal decide", "vicinal page", "vicinal record"}
+LIKE_RUN = {"run_async", "vicinal decide", "vicinal page", "vicinal record", "vicinal start"}
 # They bring their own cases, or require an exact outcome, so no argument leaves them nothing to examine.
 NEVER_EMPTY = {
     *("check_case", "check_family", "check_learning", "check_mechanism", "check_utility"),

@@ -52,7 +52,7 @@ from vicinal.runner._record.stored_arrays import explain_array_errors
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Results
@@ -417,6 +417,7 @@ def evaluate_reports(
     *,
     foreseen: Mapping[str, Any] | None = None,
     thorough: bool = False,
+    warn: Callable[[str], None] | None = None,
     record_in: Path | None = None,
 ) -> Result:
     """Evaluate the agents' reports with full knowledge of the scenario.
@@ -429,6 +430,7 @@ def evaluate_reports(
         record: the per-round measurements.
         foreseen: the values that the pre-run check, ``precheck.require_solvable``, returned.
         thorough: whether to include checks that take seconds, for ``vicinal check``.
+        warn: receives those notices too.
         record_in: the folder of the record, if the run has no directory.
     Raises:
         RunFailed: if the reports contradict each other.
@@ -483,6 +485,9 @@ def evaluate_reports(
         mismatch = compare_reported_outcomes(loaded, ended.reports, run, numbers, notices.append)
         if mismatch is not None:
             result.numbers[MISREPORTED_OUTCOME] = mismatch
+    if warn is not None:
+        for notice in notices:
+            warn(notice)
     return result
 
 

@@ -20,6 +20,7 @@ from vicinal.runner._show.figures import (
 from vicinal.runner._show.figures.canvas import PALETTE
 from vicinal.runner._show.figures.series import QuantitySeries
 from vicinal.runner.errors import UserError
+from vicinal.topologies import load_scenario
 
 ROUNDS = np.array([2, 5, 11])
 VALUES = [[9, 1, 2], [3, 8, 4], [7, nan, 5]]
@@ -248,6 +249,8 @@ def test_positive_and_negative_layers_of_a_period_are_stacked_apart(axes):
 
 def test_a_run_that_missed_the_tolerance_has_no_bar_and_the_longest_bar_fits(axes):
     results = [SimpleNamespace(numbers={"rounds_to_tolerance": k}, rounds=90) for k in (7, None, 40)]
-    rounds_panel.draw_rounds_to_tolerance(axes, [SimpleNamespace(label="run", result=x) for x in results])
+    loaded = load_scenario("gossip-pairwise-6")
+    runs = [SimpleNamespace(label="run", result=result, loaded=loaded) for result in results]
+    rounds_panel.draw_rounds_to_tolerance(axes, runs)
     assert [bar.get_width() for bar in axes.patches] == [7, 0, 40]
     assert axes.get_xlim()[0] == 0 < 40 < axes.get_xlim()[1]
