@@ -172,7 +172,7 @@ def test_a_verdict_under_the_first_defaults_is_not_compared(run):
 
 def change_evaluation(monkeypatch, change):
     recompute = consistency._recompute_result
-    monkeypatch.setattr(consistency, "_recompute_result", lambda run: recompute(run) | change())
+    monkeypatch.setattr(consistency, "_recompute_result", lambda *given: recompute(*given) | change())
 
 
 def test_a_number_that_differs_between_evaluations_is_named_and_not_compared(run, monkeypatch):

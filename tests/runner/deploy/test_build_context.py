@@ -49,7 +49,7 @@ def test_the_context_holds_this_build_and_nothing_of_the_project(generate, tmp_p
     assert metadata == {"METADATA", "RECORD", "WHEEL", "entry_points.txt", "licenses"}
     for folder in ("broker", "mechanisms", "node", "runner", "topologies"):
         paths = (ROOT / "vicinal" / folder).rglob("*")
-        sources = [path for path in paths if path.is_file() and path.suffix != ".pyc"]
+        sources = [path for path in paths if path.is_file() and path.suffix not in (".pyc", ".md")]
         assert sources
         assert {path.relative_to(ROOT).as_posix() for path in sources} <= names
     assert "node/__init__.py" in names

@@ -129,7 +129,7 @@ def test_the_record_is_exported_only_from_an_intact_run_directory(tmp_path):
     write_pieces([build_record("a", [3], {"x": [[0.5]]})], tmp_path / "telemetry.parquet")
     with pytest.raises(UserError, match=r"meta\.json"):
         frame(result, "record")
-    (tmp_path / "meta.json").write_text(json.dumps({"format": 2}))
+    (tmp_path / "meta.json").write_text(json.dumps({"format": 2, "run": "run"}))
     assert result.to_csv(of="record").split() == ["agent,epoch,round,time,name,value", "7,0,3,1003.0,x,0.5"]
     assert frame(result, "record")["value"] == [0.5]
     (tmp_path / "telemetry.parquet").write_text("damaged")
