@@ -268,4 +268,4 @@ def test_a_replay_may_outlast_the_liveness_probe_and_the_stall_timeout(play, tmp
     recovery = 'recovery={ restart = true, durable = "snapshot" }'
     rules = 'mechanism.rules={ folder = "/tmp", step_seconds = 3.5 }'  # 40 steps take 140 s
     played = play(scenario=scenario, overrides=[recovery, rules])
-    assert assert_lockstep_values(played, scenario)["restarts"] == 1
+    assert assert_lockstep_values(played, scenario)["seconds"] > 140  # only replayed steps take time
