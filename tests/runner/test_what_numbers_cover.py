@@ -7,6 +7,7 @@ import pytest
 import vicinal
 from tests.runner import notice_sources
 from vicinal._cli.entry_point import main
+from vicinal.mechanisms import Say
 from vicinal.topologies import ScenarioError
 
 PATH = [("a", "b"), ("b", "c"), ("c", "d")]
@@ -190,3 +191,19 @@ def test_the_table_of_a_sweep_names_the_metrics_that_rest_on_a_sample(run, tmp_p
     result = run("decay", SLOW_B, expected=0.0, overrides=STRICT | {"record.agents": 2})
     assert main(["sweep", result.run_dir, "--lockstep", "--seeds", "0", "--jobs", "1"]) == 0
     assert "rounds_to_tolerance, observed_rate: from 2 of 4 agents" in capsys.readouterr().out
+
+
+def take_largest(config):
+    x = config.private["x"]
+    for _ in range(3):
+        heard = yield Say(x, record={"estimate": x})
+        x = max(x, *heard.messages.values())
+    return x
+
+
+def test_a_passing_start_is_noticed_at_an_agent_outside_the_sample(tmp_path):
+    # The sample has a and c, which start at the answer.
+    private = {"a": {"x": CLOCK}, "b": {"x": CLOCK - 70}, "c": {"x": CLOCK}, "d": {"x": CLOCK}}
+    options = {"overrides": {"record.agents": 2}, "lockstep": True, "plot": False, "out": tmp_path / "run"}
+    result = vicinal.run(PATH, protocol=take_largest, private=private, expected=CLOCK, **options)
+    assert result.numbers["start_difference"] == 70
