@@ -37,9 +37,6 @@ def printed(shell: str) -> str:
     return "".join(parts)
 
 
-@pytest.mark.further_cases(
-    extended=["typed5-completed5", "typed1-completed1", "typed3-completed3", "typed0-completed0"]
-)
 @pytest.mark.skipif(shutil.which("bash") is None, reason="no bash")
 @pytest.mark.parametrize(
     ("typed", "completed"),

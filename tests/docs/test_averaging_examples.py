@@ -75,7 +75,6 @@ def test_the_protocols_that_take_plain_arguments_find_the_mean():
     np.testing.assert_allclose(run_agents(lambda i: agent(VALUES[i], len(GRAPH), nx.diameter(GRAPH))), MEAN)
 
 
-@pytest.mark.further_cases(core=["exact"])
 @pytest.mark.parametrize("function", ["exact", "compressed"])
 def test_the_compared_algorithms_find_the_mean(function):
     names = read_definitions("guides/experiments.md", "def compressed")

@@ -113,7 +113,6 @@ def test_a_judge_returns_a_dataclass_and_results_need_only_their_outcome(fees, p
     assert main(["check", result.run_dir]) == (0 if passed else 1)
 
 
-@pytest.mark.further_cases(core=["PostedPrice-options1-mechanism\\\\.prize.*price"])
 @pytest.mark.parametrize(
     ("mechanism", "options", "message"),
     [

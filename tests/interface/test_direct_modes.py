@@ -53,7 +53,12 @@ def test_processes_agree_with_lockstep(monkeypatch):
     run_in_modes(0, list(HELPERS), [{"lockstep": True}, {"hosts": 2}])
 
 
-@pytest.mark.further_cases(core=["-the result has welfare = -inf-lockstep"])
+@pytest.mark.further_cases(
+    core=[
+        "allocation-agent b returned allocation = \\\\[nan\\\\]-lockstep",
+        "-the result has welfare = -inf-lockstep",
+    ]
+)
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 @pytest.mark.parametrize(
     ("field", "message"),

@@ -92,7 +92,6 @@ def test_nodes_whose_ids_differ_from_their_names_get_their_own_answers(run):
     assert run(nx.grid_2d_graph(2, 2), protocol=return_input, private=inputs, expected=inputs).error == 0
 
 
-@pytest.mark.further_cases(core=['private2-1.0-returned "1"'])
 @pytest.mark.parametrize(
     ("private", "expected", "complaint"),
     [

@@ -43,7 +43,7 @@ def run(tmp_path):
     return run
 
 
-@pytest.mark.further_cases(core=["returned"])
+@pytest.mark.further_cases(core=["beside long", "every", "returned"])
 @pytest.mark.parametrize(
     ("others", "overrides"),
     [
@@ -108,7 +108,14 @@ def record_losses(config, resume=None):
         yield Say(1, record={"loss": values[config.private[step]]}, snapshot=step)
 
 
-@pytest.mark.further_cases(core=["1nn1nn-1-None", "1nnnn1-1-None"])
+@pytest.mark.further_cases(
+    extended=[
+        "11111i-1-last finite in round 3",
+        "11111i-10-last finite in round 0",
+        "1.1.n.-1-last finite in round 1",
+        "11....-1-None",
+    ]
+)
 @pytest.mark.parametrize(
     ("losses", "every", "named"),
     [

@@ -28,7 +28,6 @@ def test_all_stop_a_diameter_after_the_last_and_hear_none_from_the_finished(tmp_
         assert result.values[str(i)] == [sum(rounds[j] > k for j in graph[i]) for k in range(rounds[i])]
 
 
-@pytest.mark.further_cases(core=["rules3-reject"])
 @pytest.mark.parametrize(
     ("rules", "error"),
     [

@@ -237,7 +237,6 @@ def values_with(value):
     return {"environment.values": {"a0": value, "a1": 0.0, "a2": 1e-20, "a3": -1e30}}
 
 
-@pytest.mark.further_cases(extended=["tables13-settings13-topology"])
 @pytest.mark.parametrize(
     ("tables", "settings", "key"),
     [

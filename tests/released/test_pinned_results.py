@@ -86,7 +86,7 @@ def test_a_bundled_scenario_keeps_its_outcome(scenario):
     assert_same_outcome(found, pinned, tolerance)
 
 
-@pytest.mark.further_cases(core=["vote-total"])
+@pytest.mark.further_cases(core=["vote-total", "assign-total-ties", "match-total"])
 @pytest.mark.parametrize("decision", PINNED["decisions"])
 def test_a_decision_keeps_its_winners_for_each_seed(decision):
     assert [compute_decision(decision, seed) for seed in SEEDS] == PINNED["decisions"][decision]
@@ -132,7 +132,7 @@ def test_an_own_protocol_keeps_its_values_in_each_mode(mode):
     assert compute_own_protocol(mode) == PINNED["own protocols"][mode]
 
 
-@pytest.mark.further_cases(core=["paxos-own-value"])
+@pytest.mark.further_cases(core=["paxos-own-value", "versions"])
 @pytest.mark.parametrize("exploration", PINNED["holds"])
 def test_an_exploration_with_hold_keeps_its_counts_or_its_shrunk_failure(exploration):
     assert compute_hold(exploration) == PINNED["holds"][exploration]

@@ -55,7 +55,9 @@ def working_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.further_cases(core=["OwnField-lockstep", "WithoutTakes-lockstep"])
+@pytest.mark.further_cases(
+    extended=["OwnConstructor-virtual", "OwnField-virtual", "WithoutTakes-virtual", "Forwarding-virtual"]
+)
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 @pytest.mark.parametrize("subclass", SUBCLASSES)
 def test_a_subclass_sends_a_mutable_message(subclass, mode):

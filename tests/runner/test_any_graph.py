@@ -213,7 +213,6 @@ DIRECTED_SOURCES = {
 }
 
 
-@pytest.mark.further_cases(core=["array", "dict"])
 @pytest.mark.parametrize("case", DIRECTED_SOURCES)
 def test_edges_that_are_declared_directed_keep_their_directions(case):
     source, edges = DIRECTED_SOURCES[case]

@@ -79,7 +79,6 @@ def test_variants_have_labels_and_their_runs_can_be_kept(tmp_path):
     assert vicinal.open_run(tmp_path / "weak").rounds == rows.rounds["weak"]
 
 
-@pytest.mark.further_cases(extended=["pairs0-2"])
 @pytest.mark.parametrize(
     ("pairs", "welfare"), [([(0, 1), (0, 1), (0, 2)], 2), ([(-1, 2), (-1, 2), (-2, 4)], 2.4)]
 )

@@ -37,7 +37,6 @@ def list_posed(measure):
     return [call.args[0] for call in measure.call_args_list]
 
 
-@pytest.mark.further_cases(core=["values2-False"])
 @pytest.mark.parametrize(
     ("values", "has_index"),
     [([0.5, 0.0, 0.25], True), ([5, -1e-12, 2], True), ([5, -1, 2], False), ([0] * 3, False)],

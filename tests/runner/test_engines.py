@@ -21,7 +21,6 @@ def run(mechanism, mode, overrides=(), **observers):
     )
 
 
-@pytest.mark.further_cases(core=["mechanism0-lockstep-1"])
 @pytest.mark.parametrize(
     ("mechanism", "mode", "last"), [(ROUNDS, "lockstep", 1), (ROUNDS, "virtual", 1), (ASYNC, "virtual", 14)]
 )

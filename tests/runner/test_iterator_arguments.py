@@ -116,7 +116,7 @@ CALLS = {
 }
 
 
-@pytest.mark.further_cases(core=["load_scenario", "check_case", "LinkOutage"])
+@pytest.mark.further_cases(core=["load_scenario", "check_case", "LinkOutage", "compare"])
 @pytest.mark.parametrize("name", CALLS)
 def test_an_iterator_gives_the_result_of_a_list(name):
     expected = CALLS[name](list)

@@ -49,7 +49,6 @@ def kernel(tmp_path, monkeypatch):
             process.kill()
 
 
-@pytest.mark.extended("starts processes")
 @pytest.mark.processes
 def test_the_code_of_cells_runs_in_processes_and_an_error_names_its_cell(kernel):
     _, client = kernel

@@ -12,7 +12,6 @@ ASYNC = {"name": "async", "function": "tests.interface.gossiping:return_input"}
 HOLD = {"kind": "hold", "at": 1.0, "links": [["a", "b"]], "lasts": 1.0}
 
 
-@pytest.mark.further_cases(core=["mechanism0-overrides0-True-False"])
 @pytest.mark.parametrize(
     ("mechanism", "overrides", "in_lockstep", "in_processes"),
     [

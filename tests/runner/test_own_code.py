@@ -112,7 +112,6 @@ def test_views_and_no_code_import_nothing(archived, older, capsys):
     assert "street" not in sys.modules
 
 
-@pytest.mark.further_cases(core=["\\n-2"])
 @pytest.mark.parametrize(("answer", "code"), [("\n", 2), ("y\n", 0)])
 def test_a_terminal_is_asked(archived, monkeypatch, answer, code):
     monkeypatch.setattr("vicinal.runner._record.code_consent._is_interactive", lambda: True)
@@ -127,7 +126,6 @@ def test_an_error_names_the_line(source):
         compute_shares(source)
 
 
-@pytest.mark.further_cases(core=["."])
 @pytest.mark.parametrize("entry", ["absent.csv", "../source/s.toml", "result.json", "."])
 def test_a_bad_include_is_refused(source, entry):
     (source / "result.json").write_text("{}")

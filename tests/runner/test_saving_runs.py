@@ -62,7 +62,6 @@ def test_a_run_of_the_users_code_saves_its_checks_for_display(tmp_path):
     assert vicinal.open_run(tmp_path).agents == 2
 
 
-@pytest.mark.further_cases(core=["parquet.merge_chunks"])
 @pytest.mark.parametrize(
     "step",
     [

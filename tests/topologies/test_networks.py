@@ -528,7 +528,6 @@ def test_a_mistake_is_named_with_what_it_concerns(tmp_path, mistake):
 MANY = "".join(f'[environment.links.l{k}]\ncapacity = 1.0\nagents = ["a", "b"]\n' for k in range(99))
 
 
-@pytest.mark.further_cases(core=["unicast-101 prices: one per link"])
 @pytest.mark.parametrize(
     ("mechanism", "said"),
     [
@@ -604,7 +603,9 @@ def test_a_backbone_is_read_from_a_file(tmp_path, suffix):
     assert loaded.utilities["f3"]["links"]["B--C"]["capacity"] == 2.0
 
 
-@pytest.mark.further_cases(core=["fast-corn-5", "fast-wireless-8", "newton-corn-5"])
+@pytest.mark.further_cases(
+    core=["fast-corn-5", "fast-multicast-9", "fast-wireless-8", "fast-microgrid-7", "newton-corn-5"]
+)
 @pytest.mark.parametrize(
     "name", ["corn-5", "abilene-18", "nsfnet-24", "multicast-9", "wireless-8", "microgrid-7"]
 )

@@ -87,7 +87,6 @@ def test_too_few_places_add_an_item_for_nothing_with_a_notice():
     assert "there are places for only 2 of 3 agents" in loaded.notes
 
 
-@pytest.mark.further_cases(core=["vote old.soc --ranks 1,2-descending", "match left.csv-two files"])
 @pytest.mark.parametrize(
     ("command", "message"),
     [

@@ -129,7 +129,13 @@ def decide(tmp_path, monkeypatch, capsys):
     return run
 
 
-@pytest.mark.further_cases(core=["Ada,5,4 Ben,5,4 Cem,4,5-total scores-tally4"])
+@pytest.mark.further_cases(
+    core=[
+        "Ada,Yes,No Ben,Maybe,Maybe-total scores-tally3",
+        "Ada,5,4 Ben,5,4 Cem,4,5-total scores-tally4",
+        "Ada,1st,2nd Ben,1st,1st Cem,1st,-votes-tally6",
+    ]
+)
 @pytest.mark.parametrize(
     ("rows", "label", "tally"),
     [

@@ -133,7 +133,7 @@ def solar_log(layout, unit="kWh", *, night=range(19, 30)):
     return f"time,sun ({unit}),air\n" + "".join(rows), {"column": "sun"}
 
 
-@pytest.mark.further_cases(core=["between-columns"])
+@pytest.mark.further_cases(core=["between-columns", "last-rows"])
 @pytest.mark.parametrize("layout", ["columns", "rows"])
 @pytest.mark.parametrize("night", [range(19, 30), range(19, 36)], ids=["between", "last"])
 def test_energies_that_pause_for_hours_beside_a_sensor_are_zero(layout, night):
@@ -145,7 +145,9 @@ def test_energies_that_pause_for_hours_beside_a_sensor_are_zero(layout, night):
     assert read(text, **suggested_keys(notes))[0] == power
 
 
-@pytest.mark.further_cases(core=["kWh-night2-given2-columns"])
+@pytest.mark.further_cases(
+    extended=["kW-night0-given0-rows", "kWh-night1-given1-rows", "kWh-night2-given2-rows"]
+)
 @pytest.mark.parametrize("layout", ["columns", "rows"])
 @pytest.mark.parametrize(
     ("unit", "night", "given"),

@@ -148,7 +148,6 @@ def test_the_notice_names_the_column_of_times_and_its_rivals():
     assert 'times from "created" (assumed; time can name "start" instead)' in notes
 
 
-@pytest.mark.further_cases(core=["text0-keys0", "text2-keys2"])
 @pytest.mark.parametrize(
     ("text", "keys"),
     [

@@ -58,7 +58,6 @@ def test_no_type_has_a_better_action(rewards):
         assert regrets.max() <= loaded.rules["tolerance"] * np.abs(rewards).max()
 
 
-@pytest.mark.further_cases(extended=["13-seed=0-a step would take"])
 @pytest.mark.parametrize(
     ("size", "override", "reason"),
     [

@@ -197,7 +197,6 @@ class Cost:
 """
 
 
-@pytest.mark.further_cases(core=["1/s-1.0-ZeroDivisionError"])
 @pytest.mark.parametrize(
     ("value", "slope", "said"),
     [

@@ -121,7 +121,6 @@ def test_old_defaults_keep_the_price_response():
     assert (rules["response"], "detect_stall" in rules) == ("price", False)
 
 
-@pytest.mark.further_cases(core=["maxmin"])
 @pytest.mark.parametrize("name", ["trading-post", "maxmin"])
 def test_check_detects_every_altered_field(tmp_path, name):
     solve(tmp_path / "run", *JOBS, name)
@@ -148,7 +147,7 @@ def test_every_check_fails_beyond_its_limit(tmp_path, name, number, law):
     assert [line.name for line in family.checks(result) if line.verdict == "fail"] == [law]
 
 
-@pytest.mark.further_cases(core=["l1-maxmin-links-10"])
+@pytest.mark.further_cases(core=["a1-trading-links-10", "l1-maxmin-links-10"])
 @pytest.mark.parametrize("name", ["trading-links-10", "maxmin-links-10"])
 @pytest.mark.parametrize("leaver", ["a1", "l1"])
 def test_check_passes_when_a_link_or_an_agent_is_left_alone(tmp_path, name, leaver):

@@ -124,7 +124,7 @@ def leaving_and_speaking_again(wire, k):
 STORMS = [newer_statuses, newer_messages, leaving_and_coming_back, leaving_and_speaking_again]
 
 
-@pytest.mark.further_cases(core=["newer_statuses", "newer_messages"])
+@pytest.mark.further_cases(extended=["leaving_and_speaking_again"])
 @pytest.mark.parametrize("storm", STORMS)
 def test_a_storm_of_restarts_is_bounded_counted_and_named(storm):
     wire = playing()

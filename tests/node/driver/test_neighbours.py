@@ -151,7 +151,6 @@ def test_agent_that_returns_after_being_given_up_is_readmitted():
     assert_equals_lockstep_of_what_is_left(net)
 
 
-@pytest.mark.extended("repeats the readmission of a crashed agent, with a paused one")
 def test_an_agent_that_was_only_slow_is_taken_back_by_all_its_neighbours():
     net = network(seed=2)
     net.run_until(lambda: net.agents["a"].round > 20)

@@ -250,14 +250,13 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
 
 
 @pytest.mark.further_cases(
-    core=[
-        "simulate --explore --seeds 0-9-takes one seed",
-        "simulate --hold-needs --explore",
-        "words13-a late copy",
-        "simulate --stall-needs --explore",
-        "simulate --steps 9-needs --explore",
-        "simulate --jobs 2-seed by seed",
-        'run --quiet --set synchrony.mode=rounds-expected "free"',
+    extended=[
+        "words11-expected --virtual",
+        "words16-turns: processes cannot stall",
+        "run --quiet --set faults.drift=0.1-expected --virtual",
+        "run --quiet --set mechanism.function=async_examples:misspelt-`async def agent(node)`",
+        "run --quiet --set 'mechanism.always=[\"async_examples:chat\"]'-plain functions",
+        'run --quiet --set \'mechanism={name="protocol",function="async_examples:chat"}\'-= "async"',
     ]
 )
 @pytest.mark.parametrize(

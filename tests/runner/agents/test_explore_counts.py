@@ -94,7 +94,6 @@ def test_a_pass_lists_what_its_options_and_its_agents_have_left_out():
     assert "returned" in returned
 
 
-@pytest.mark.further_cases(core=["faults4-2-options4-no fault"])
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     ("faults", "runs", "options", "gap"),

@@ -146,7 +146,6 @@ async def test_an_agent_stops_waiting_for_an_absent_neighbour():
     await process.run()
 
 
-@pytest.mark.further_cases(extended=["busy-spin at .* s: agent a computed for 0.2 CPU seconds"])
 @pytest.mark.parametrize(
     ("how", "text"),
     [

@@ -64,7 +64,6 @@ STATES = {
 }
 
 
-@pytest.mark.further_cases(core=["list", "set", "dict", "MappingProxyType"])
 @pytest.mark.parametrize("create_state", STATES.values(), ids=STATES)
 def test_the_search_tells_unhashable_states_apart_and_visits_each_once(create_state):
     class Model:

@@ -56,7 +56,7 @@ def test_a_race_with_a_timeout_shrinks_to_one_stall_and_replays(intercept):
     assert again.value.digest == found.value.digest
 
 
-@pytest.mark.further_cases(core=["options2-True"])
+@pytest.mark.further_cases(extended=["options0-False"])
 @pytest.mark.parametrize(
     ("options", "is_on"),
     [

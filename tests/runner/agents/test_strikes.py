@@ -125,7 +125,6 @@ def test_a_strike_does_not_reach_back_to_a_message_of_the_same_instant():
     assert_replays(world)
 
 
-@pytest.mark.further_cases(core=["crash-False--a"])
 @pytest.mark.parametrize(
     ("action", "spread", "spare", "victims"),
     [

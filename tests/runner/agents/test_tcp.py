@@ -96,7 +96,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.further_cases(core=["one way", "down", "lost machine"])
 @pytest.mark.parametrize(("handle", "events", "expected"), FAULTS.values(), ids=FAULTS)
 def test_a_client_sees_each_fault_as_documented(handle, events, expected):
     assert result_of(ask, handle, events) == expected

@@ -80,7 +80,7 @@ def test_only_the_owner_reads_the_arrays_in_a_public_folder(size):
     assert [path.stat().st_mode & 0o777 for path in paths] == [0o700, 0o600, 0o600, 0o600]
 
 
-@pytest.mark.further_cases(core=["2001-True"])
+@pytest.mark.further_cases(core=["2000-True", "2001-True"])
 @pytest.mark.parametrize("keep_arrays", [True, False])
 @pytest.mark.parametrize("count", [2_000, 2_001])
 def test_thousands_of_arrays_get_the_advice_to_stack_them(count, keep_arrays):

@@ -87,7 +87,6 @@ def attach_bytes(size):
     return attach_arrays({"value": {"array_file": ArrayFile.in_memory(np.zeros(size, np.uint8))}})
 
 
-@pytest.mark.further_cases(core=["False-<lambda>-takes 1,800,\\\\d+ bytes.*keep_arrays"])
 @pytest.mark.parametrize(
     ("keep_arrays", "result", "message"),
     [

@@ -36,7 +36,7 @@ def test_a_stored_run_can_be_checked_and_repeated(run):
     assert_answer(vicinal.run(loaded, lockstep=True).values, PROBLEM)
 
 
-@pytest.mark.further_cases(core=["missing"])
+@pytest.mark.further_cases(extended=["truncated", "reshaped"])
 @pytest.mark.parametrize(
     "spoil",
     [
@@ -61,7 +61,6 @@ def test_a_spoilt_file_is_named(spoil, run, capsys):
         assert shard in capsys.readouterr().err
 
 
-@pytest.mark.further_cases(core=["1e-06-1"])
 @pytest.mark.parametrize(("change", "code"), [(1e-13, 0), (1e-6, 1)])
 def test_the_replay_compares_arrays_within_its_tolerance(change, code, run, capsys):
     name = returned_file(run)

@@ -129,7 +129,6 @@ OBSTACLES_TO_A_REPLAY = {
 }
 
 
-@pytest.mark.further_cases(core=["a deployment"])
 @pytest.mark.parametrize("obstacle", OBSTACLES_TO_A_REPLAY)
 def test_a_replay_needs_the_same_agents_and_machine(run, obstacle):
     assert can_replay_exactly(run)

@@ -61,7 +61,9 @@ def test_custom_tolerance_decides_the_verdict(copy, capsys):
     assert "FAIL: efficiency" in capsys.readouterr().out
 
 
-@pytest.mark.further_cases(core=["arguments3-add --probe"])
+@pytest.mark.further_cases(
+    extended=["arguments2-expected taxes=VALUE with a number >= 0", "arguments5-access file nothing.json"]
+)
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
@@ -144,7 +146,6 @@ def no_tax(copy):
     tampering.accounts(copy, lambda accounts: accounts["a03"]["result"].pop("tax"))
 
 
-@pytest.mark.further_cases(core=["no_meta-", "unfinished-", "has_failed-"])
 @pytest.mark.parametrize(
     ("harm", "complaint"),
     [

@@ -59,7 +59,7 @@ def test_stall_reason_is_reported(directory):
     assert flaws(directory)["stop-round"].endswith("(a1, a2): prices cycle")
 
 
-@pytest.mark.further_cases(core=["kept_promise-<lambda>"])
+@pytest.mark.further_cases(core=["allocation.a4[0]-<lambda>", "kept_promise-<lambda>"])
 @pytest.mark.parametrize(
     ("name", "change"),
     [

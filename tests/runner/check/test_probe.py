@@ -61,7 +61,7 @@ LEAKS = {
 }
 
 
-@pytest.mark.further_cases(core=["reads by a wildcard"])
+@pytest.mark.further_cases(extended=["reads a stranger"])
 @pytest.mark.parametrize("leak", LEAKS)
 async def test_probe_reports_every_forbidden_access_that_a_broker_allows(ring, leak):
     more, complaint = LEAKS[leak]

@@ -49,7 +49,6 @@ def with_result(run, **fields):
     return replace(run, accounts=reports)
 
 
-@pytest.mark.further_cases(extended=["2.0-0.0"])
 @pytest.mark.parametrize(("value", "error"), [(2.0, 0.0), (1.5, 0.25), ("two", 1.0)])
 def test_a_protocol_that_reports_another_value(protocol_run, value, error):
     checks = protocol_run.loaded.family.verify(with_result(protocol_run, value=value))

@@ -168,7 +168,15 @@ async def reaches_the_recorder_only(emptied, speaker, topic, asked):
         assert {heard.split("/")[1] for heard in spy.heard} <= {"a00", "a01", "a03", "a04"}
 
 
-@pytest.mark.further_cases(core=["status-a neighbour", "telemetry-a stranger"])
+@pytest.mark.further_cases(
+    extended=[
+        "words-a neighbour",
+        "private words-a stranger",
+        "status-a stranger",
+        "telemetry-a neighbour",
+        "report-a stranger",
+    ]
+)
 @pytest.mark.parametrize("victim", ["a00", "a02"], ids=["a neighbour", "a stranger"])
 @pytest.mark.parametrize("channel", CHANNELS)
 async def test_an_agent_cannot_write_as_another(emptied, channel, victim):

@@ -64,7 +64,7 @@ def test_a_value_of_the_user_s_stays_or_is_named(generate, tmp_path, capsys, use
     assert "=old" not in env
 
 
-@pytest.mark.further_cases(core=["docker-compose.yml-True"])
+@pytest.mark.further_cases(extended=["-True"])
 @pytest.mark.parametrize(
     ("selected", "named"),
     [("", True), ("docker-compose.yml", True), ("compose.yaml:docker-compose.yml", False)],

@@ -86,7 +86,6 @@ def test_secrets_and_stores_are_replaced_only_between_runs(project):
     assert "finished" not in second["state"]
 
 
-@pytest.mark.further_cases(core=['setup.json-"format": 1-"format": 2-expected settings in format 1'])
 @pytest.mark.parametrize(
     ("file", "old", "new", "error"),
     [

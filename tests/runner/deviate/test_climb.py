@@ -93,7 +93,6 @@ def test_invalid_reports_cost_no_run_and_unusable_ones_are_counted():
     assert (climb.usable_runs, climb.has_only_failed) == (1, False)
 
 
-@pytest.mark.further_cases(core=["declaration3-True-tried3"])
 @pytest.mark.parametrize(
     ("declaration", "uses_domain", "tried"),
     [

@@ -73,9 +73,6 @@ def test_the_honest_size_is_always_tried(tmp_path, capsys, sizes, expected):
     assert [p["size"] for p in json.loads(said)["points"]] == pytest.approx(expected)
 
 
-@pytest.mark.further_cases(
-    core=["arguments9-no payoffs", 'arguments10-expected "rounds"', "arguments11-star-99"]
-)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -120,7 +120,6 @@ def test_declared_bounds_are_tried_even_with_another_sign():
     assert found.reports == pytest.approx({"a": -7.5, "b": 900})
 
 
-@pytest.mark.further_cases(extended=["beside a huge number"])
 @pytest.mark.parametrize(
     ("mechanism", "private_input", "gain"),
     [(declared.FeeUnlessZero, {"bid": 7.0, "nanoseconds": 17 * 10**17}, 2), (declared.PrizeForLeaving, 1, 1)],

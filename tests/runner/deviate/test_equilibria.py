@@ -164,7 +164,6 @@ def test_the_command_finds_demand_reduction_and_draws_it(tmp_path, capsys, caplo
     assert "report[1]" in (out / "equilibria.svg").read_text()
 
 
-@pytest.mark.further_cases(core=["gossip-pairwise-6 --equilibrium-has no payoffs"])
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -177,7 +177,6 @@ class Taxed(AgentResult):
     steps: int = 17
 
 
-@pytest.mark.further_cases(core=["None-3"])
 @pytest.mark.parametrize(
     ("outcome", "tax"),
     [(None, 3), (OutcomeSpec(payment=None), 0), (OutcomeSpec(payment=None, allocation=None), 0)],

@@ -148,7 +148,6 @@ def test_a_run_counts_despite_a_broken_claim_but_not_if_it_does_not_finish(moody
     assert [x for x in ("dear", "unfinished", "stalled", "exit") if try_entry(moody, x)] == ["dear"]
 
 
-@pytest.mark.further_cases(core=["banned"])
 @pytest.mark.parametrize("report", ["banned", "unknown"])
 def test_the_type_and_the_check_of_the_mechanism_refuse_reports(moody, report):
     assert moody.load_with_entry("a", report) is moody.load_with_entries({"b": report}) is None
@@ -176,7 +175,6 @@ def test_only_the_report_on_which_the_utility_raises_is_named(moody):
     assert "raised KeyError for value = 'odd', so" in notice
 
 
-@pytest.mark.further_cases(core=["dear-`claims`"])
 @pytest.mark.parametrize(("truth", "advice"), [("dear", "`claims`"), ("unfinished", "nothing to compare")])
 def test_the_search_for_lies_needs_an_honest_run_that_passes(truth, advice):
     with pytest.raises(vicinal.RunFailed, match=advice):
@@ -207,7 +205,7 @@ class CostlyWithClaims(Costly):
         return {"a": [1.0], "b": [1.125]}
 
 
-@pytest.mark.further_cases(core=["Costly-2-None"])
+@pytest.mark.further_cases(extended=["WithoutClaims-2-None"])
 @pytest.mark.parametrize(
     ("mechanism", "welfare", "ratio"),
     [(WithoutClaims, 2, None), (Costly, 2, None), (CostlyWithClaims, 0.5, 0.8)],
@@ -232,7 +230,7 @@ class OwnDeviations(Prize):
     deviations = Model()
 
 
-@pytest.mark.further_cases(core=["Prize-False-lies0"])
+@pytest.mark.further_cases(extended=["OwnDeviations-True-lies2"])
 @pytest.mark.parametrize(
     ("mechanism", "states_its_lies", "lies"),
     [(Prize, False, []), (Understates, True, ["little"]), (OwnDeviations, True, [])],
@@ -255,7 +253,6 @@ def test_an_interrupt_in_misreport_ends_the_search():
         InputTrials(load(Understates, ["stop", "go"])).list_stated_lies("a")
 
 
-@pytest.mark.further_cases(extended=["3-300"])
 @pytest.mark.parametrize(("seconds", "limit"), [(0.01, 10), (3, 300)])
 def test_a_trial_gets_a_hundred_times_the_honest_run_and_ten_seconds(moody, seconds, limit, monkeypatch):
     monkeypatch.setattr(input_trials, "time", SimpleNamespace(process_time=iter([50, 50 + seconds]).__next__))

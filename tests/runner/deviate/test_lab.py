@@ -81,19 +81,6 @@ def test_no_unilateral_deviation_pays(data):
     assert paid(of, build({"name": name, "size": size, "seed": 0})) - honest <= 1e-9 * scale
 
 
-@pytest.mark.further_cases(
-    extended=[
-        "scale-anchored public",
-        "scale-anchored",
-        "scale-unicast",
-        "scale-unicast, weak",
-        "scale-public",
-        "scale-private",
-        "scale-linear",
-        "scale-weighted",
-        "scale-multicast",
-    ]
-)
 @pytest.mark.parametrize("place", sorted(PLACES))
 @pytest.mark.parametrize("name", [name for name, kind in STRATEGIES.items() if kind.honest is not None])
 def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
@@ -112,7 +99,7 @@ def test_shifted_quadratic_loss_at_fixed_prices_matches_the_closed_form(shift):
     assert lost == pytest.approx(-(shift**2) / (4.0 * abs(theta)), rel=1e-9)
 
 
-@pytest.mark.further_cases(core=["shift--3.0-anchored"])
+@pytest.mark.further_cases(extended=["shift-1.0-anchored", "shift--3.0-private", "scale-0.8-private"])
 @pytest.mark.parametrize("place", ["private", "anchored"])
 @pytest.mark.parametrize(("strategy", "size"), [("shift", 1.0), ("shift", -3.0), ("scale", 0.8)])
 def test_learners_converge_to_the_market_of_the_claimed_utilities(place, strategy, size):

@@ -20,7 +20,6 @@ def assert_names(sentences, subject):
         assert subject in sentence
 
 
-@pytest.mark.further_cases(core=["Literal-x-None-None", "float-2.0-None-None", "list-truth4-None-None"])
 @pytest.mark.parametrize(
     ("input_type", "truth", "gap", "notice"),
     [
@@ -55,7 +54,6 @@ def test_a_mechanism_without_an_input_type_is_not_asked_to_declare_words(truth):
     )
 
 
-@pytest.mark.further_cases(core=["truth4-declaration4-None"])
 @pytest.mark.parametrize(
     ("truth", "declaration", "gap"),
     [
@@ -107,7 +105,6 @@ SPOTS = {
 }
 
 
-@pytest.mark.further_cases(core=["one number", "kink", "valley"])
 @pytest.mark.parametrize(("utility", "truth", "reason"), SPOTS.values(), ids=SPOTS)
 def test_the_reason_to_doubt_a_report_of_several_numbers_is_named(utility, truth, reason):
     assert_names(list_rough_spots(utility, truth), reason)
@@ -151,7 +148,7 @@ def test_a_list_that_was_never_reshaped_is_named_unless_somebody_gains(utility, 
     assert ("reorder" in caplog.text) == is_named
 
 
-@pytest.mark.further_cases(core=["len-truth4-5 items"])
+@pytest.mark.further_cases(extended=["<lambda>-truth0-None", "<lambda>-truth3-no effect"])
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     ("utility", "truth", "gap"),

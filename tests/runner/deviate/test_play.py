@@ -40,7 +40,7 @@ def test_agents_take_turns_in_the_given_order():
     assert list_course(game.find_equilibria(["b", "a", "b"]).plays[0]) == ["yx", "xx"]
 
 
-@pytest.mark.further_cases(core=["None-1e-08-the rival's word"])
+@pytest.mark.further_cases(core=["0.1-0.1-a declared word", "None-1e-08-the rival's word"])
 @pytest.mark.parametrize("rival", ["x", "y"], ids=["a declared word", "the rival's word"])
 @pytest.mark.parametrize(("tolerance", "limit"), [(0.1, 0.1), (None, TOLERANCE / 100)])
 def test_an_agent_keeps_its_report_unless_it_gains_more_than_the_tolerance(tolerance, limit, rival):
@@ -62,7 +62,6 @@ def test_the_truth_and_its_multiples_stay_within_reach_of_a_report_of_zero(reply
     assert game.find_equilibria(["a", "b"])[0].reports == {"a": {"x": reply}, "b": True, "c": 11}
 
 
-@pytest.mark.further_cases(core=["float-False-0"])
 @pytest.mark.parametrize(
     ("input_type", "any_sign", "best"),
     [(float, False, 0), (float, True, -2), (limited(float, ge=-9), False, -2)],
@@ -192,7 +191,7 @@ def test_random_starts_find_each_outcome_once_and_the_worst_first():
     assert game.find_equilibria(starts=2).plays == found.plays[:3]
 
 
-@pytest.mark.further_cases(core=["8.0-declaration0-<lambda>"])
+@pytest.mark.further_cases(extended=["8.0-declaration1-<lambda>", "8.0-declaration2-<lambda>"])
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     ("truth", "declaration", "is_possible"),
@@ -286,7 +285,6 @@ def test_no_profiles_are_run_if_one_agent_has_infinitely_many_reports(declaratio
     assert (found, found.profiles, found.exact) == ([], 0, False)
 
 
-@pytest.mark.further_cases(core=["runs-0"])
 @pytest.mark.parametrize(
     ("name", "value"),
     [("runs", 0), ("starts", None), ("iterations", 1.5), ("tolerance", 0), ("tolerance", 1)],

@@ -136,7 +136,6 @@ def test_each_candidate_changes_one_key():
     ]
 
 
-@pytest.mark.further_cases(core=["star-9 --strategy scale---agent: missing"])
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

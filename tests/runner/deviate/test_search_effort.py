@@ -27,7 +27,6 @@ def test_three_agents_with_most_at_stake_get_all_runs_and_nine_a_short_try():
     assert [i for i in sorted(runs) if 1 < runs[i] < 12] == list("defghlmop")
 
 
-@pytest.mark.further_cases(core=["stakes"])
 @pytest.mark.parametrize(
     ("payments", "margins", "agents"),
     [([], {}, "abc"), ([0, 0, 1], {}, "bcd"), ([], {"a": 7, "b": 1, "c": -5, "d": 6}, "acd")],
@@ -134,7 +133,6 @@ def test_a_gain_ranks_before_larger_noise_and_an_untested_agent_comes_last(caplo
     assert "not checked: the gain of a" in caplog.text
 
 
-@pytest.mark.further_cases(core=["payoffs3-None"])
 @pytest.mark.parametrize(
     ("payoffs", "words"),
     [
@@ -155,7 +153,6 @@ def test_progress_is_shown_after_each_run():
     assert len(lines) == finding.runs > 0
 
 
-@pytest.mark.further_cases(core=["arguments0-options0-runs = 0", "arguments1-options1-ab is no agent"])
 @pytest.mark.parametrize(
     ("arguments", "options", "message"),
     [

@@ -87,7 +87,6 @@ def test_client_is_identified_by_its_connect_packet(will, user):
     assert read_client_identity(packet(0x10, body)) == ClientIdentity("agent-a-1", user)
 
 
-@pytest.mark.further_cases(core=["0", "128"])
 @pytest.mark.parametrize("size", [0, 1, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152])
 def test_a_packet_is_returned_with_its_last_byte_wherever_its_header_is_split(size):
     first = packet(0x30, bytes(size))

@@ -133,7 +133,6 @@ async def test_asynchronous_run_tolerates_crashes_loss_and_a_slow_agent(spy: Spy
     assert sum("killed by signal 9" in text for text in live.warnings) == 3
 
 
-@pytest.mark.further_cases(core=["shared-connections"])
 @pytest.mark.parametrize(
     ("overrides", "expected"),
     [

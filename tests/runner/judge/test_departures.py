@@ -104,7 +104,7 @@ def test_run_and_check_give_one_true_verdict(mechanism, situation, tmp_path):
         assert usual <= list_names(result.checks, "pass", "not checked")
 
 
-@pytest.mark.further_cases(core=["None-unheard3-not checked"])
+@pytest.mark.further_cases(extended=["0.0-unheard1-not checked"])
 @pytest.mark.parametrize(
     ("floor", "unheard", "verdict"),
     [

@@ -86,7 +86,6 @@ def test_check_judges_every_component(tmp_path):
         final_reports.write_final_reports(tmp_path / "run", reports)
 
 
-@pytest.mark.further_cases(core=["None-21.0"])
 @pytest.mark.parametrize(("capacity", "total"), [(None, 21.0), ("members", 18.0)])
 def test_the_share_of_a_dead_agent_is_reserved_on_request(capacity, total, tmp_path):
     death = {"kind": "crash", "at": 0.0, "agents": ["a03"], "down": "forever"}

@@ -18,7 +18,6 @@ from vicinal.runner.errors import UserError
 PATH = [("a", "b"), ("b", "c")]
 
 
-@pytest.mark.further_cases(extended=["lockstep-0.6.0-True-True", "workers-0.5.0-False-False"])
 @pytest.mark.parametrize(
     ("mode", "version", "exact", "expected"),
     [

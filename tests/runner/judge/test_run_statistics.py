@@ -108,7 +108,6 @@ def test_contradictory_reports_fail_the_run(mode, change, cause):
         compute(mode, **{"rounds": [9] * 6} | change)
 
 
-@pytest.mark.further_cases(core=["{}-0"])
 @pytest.mark.parametrize(
     ("change", "errors"),
     [

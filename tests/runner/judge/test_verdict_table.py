@@ -289,6 +289,8 @@ def as_parameter(case):
         "check_linearizable: no operation returned",
         "Network.run_until: returned a generator",
         "Trace.assert_only_along: no message was delivered",
+        "run: is_feasible()",
+        "compare: efficiency",
     ]
 )
 @pytest.mark.parametrize(("ask", "empty", "sound", "notice"), list(map(as_parameter, CASES)))

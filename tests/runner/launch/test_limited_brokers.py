@@ -30,10 +30,12 @@ record = { every = 0 }
 
 
 @pytest.mark.further_cases(
-    core=[
-        "limits2-only 19 connections, and the run needs 20-gmqtt",
-        "limits3-a keep-alive of 30 s \\\\(Mosquitto: max_keepalive\\\\)$-gmqtt",
-        "limits3-a keep-alive of 30 s \\\\(Mosquitto: max_keepalive\\\\)$-aiomqtt",
+    extended=[
+        "limits0-allow retained messages-aiomqtt",
+        "limits1-allow last wills-aiomqtt",
+        "limits2-only 19 connections, and the run needs 20-aiomqtt",
+        "limits4-3,000 bytes, only up to 2,999-aiomqtt",
+        "limits5-3,000 bytes, only up to 1,234-aiomqtt",
     ]
 )
 @both_clients

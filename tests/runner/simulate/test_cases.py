@@ -68,7 +68,6 @@ def waits(case):
     return case.describe()["on_down"] == "wait"
 
 
-@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("members", [False, True])
 def test_some_seeds_have_each_feature_and_most_do_not(drawn, members):
     features = {

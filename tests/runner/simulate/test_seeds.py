@@ -139,7 +139,6 @@ def test_scenario_that_drops_silent_agents_is_simulated_that_way():
     assert run_seed(1, [load_scenario("ring-12", going_on)]).violations == []
 
 
-@pytest.mark.further_cases(core=["arguments4-needs a scenario"])
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [

@@ -196,7 +196,6 @@ def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, pla
     assert len(played) == count + 2
 
 
-@pytest.mark.further_cases(core=["arguments4---seeds 3-1", "arguments6---jobs 0: expected 1 to"])
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

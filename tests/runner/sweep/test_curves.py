@@ -199,7 +199,6 @@ def test_an_edit_of_any_function_in_the_grid_is_noticed(folder, capsys):
     assert len(list(Path("runs").iterdir())) == 2
 
 
-@pytest.mark.further_cases(core=["arguments2-only for a protocol function"])
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [

@@ -78,7 +78,7 @@ def test_code_that_lists_no_folder_may_start_a_log_in_an_included_one(caplog):
     assert "log appeared in an included folder" in caplog.text
 
 
-@pytest.mark.further_cases(core=["lambda token: token.walk(3)-False"])
+@pytest.mark.further_cases(core=["lambda token: token.walk(3)-False", "lambda: os.walk(HERE)-True"])
 @pytest.mark.parametrize(
     ("code", "stops"),
     [
@@ -164,7 +164,6 @@ def test_a_grid_of_functions_does_not_resume_with_another_included_file():
         sweep(grid, seeds=1, out="out")
 
 
-@pytest.mark.further_cases(core=["0-0"])
 @pytest.mark.parametrize(("version", "notices"), [(0, 0), (1, 2)])
 def test_a_sweep_without_digests_resumes_with_a_lasting_notice_if_its_rows_differ(version, notices, caplog):
     before = sweep(seeds=1)

@@ -48,7 +48,6 @@ def test_arrays_come_back_writable(caplog):
     assert caplog.messages == []
 
 
-@pytest.mark.further_cases(core=["protocol-overrides2-type Counter, which comes back as dict"])
 @pytest.mark.parametrize(
     ("protocol", "overrides", "named"),
     [

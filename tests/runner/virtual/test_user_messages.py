@@ -76,7 +76,7 @@ def test_lockstep_names_a_type_that_would_change_and_exact_changes_it(body, chan
     assert copied.bytes == exact.bytes == 0
 
 
-@pytest.mark.further_cases(core=["huge-False"])
+@pytest.mark.further_cases(core=["huge-False", "large-True"])
 @pytest.mark.parametrize("direct", [False, True])
 @pytest.mark.parametrize("body", ["huge", "large"])
 def test_lockstep_names_a_message_that_a_network_refuses_and_exact_refuses_it(body, direct):

@@ -27,7 +27,6 @@ async def count_in_seconds(node):
         await asyncio.sleep(0.1)
 
 
-@pytest.mark.further_cases(core=["lockstep"])
 @pytest.mark.parametrize(
     ("mechanism", "mode"),
     [(IN_ROUNDS, "lockstep"), (IN_ROUNDS, "virtual"), (IN_SECONDS, "virtual")],

@@ -142,7 +142,6 @@ def test_neighbours_cannot_see_who_changed_its_input(observe):
     assert change("b") == change("c")
 
 
-@pytest.mark.further_cases(extended=["4-fallback"])
 @pytest.mark.parametrize(("least", "status"), [(3, "confirmed"), (4, "fallback")])
 def test_members_fall_back_if_too_few_take_part(least, status):
     with start(network_of("goods", least=least), inputs_of("goods")) as world:

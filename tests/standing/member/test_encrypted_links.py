@@ -31,7 +31,6 @@ def test_keys_hide_the_messages_and_keep_the_result(config, readable):
         assert any(b"prepare" in payload for payload in seen) == readable
 
 
-@pytest.mark.further_cases(extended=["config1-6"])
 @pytest.mark.parametrize(("config", "limit"), [(CONFIG, 18), (KEYED, 6)])
 def test_stand_ins_get_a_member_to_take_the_whole_capacity_only_without_keys(config, limit):
     with Street(config, weights=(1, 0, 0)) as street:

@@ -81,7 +81,7 @@ def test_expired_input_gives_way_to_the_base_input(street, expires):
     assert [(d.share[0], d.tag) for d in street.sites["a"].ledger.latest(2)] == [(8, "car"), (3, None)]
 
 
-@pytest.mark.further_cases(core=["update3"])
+@pytest.mark.further_cases(core=["unavailable", "update3", "update5", "update6", "update9", "update10"])
 @pytest.mark.parametrize(
     "update",
     [12, "unavailable", {"wieght": 1}, {"weight": object()}]

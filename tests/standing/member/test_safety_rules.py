@@ -225,7 +225,13 @@ def all_clocks_are_set_back(street):
     street.run(4)
 
 
-@pytest.mark.further_cases(core=["only_the_buyer_learns_the_outcome"])
+@pytest.mark.further_cases(
+    core=[
+        "clocks_differ_by_more_than_the_guard",
+        "only_the_buyer_learns_the_outcome",
+        "disk_fills_up_during_the_vote",
+    ]
+)
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_is_safe(street, name):
     SCENARIOS[name](street)

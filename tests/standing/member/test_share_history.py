@@ -170,7 +170,6 @@ def test_ledger_of_version_0_2_keeps_its_share_alone(street):
     assert street.sites["a"].member.problems == {}
 
 
-@pytest.mark.further_cases(core=["nobody is"])
 @pytest.mark.parametrize("revision", [0, 1], ids=["a is known to be old", "nobody is"])
 def test_excess_is_reported(revision):
     with Street() as street:

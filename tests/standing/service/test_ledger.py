@@ -60,7 +60,6 @@ def test_a_tag_stays_text_in_spreadsheets_and_terminals(tmp_path, capsys):
     assert "\x1b" not in capsys.readouterr().out
 
 
-@pytest.mark.further_cases(core=["last0-b rejected it"])
 @pytest.mark.parametrize(
     ("last", "cause"),
     [

@@ -17,7 +17,6 @@ from vicinal._cli.entry_point import main
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
 
 
-@pytest.mark.extended("starts processes")
 @needs_clients
 async def test_decisions_and_inputs_survive_crashes_and_signals_stop_cleanly(make_garage, capsys):
     garage = make_garage()

@@ -120,7 +120,11 @@ def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run
 
 
 @pytest.mark.further_cases(
-    core=["delete from decisions-denied0-roster", "delete from decisions-denied0-version 0.2"]
+    core=[
+        "delete from decisions-denied0-roster",
+        "delete from decisions-denied0-version 0.2",
+        "update decisions set entry = json_set(entry, '$.status', 'fallback')-denied1-roster",
+    ]
 )
 @pytest.mark.parametrize("roster", [{}, {"roster": None}], ids=["roster", "version 0.2"])
 @pytest.mark.parametrize(
@@ -207,9 +211,7 @@ def test_a_month_ends_at_midnight_in_its_time_zone(tmp_path, export, run):
     assert "same --timezone" in error
 
 
-@pytest.mark.further_cases(
-    core=['"format": 1-"format": 2-upgrade vicinal', '"garage"-"street"-has network \'street\'']
-)
+@pytest.mark.further_cases(extended=['"payment": 3.0-"payment": "3,0"-decisions.1.payment: got \'3,0\''])
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [

@@ -104,7 +104,6 @@ def test_a_column_that_resembles_min_power_is_ignored_without_a_cap(study):
     assert study(CARS, table)[0] == 0
 
 
-@pytest.mark.further_cases(core=["network2-load,1,1,,-only a vehicle"])
 @pytest.mark.parametrize(
     ("network", "row", "expected"),
     [

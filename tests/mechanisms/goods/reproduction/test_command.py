@@ -83,7 +83,6 @@ def test_without_matplotlib_there_is_still_a_table(few, tmp_path, monkeypatch, c
     assert len(json.loads((out / "table.json").read_text())) == 33
 
 
-@pytest.mark.further_cases(core=["arguments2-nowhere"])
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [

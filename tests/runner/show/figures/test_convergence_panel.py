@@ -37,7 +37,6 @@ LATE_VALUES = [[nan, 0.0, 3.0], *VALUES[1:]]
 ESTIMATE = replace(X, relative=False, scale=4.0, distance="miss")
 
 
-@pytest.mark.further_cases(core=["several"])
 @pytest.mark.parametrize("panel", PANELS)
 def test_a_panel_names_its_error_and_draws_the_common_tolerance(panel):
     runs = [build_error_run(errors, numbers={"tolerance": 0.025}) for errors in ([60, 0.5], [3, 2])]
@@ -65,7 +64,6 @@ def test_a_tolerance_without_a_guarantee_says_so():
     )
 
 
-@pytest.mark.further_cases(core=["errors1-auto-linear-curve1"])
 @pytest.mark.parametrize(
     ("errors", "chosen", "scale", "curve"),
     [
@@ -127,7 +125,6 @@ def test_the_observed_rate_is_fitted_or_taken_from_the_result(first, synchrony, 
     assert [rate for _, [rate] in find_notes(draw("convergence", run), "observed")] == rates
 
 
-@pytest.mark.further_cases(core=["errors4-numbers4-free-lines4"])
 @pytest.mark.parametrize(
     ("errors", "numbers", "synchrony", "lines"),
     [

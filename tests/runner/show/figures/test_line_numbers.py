@@ -55,7 +55,6 @@ def test_each_agent_has_a_line_and_the_targets_stand_at_the_last_round(axes):
     assert axes.get_ylabel() == "x"
 
 
-@pytest.mark.further_cases(core=["ends0-linear-labels0", "ends5-log-labels5"])
 @pytest.mark.parametrize(
     ("ends", "scale", "labels"),
     [
@@ -129,7 +128,6 @@ def test_a_compared_run_is_its_median_agent_or_its_largest_error_or_link(axes, k
     assert list(map(read_corners, axes.collections)) == areas
 
 
-@pytest.mark.further_cases(core=["runs0-nan-log", "runs1-nan-linear"])
 @pytest.mark.parametrize(
     ("runs", "targets", "scale"),
     [
@@ -150,7 +148,6 @@ def test_only_magnitudes_that_span_decades_get_a_logarithmic_axis(axes, runs, ta
     assert axes.get_yscale() == scale
 
 
-@pytest.mark.further_cases(core=["curve6-linear"])
 @pytest.mark.parametrize(
     ("curve", "scale"),
     [

@@ -73,7 +73,6 @@ def test_a_ring_is_a_regular_polygon_whatever_its_agents_are_called() -> None:
     assert np.linalg.norm(corners - np.roll(corners, 1, axis=0), axis=1) == pytest.approx([1] * 6)
 
 
-@pytest.mark.further_cases(core=["4"])
 @pytest.mark.parametrize("side", [4, math.isqrt(MAX_EXACT_NODES) + 1])
 def test_a_grid_is_drawn_as_a_grid_that_fills_the_frame(side: int) -> None:
     grid = nx.grid_2d_graph(side, side)

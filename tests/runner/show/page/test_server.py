@@ -97,7 +97,6 @@ async def test_frames_arrive_as_they_are(recorded: Path) -> None:
         assert head["round"] == frames.latest.max()
 
 
-@pytest.mark.further_cases(core=["127.0.0.1-200", "-421"])
 @pytest.mark.parametrize(
     ("host", "status"),
     [
