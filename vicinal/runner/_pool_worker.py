@@ -30,6 +30,8 @@ Outcome = TypeVar("Outcome")
 QUEUED_PER_WORKER = 1
 # Seconds between two looks at the workers' progress.
 POLL_INTERVAL = 0.25
+# Seconds to wait for the thread of a closed queue.
+_FEEDER_SECONDS = 0.5
 
 
 def _ignore_progress(*progress: object) -> None:
@@ -127,7 +129,18 @@ def _map_in_one_pool(
     finally:
         stop.set()
         executor.shutdown(cancel_futures=True)
-        deliveries.close()
+        _close_deliveries(deliveries)
+
+
+def _close_deliveries(deliveries: Queue[bytes]) -> None:
+    """Close the queue, and let its thread end.
+
+    Otherwise that thread frees the queue's semaphores, and if the interpreter exits at that moment, Python
+    reports them as leaked. ``join_thread`` would wait forever for large work that no worker has read.
+    """
+    deliveries.close()
+    if (feeder := getattr(deliveries, "_thread", None)) is not None:
+        feeder.join(_FEEDER_SECONDS)
 
 
 def is_stopping() -> bool:

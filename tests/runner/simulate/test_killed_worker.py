@@ -2,6 +2,7 @@
 
 import multiprocessing
 import os
+import threading
 
 import pytest
 
@@ -25,3 +26,17 @@ def test_every_seed_is_simulated_although_a_worker_is_killed():
 def test_an_item_that_always_kills_its_worker_is_named():
     with pytest.raises(RunFailed, match="killed twice while it ran 9"):
         list(map_in_processes(os._exit, [9], 2))
+
+
+@pytest.mark.extended("starts real processes")
+def test_a_pool_waits_for_the_threads_of_its_queues(monkeypatch):
+    """A thread that outlives its queue may free the semaphores while Python exits, which then warns."""
+    started, joined = [], []
+    start, join = threading.Thread.start, threading.Thread.join
+    monkeypatch.setattr(threading.Thread, "start", lambda thread: started.append(thread) or start(thread))
+    monkeypatch.setattr(
+        threading.Thread, "join", lambda thread, *a: joined.append(thread) or join(thread, *a)
+    )
+    assert list(map_in_processes(abs, [-1], 2)) == [(-1, 1)]
+    assert started
+    assert set(started) <= set(joined)
