@@ -8,8 +8,9 @@ import pytest
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
+from vicinal.runner._sweep import finished_cells
 from vicinal.runner.errors import UserError
-from vicinal.topologies._sections import overrides
+from vicinal.topologies._sections import key_paths, overrides
 
 EDGES = [("a", "b")]
 RULES = {"momentum": True, "step": 0.25, "w": [1, 2], "cap": 10, "unused": 1}
@@ -100,6 +101,21 @@ def test_a_python_sweep_resumes_although_its_overrides_were_read_as_text(monkeyp
         as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
         assert list_means() == [1]
     assert list_means() == list_means() == [0.5]
+    with pytest.raises(UserError, match="differs in its scenario"):
+        list_means(RULES | {"cap": 5})
+
+
+def test_a_python_sweep_resumes_although_an_index_was_read_as_a_name(monkeypatch, caplog):
+    def list_means(rules=RULES):
+        options = {"overrides": ["mechanism.rules.w[1]=6"], "lockstep": True, "out": "out"}
+        return list(vicinal.sweep(EDGES, protocol=apply_rules, rules=rules, **options)["mean"])
+
+    with monkeypatch.context() as as_in_version_0_8:
+        as_in_version_0_8.setattr(key_paths, "_list_steps", lambda container, segment, subject: [segment])
+        as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
+        assert list_means() == [2 * 0.25 * 2]
+    assert list_means() == list_means() == [2 * 0.25 * 6]
+    assert caplog.text.count("1 stored run may have read") == 1
     with pytest.raises(UserError, match="differs in its scenario"):
         list_means(RULES | {"cap": 5})
 

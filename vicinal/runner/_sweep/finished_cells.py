@@ -12,6 +12,7 @@ import hashlib
 import itertools
 import json
 import os
+import re
 import tomllib
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, TypedDict
@@ -43,6 +44,7 @@ from vicinal.runner._sweep.options import (
 )
 from vicinal.runner._sweep.recorded_columns import COUNT_PREFIXES, CURVE_PREFIXES, is_curve_column
 from vicinal.runner.errors import UserError
+from vicinal.topologies._sections.key_paths import has_index_or_quotes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -228,6 +230,16 @@ def _is_left_by_failed_start(path: Path) -> bool:
     return path.name in (f".{CELLS_FILE}.lock", f".{MANIFEST_FILE}.tmp")
 
 
+def _has_misread_keys(stored: Mapping[str, Any]) -> bool:
+    """Return whether a version up to 0.8 has stored the sweep, with an override such as ``w[1]=5``.
+
+    The hash of its scenario may then differ for that reason alone. ``forget_misread_rows`` compares the
+    scenario of each row instead.
+    """
+    is_old = re.match(r"0\.[1-8]\.", str(stored.get("version"))) is not None
+    return is_old and any(map(has_index_or_quotes, stored["overrides"]))
+
+
 class FinishedCells:
     """The stored progress of a sweep. As a context manager, it locks the directory.
 
@@ -339,7 +351,8 @@ class FinishedCells:
                 f"{self.directory}: contains a sweep already, so choose another out. Code of a script or "
                 "notebook never resumes; move it to a module"
             )
-        if stored["format"] == 1 and stored["text"] == self._identity.get("text"):
+        has_same_text = stored["format"] == 1 and stored["text"] == self._identity.get("text")
+        if has_same_text or _has_misread_keys(stored):
             stored["scenario"] = self._identity["scenario"]
         # A sweep saved by an earlier version has hashes of the Python modules that its scenario names, but
         # not of their imports. Let it resume if the hashed modules are unchanged.
