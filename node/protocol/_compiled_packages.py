@@ -23,21 +23,29 @@ def is_in_compiled_package(path: Path) -> bool:
 
 def count_compiled_package_modules(path: Path) -> int:
     """Return how many modules were installed with a file, or 0 if no compiled code was."""
-    path = path.parent.resolve() / path.name  # an installer may link each file to its cache
-    roots = [Path(entry).resolve() for entry in sys.path if isinstance(entry, str) and os.path.isdir(entry)]
+    # This runs for each module whenever a scenario is loaded, so it avoids pathlib, which is slower.
+    file = os.path.join(os.path.realpath(path.parent), path.name)  # an installer may link a file to its cache
+    folders = [entry for entry in sys.path if isinstance(entry, str) and os.path.isdir(entry)]
+    roots = (_resolve_folder(x if os.path.isabs(x) else os.path.join(os.getcwd(), x)) for x in folders)
     counts = (
-        _index_compiled_packages(root).get(path.relative_to(root).as_posix(), 0)
+        _index_compiled_packages(root).get(file[len(root) :].replace(os.sep, "/"), 0)
         for root in roots
-        if path.is_relative_to(root)
+        if os.path.normcase(file).startswith(os.path.normcase(root))
     )
     return max(counts, default=0)
 
 
 @functools.cache
-def _index_compiled_packages(root: Path) -> dict[str, int]:
+def _resolve_folder(folder: str) -> str:
+    """Return the real path of a folder, with a separator at its end."""
+    return os.path.join(os.path.realpath(folder), "")
+
+
+@functools.cache
+def _index_compiled_packages(root: str) -> dict[str, int]:
     """Map each file of a folder's compiled packages to its package's number of modules."""
     counts: dict[str, int] = {}
-    for record in root.glob("*.dist-info/RECORD"):
+    for record in Path(root).glob("*.dist-info/RECORD"):
         names = _read_record(record)
         if any(name.endswith(_EXTENSION_SUFFIXES) for name in names):
             counts |= dict.fromkeys(
