@@ -83,9 +83,11 @@ def detect_the_memory_once():
     """Read the machine's limits once, instead of several times for each scenario that a test loads."""
     from vicinal.broker._system import memory
 
+    find = memory._find_cgroup_limits
+    find_once = functools.cache(lambda swap, *folders: find(swap))  # some tests replace the folders
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(memory, "_read_system_file", functools.cache(memory._read_system_file))
         patch.setattr(memory, "_read_size_table", functools.cache(memory._read_size_table))
+        patch.setattr(memory, "_find_cgroup_limits", lambda swap: find_once(swap, memory.PROC, memory.CGROUP))
         yield
 
 
@@ -99,12 +101,6 @@ def forget_temporary_modules(tmp_path_factory: pytest.TempPathFactory):
     for name in sys.modules.keys() - known:
         if str(getattr(sys.modules[name], "__dict__", {}).get("__file__")).startswith(temporary):
             del sys.modules[name]
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_xdist_auto_num_workers() -> int:
-    """Use one more worker than there are CPUs, because some tests mostly wait for subprocesses."""
-    return (os.cpu_count() or 1) + 1
 
 
 @pytest.hookimpl(trylast=True)

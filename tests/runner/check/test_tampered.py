@@ -34,6 +34,7 @@ KINDS = {
     "directed": "directed-8",
     "log-cosh": "log-cosh-tree-31",
 }
+FEWER_AGENTS = ("topology.agents=11",)
 
 
 @pytest.fixture(scope="module")
@@ -53,8 +54,8 @@ def recorded(tmp_path_factory):
 
 @pytest.fixture
 def main_job(recorded, tmp_path):
-    """Return a copy of a recorded binary-tree-31 run to tamper with."""
-    return tampering.copy_run(recorded("binary-tree-31"), tmp_path / "forged")
+    """Return a copy of a recorded run of binary-tree-31, with 11 agents, to tamper with."""
+    return tampering.copy_run(recorded("binary-tree-31", FEWER_AGENTS), tmp_path / "forged")
 
 
 def failed(directory):
@@ -105,9 +106,9 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
 def test_altered_unused_proxy_fails_only_the_nash_message_check(main_job):
     def repeat_wrongly(accounts):
         # Each agent's message relays the other agents' demands. Falsify one such demand in the message of
-        # a30. No other agent uses the falsified value, because a30 is a leaf of the tree. The error therefore
-        # changes only a30's own tax, by a quadratic penalty.
-        accounts["a30"]["result"]["message"][1][0] += 2e-5
+        # a10. No other agent uses the falsified value, because a10 is a leaf of the tree. The error therefore
+        # changes only a10's own tax, by a quadratic penalty.
+        accounts["a10"]["result"]["message"][1][0] += 2e-5
 
     tampering.accounts(main_job, repeat_wrongly)
     assert failed(main_job) == (NASH,)
@@ -140,14 +141,15 @@ def test_money_that_vanishes_fails_taxes_alone(main_job):
 
 
 def test_an_agent_that_pays_for_others_fails_individual_rationality_alone(main_job):
+    # a06 gains the least from taking part: its payoff is 22.53, and an equal share is worth 22.31 to it.
     tampering.alter_measurement(
-        main_job, "tax", lambda rounds: {(rounds[-1], "a24"): 0.1, (rounds[-1], "a05"): -0.1}
+        main_job, "tax", lambda rounds: {(rounds[-1], "a06"): 0.3, (rounds[-1], "a05"): -0.3}
     )
     assert failed(main_job) == (RATIONALITY,)
 
 
 def test_a_residual_that_grows_fails_the_contraction_alone(main_job):
-    tampering.alter_measurement(main_job, "residual", lambda rounds: {(rounds[100], "a05"): 20.0})
+    tampering.alter_measurement(main_job, "residual", lambda rounds: {(rounds[50], "a05"): 20.0})
     assert failed(main_job) == (CONTRACTION,)
 
 
@@ -176,17 +178,17 @@ def test_agent_with_another_stop_round_fails_only_that_check(main_job, change):
 
 
 def hear_a_stranger(accounts):
-    heard = accounts["a30"]["heard_from"]
+    heard = accounts["a10"]["heard_from"]
     assert "a00" not in heard
     heard["a00"] = heard.pop(next(iter(heard)))
 
 
 def drop_a_stranger(accounts):
-    accounts["a30"]["rejected"]["stranger"] = 1
+    accounts["a10"]["rejected"]["stranger"] = 1
 
 
 def hide_a_sender(accounts):
-    accounts["a30"]["received"] += 1
+    accounts["a10"]["received"] += 1
 
 
 @pytest.mark.further_cases(core=["drop_a_stranger"])
@@ -198,7 +200,7 @@ def test_message_outside_the_graph_fails_only_distributedness(main_job, change):
 
 @pytest.mark.extended("repeats the altered messages of the main job, with another contract")
 def test_a_forged_message_of_a_summary_contract_is_found(recorded, tmp_path):
-    forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
+    forged = tampering.copy_run(recorded("summary-tree-31", FEWER_AGENTS), tmp_path / "forged")
 
     def demand_more(accounts):
         accounts["a05"]["result"]["message"][0][0] += 0.1
@@ -208,13 +210,13 @@ def test_a_forged_message_of_a_summary_contract_is_found(recorded, tmp_path):
 
 
 def test_a_residual_after_the_diameter_fails_an_exact_summary_contract(recorded, tmp_path):
-    forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
+    forged = tampering.copy_run(recorded("summary-tree-31", FEWER_AGENTS), tmp_path / "forged")
     tampering.alter_measurement(forged, "residual", lambda rounds: {(rounds[-2], "a05"): 1e-9})
     assert failed(forged) == (CONTRACTION,)
 
 
 def test_feature_amounts_that_differ_fail_feasibility_of_a_public_good_alone(recorded, tmp_path):
-    forged = tampering.copy_run(recorded("public-tree-31"), tmp_path / "forged")
+    forged = tampering.copy_run(recorded("public-tree-31", FEWER_AGENTS), tmp_path / "forged")
     tampering.alter_measurement(forged, "allocation", lambda rounds: {(rounds[-2], "a05"): 1e-3})
     assert failed(forged) == (FEASIBILITY,)
 
