@@ -103,6 +103,15 @@ def forget_temporary_modules(tmp_path_factory: pytest.TempPathFactory):
             del sys.modules[name]
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """Use one more worker than there are CPUs if extended tests run, because many wait for subprocesses.
+
+    In the core, that worker would cost a further collection and gain little.
+    """
+    return (os.cpu_count() or 1) + ("not extended" not in config.getoption("markexpr"))
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Order the files of a parallel run so that the workers finish together.

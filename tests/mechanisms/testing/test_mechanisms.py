@@ -106,7 +106,7 @@ def test_reading_hidden_state_is_distinguished_from_nondeterminism():
 
 
 def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages():
-    _, nash = instance(builder(xi=0.99), TREE)
+    _, nash = instance(builder(xi=0.99), PATH)
 
     def build(hears, utilities):
         built = builder(mutants.BiasedResponse, xi=0.99)(hears, utilities)
@@ -114,12 +114,12 @@ def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages(
             contract.nash = nash[i]
         return built
 
-    report = check(None, build=build, nash=nash)
+    report = check(None, PATH, build=build, nash=nash)
     assert report.broken == ("best response is best",)
 
 
 def test_a_prize_at_the_nash_message_only_is_caught_there():
-    honest, nash = instance(builder(), TREE)
+    honest, nash = instance(builder(), PATH)
 
     def build(hears, utilities):
         built = builder(mutants.PaysForSilence)(hears, utilities)
@@ -127,7 +127,7 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
             contract.quiet_at = honest.view(i, nash)
         return built
 
-    report = check(None, build=build, nash=nash)
+    report = check(None, PATH, build=build, nash=nash)
     assert report.broken == ("no profitable deviation",)
     assert "1e+06 " in report["no profitable deviation"].reason
     assert "a message of zeros" in report["no profitable deviation"].reason
@@ -148,8 +148,8 @@ def test_nash_message_wrong_in_an_unread_field_is_not_a_fixed_point():
 @pytest.mark.further_cases(core=["nan"])
 @pytest.mark.parametrize("wrong", [0.5, np.nan])
 def test_a_given_nash_message_that_is_wrong_is_found_out(wrong):
-    _, nash = instance(builder(), TREE)
-    assert "fixed point" in check(PrivateGoods, nash={**nash, "n00": nash["n00"] + wrong}).broken
+    _, nash = instance(builder(), PATH)
+    assert "fixed point" in check(PrivateGoods, PATH, nash={**nash, "n00": nash["n00"] + wrong}).broken
 
 
 @pytest.mark.extended("a further mutant; the core has others")
@@ -189,7 +189,7 @@ def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
 
 
 def test_too_small_a_price_scale_does_not_contract():
-    report = check(None, build=builder(xi=0.995, margin=0.9), contraction=Contraction(0.9999))
+    report = check(None, PATH, build=builder(xi=0.995, margin=0.9), contraction=Contraction(0.9999))
     assert report.broken == ("contraction",)
 
 
@@ -203,12 +203,12 @@ def test_weights_of_the_norm_are_used():
     Dividing agent i's proxy for agent r's demand by xi^distance(i, r) cancels the parameter xi, so the
     contraction factor must be exactly 1.
     """
-    xi, routes = 0.9, samples.routes(TREE)
-    agents = sorted(TREE)
+    xi, routes = 0.9, samples.routes(PATH)
+    agents = sorted(PATH)
     weights = {i: np.array([1.0, *(xi ** max(1, routes[i].distance[r]) for r in agents)]) for i in agents}
-    report = check(None, build=builder(xi=xi), contraction=Contraction(1 - 1e-12, weights))
+    report = check(None, PATH, build=builder(xi=xi), contraction=Contraction(1 - 1e-12, weights))
     assert report["contraction"].number == pytest.approx(1.0, rel=1e-9)
-    plain = check(None, build=builder(xi=xi), contraction=Contraction(1 - 1e-12))
+    plain = check(None, PATH, build=builder(xi=xi), contraction=Contraction(1 - 1e-12))
     assert plain["contraction"].number > 1.02
 
 
@@ -231,13 +231,13 @@ def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
 
 def test_e1_exponent_one_is_caught_on_a_directed_graph_and_harmless_on_an_undirected_one():
     assert check(mutants.EchoOfOne, ONE_WAY).broken == ("efficient", "budget balance")
-    assert check(mutants.EchoOfOne, TREE).broken == ()
+    assert check(mutants.EchoOfOne, PATH).broken == ()
 
 
 def test_e3_missing_share_is_caught_with_and_without_the_nash_message():
-    assert "best response is best" in check(mutants.NoEqualShare).broken
-    nash = instance(builder(), TREE)[1]
-    assert check(mutants.NoEqualShare, nash=nash).broken == (
+    assert "best response is best" in check(mutants.NoEqualShare, PATH).broken
+    nash = instance(builder(), PATH)[1]
+    assert check(mutants.NoEqualShare, PATH, nash=nash).broken == (
         "best response is best",
         "fixed point",
         "residual",
@@ -275,7 +275,7 @@ def test_discount_for_one_agent_breaks_efficiency_and_budget_balance():
 
 
 def test_the_report_is_an_assertion_with_the_whole_table():
-    report = check(mutants.Fee)
+    report = check(mutants.Fee, PATH)
     with pytest.raises(BrokenLaw, match="budget balance") as error:
         report.raise_if_broken()
     assert isinstance(error.value, AssertionError)
@@ -283,7 +283,7 @@ def test_the_report_is_an_assertion_with_the_whole_table():
     assert text == str(report)
     assert "1 of 17 checks failed" in text
     assert [report[line[9:33].strip()].law for line in text.splitlines()[1:]] == list(CONTRACT_CHECKS)
-    assert "taxes sum to 0.05" in text
+    assert "taxes sum to 0.03" in text
 
 
 def test_the_report_is_a_function_of_its_arguments():
@@ -310,8 +310,8 @@ def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
 
 
 def test_without_a_problem_welfare_is_not_judged():
-    utilities = samples.quadratics(TREE, eta=5.0)
-    report = check_mechanism(builder(), TREE, utilities)
+    utilities = samples.quadratics(PATH, eta=5.0)
+    report = check_mechanism(builder(), PATH, utilities)
     assert set(report.unchecked) == {"feasible", "efficient", "individual rationality", "contraction"}
 
 

@@ -150,7 +150,7 @@ def test_a_sweep_names_a_changed_variable_of_any_function_once(user_module, capl
 
 
 @pytest.mark.processes
-@pytest.mark.further_cases(core=["copied", "lock"])  # one that uses its jobs, and one that cannot
+@pytest.mark.further_cases(core=["copied", "unguarded"])  # one that uses its jobs, and one that cannot
 @pytest.mark.parametrize(
     ("source", "obstacle"),
     [
