@@ -22,7 +22,7 @@ RELEASE = Path(__file__).parent / "1993e9b"
 @pytest.mark.further_cases(core=["d8d0b335"])
 @pytest.mark.parametrize(
     "release",
-    ["1993e9b", "d8d0b335", "134be277", "5b867e62", "d58e437a", "10f8de35", "7dbc8e6f", "ccaf6640"],
+    sorted(path.parent.name for path in RELEASE.parent.glob("*/definitions.txt")),
 )
 def test_every_released_definition_is_still_importable(release):
     """The records list the definitions whose path has no leading underscore. The released signatures cover

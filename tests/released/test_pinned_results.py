@@ -1,4 +1,4 @@
-"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.8.0."""
+"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.9.0."""
 
 import json
 import sys
@@ -23,6 +23,12 @@ from tests.released.pinned_results_0_8 import (
     compute_placement,
     compute_tcp_digests,
 )
+from tests.released.pinned_results_0_9 import (
+    REAL_MODES,
+    compute_mqtt_digests,
+    compute_stored_run,
+    compute_stored_sweep,
+)
 from vicinal.topologies import load_scenario
 
 PINNED = json.loads((Path(__file__).parent / "134be277/results.json").read_text())
@@ -31,6 +37,7 @@ PINNED |= json.loads((Path(__file__).parent / "d58e437a/results.json").read_text
 PINNED |= json.loads((Path(__file__).parent / "10f8de35/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "7dbc8e6f/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "ccaf6640/results.json").read_text())
+PINNED |= json.loads((Path(__file__).parent / "fc5f69a4/results.json").read_text())
 
 # The last bits depend on the processor's BLAS kernels.
 ROUNDING = 1e-9
@@ -237,3 +244,36 @@ def test_agents_keep_their_hosts_of_0_8(graph):
 @pytest.mark.parametrize("faults", PINNED["tcp digests"])
 def test_a_reused_connection_keeps_the_digests_of_0_8(faults):
     assert compute_tcp_digests(faults) == PINNED["tcp digests"][faults]
+
+
+@pytest.mark.further_cases(core=["average lockstep", "average crash", "add_inputs virtual"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(case, marks=[pytest.mark.processes] if case.endswith(REAL_MODES) else [])
+        for case in PINNED["stored runs"]
+    ],
+)
+def test_a_run_keeps_the_values_counts_hash_and_files_of_0_9(case):
+    found, pinned = compute_stored_run(*case.split()), PINNED["stored runs"][case]
+    assert found["values"] == pinned["values"]
+    assert found == allow_rounding(pinned)
+
+
+@pytest.mark.further_cases(core=["lockstep"])
+@pytest.mark.parametrize("mode", PINNED["stored sweeps"])
+def test_a_sweep_keeps_the_folder_and_columns_of_0_9(mode):
+    assert compute_stored_sweep(mode) == allow_rounding(PINNED["stored sweeps"][mode])
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="asyncio takes other steps than in 3.11")
+@pytest.mark.further_cases(core=["lossy"])
+@pytest.mark.parametrize("setting", PINNED["mqtt digests"])
+def test_mqtt_clients_keep_the_digests_of_0_9(setting):
+    assert compute_mqtt_digests(setting) == PINNED["mqtt digests"][setting]
+
+
+@pytest.mark.further_cases(core=["two-sided-gossip-12", "apex-voting-31", "bundles-12", "transformer-8"])
+@pytest.mark.parametrize("scenario", PINNED["hashes"])
+def test_a_bundled_scenario_keeps_the_hash_of_0_9(scenario):
+    assert load_scenario(scenario).hash == PINNED["hashes"][scenario]
