@@ -21,6 +21,7 @@ from vicinal.interface.game import Game
 from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
 from vicinal.node.protocol._lockstep_wire import LockstepWire
+from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.node.protocol.block import BlockMessages, step_protocols_in_turn
 from vicinal.runner._judge import simulated_run
 from vicinal.runner._virtual.world import SimulatedWorld
@@ -128,9 +129,13 @@ class SimulationInstance:
         # The runs that are compared with this one get decoded messages.
         is_user_protocol = any(config._is_user_protocol for config in self.parts.values())
         wire = LockstepWire(self.parts, exact=True) if is_user_protocol else None
+        wire_format = wire_format_of(next(iter(self.parts.values())))
         try:
             end = lockstep.run_block(
-                step_protocols_in_turn(protocols, in_neighbours, validate=True, _codec=wire), observe
+                step_protocols_in_turn(
+                    protocols, in_neighbours, validate=True, wire=wire_format, _codec=wire
+                ),
+                observe,
             )
             broken = list(self.guarantee_check(self.parts, end.results, records))
             results, rounds = end.results, end.rounds
@@ -157,7 +162,7 @@ class SimulationInstance:
 
 def hash_message(say: Say) -> int:
     """Hash the transmitted fields of a message."""
-    return hash(codec.pack((say.kind, say.body, dict(say.to))))
+    return hash(codec.pack((say.kind, say.body, dict(say.to)), typed_arrays=True))
 
 
 # -- graphs ----------------------------------------------------------------------------------------------
