@@ -425,14 +425,15 @@ def increment_start_count(path: Path) -> int:
     """Return how often this process was started before, and increment that count in the file ``path``."""
     try:
         before = int(path.read_text("ascii")) if path.exists() else 0
-        # Replace the file at once, so that a power cut cannot leave it empty.
-        temporary = path.with_name(f"{path.name}.new")
+        # Replace the file at once, so that a power cut cannot leave it empty. A link to it stays a link.
+        target = path.resolve()
+        temporary = target.with_name(f"{target.name}.new")
         with temporary.open("w", encoding="ascii") as file:
             file.write(str(before + 1))
             file.flush()
             os.fsync(file.fileno())
-        temporary.replace(path)
-        sync_directory(path.parent)
+        temporary.replace(target)
+        sync_directory(target.parent)
     except (OSError, ValueError) as error:
         raise InvalidStartFile(
             f"lives file {path}: {error}; expected one that can be written and holds a number"

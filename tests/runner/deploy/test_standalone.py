@@ -336,3 +336,11 @@ async def test_agents_leave_by_themselves_and_leave_their_results_behind(tmp_pat
         assert results[agent]["result"]["allocation"] == tuple(printed[agent]["result"]["allocation"])
         assert results[agent]["rounds"] == printed[agent]["rounds"]
     assert len({found["rounds"] for found in results.values()}) == 1
+
+
+def test_starts_are_counted_through_a_symbolic_link(tmp_path):
+    (tmp_path / "lasting").write_text("4")
+    (tmp_path / "lives").symlink_to(tmp_path / "lasting")
+    assert standalone.increment_start_count(tmp_path / "lives") == 4
+    assert (tmp_path / "lives").is_symlink()
+    assert (tmp_path / "lasting").read_text() == "5"
