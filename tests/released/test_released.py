@@ -25,7 +25,7 @@ HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
 # The core of the suite has the program and the runs of this release.
-NEWEST = HERE / "ccaf6640"
+NEWEST = HERE / "fc5f69a4"
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 # The release whose modules lack the prefix "vicinal.".
@@ -250,3 +250,14 @@ def test_a_sweep_of_version_0_2_is_found_under_its_default_name(tmp_path, monkey
     after = (directory / "cells.jsonl").read_text()
     assert after.startswith(before)
     assert (before.count("\n"), after.count("\n")) == (3, 8)
+
+
+def test_the_rows_of_a_sweep_whose_graph_is_now_read_differently_are_computed_again(tmp_path, capsys):
+    """Version 0.8 took the header of the matrix for a fourth agent. The path has 2 links, so 4 messages."""
+    folder = shutil.copytree(HERE / "ccaf6640/misread-sweep", tmp_path / "stored")
+    command = ["sweep", str(folder / "s.toml"), "--seeds=0-2", "--lockstep", "--jobs=1", "--metric=messages"]
+    for is_first in (True, False):
+        assert main([*command, f"--out={folder / 'sweep'}", "--json"]) == 0
+        assert ("2 of 2 finished runs had other inputs" in capsys.readouterr().err) == is_first
+    rows = [json.loads(line)["row"] for line in (folder / "sweep/cells.jsonl").read_text().splitlines()]
+    assert [row["messages"] for row in rows] == [6, 6, 4, 4, 4]

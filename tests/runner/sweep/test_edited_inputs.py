@@ -164,16 +164,16 @@ def test_a_grid_of_functions_does_not_resume_with_another_included_file():
         sweep(grid, seeds=1, out="out")
 
 
-@pytest.mark.parametrize(("version", "notices"), [(0, 0), (1, 2)])
-def test_a_sweep_without_digests_resumes_with_a_lasting_notice_if_its_rows_differ(version, notices, caplog):
-    before = sweep(seeds=1)
+@pytest.mark.parametrize(("version", "notices"), [(0, 0), (1, 1)])
+def test_a_sweep_without_digests_repeats_the_rows_that_had_other_data(version, notices, caplog):
+    sweep(seeds=1)
     (path,) = Path("runs").glob("*/sweep.json")
     manifest = json.loads(path.read_text())
     del manifest["data"]
     path.write_text(json.dumps(manifest))
     write("second.csv", version)
-    assert sweep(seeds=1) == sweep(seeds=1) == before
-    assert caplog.text.count("1 of 2 finished runs had other data") == notices
+    assert sweep(seeds=1) == sweep(seeds=1, out="fresh")
+    assert caplog.text.count("1 of 2 finished runs had other inputs") == notices
 
 
 @pytest.mark.further_cases(extended=["gain.txt"])

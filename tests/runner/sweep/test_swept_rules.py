@@ -86,9 +86,10 @@ def test_rows_that_were_computed_from_the_text_are_not_reused(monkeypatch, capsy
     options = ("--grid", "mechanism.rules.momentum=true,False", "--seeds", "0")
     with monkeypatch.context() as as_in_version_0_8:
         as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
+        as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
         assert sweep_file(*options) == (0, [1, 1])
     assert sweep_file(*options) == (0, [1, 1, 0.5])
-    assert "1 stored run may have read a value such as False" in capsys.readouterr().err
+    assert "1 of 2 finished runs had other inputs, or read them differently" in capsys.readouterr().err
     assert sweep_file(*options) == (0, [1, 1, 0.5])
 
 
@@ -99,6 +100,7 @@ def test_a_python_sweep_resumes_although_its_overrides_were_read_as_text(monkeyp
 
     with monkeypatch.context() as as_in_version_0_8:
         as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
+        as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
         assert list_means() == [1]
     assert list_means() == list_means() == [0.5]
     with pytest.raises(UserError, match="differs in its scenario"):
@@ -115,7 +117,7 @@ def test_a_python_sweep_resumes_although_an_index_was_read_as_a_name(monkeypatch
         as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
         assert list_means() == [2 * 0.25 * 2]
     assert list_means() == list_means() == [2 * 0.25 * 6]
-    assert caplog.text.count("1 stored run may have read") == 1
+    assert caplog.text.count("will be computed again") == 1
     with pytest.raises(UserError, match="differs in its scenario"):
         list_means(RULES | {"cap": 5})
 

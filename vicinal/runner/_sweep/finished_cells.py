@@ -73,7 +73,7 @@ class _OptionalIdentity(TypedDict, total=False):
         includes_imports: whether the hashes of the user's modules also cover the modules that those import.
         grid_modules: the hashes of further modules, which only some values of the grid use.
         data: the hashes of the graphs, tables and other data files that vicinal has read for the sweep.
-        has_unverified_rows: whether some rows are older than those hashes, and may come from other data.
+        has_unverified_rows: whether some rows are older than those hashes, or than this version of vicinal.
         unlisted: the result of ``fingerprint_unlisted_files`` when the sweep first met each file.
         variables: the digests of each variable that the agents' code mentions, when the sweep first met it.
     """
@@ -233,7 +233,7 @@ def _is_left_by_failed_start(path: Path) -> bool:
 def _has_misread_keys(stored: Mapping[str, Any]) -> bool:
     """Return whether a version up to 0.8 has stored the sweep, with an override such as ``w[1]=5``.
 
-    The hash of its scenario may then differ for that reason alone. ``forget_misread_rows`` compares the
+    The hash of its scenario may then differ for that reason alone. ``forget_stale_rows`` compares the
     scenario of each row instead.
     """
     is_old = re.match(r"0\.[1-8]\.", str(stored.get("version"))) is not None
@@ -266,6 +266,7 @@ class FinishedCells:
         self._equivalent_data = equivalent_data
         self.done: dict[SweepCell, MetricsRow] = {}
         self.lock_error: str | None = None
+        self._has_misread_keys = False
         self._identity = what.copy()
         self._current_variables = what.get("variables", {})
         self._request: dict[str, Any] = {
@@ -319,7 +320,7 @@ class FinishedCells:
 
     @property
     def has_unverified_rows(self) -> bool:
-        """Whether some stored rows may come from other data, because ``sweep.json`` lacked a file's hash."""
+        """Whether some rows may have other inputs: another version read them, or a file's hash is unknown."""
         return self._identity.get("has_unverified_rows", False)
 
     @property
@@ -328,6 +329,11 @@ class FinishedCells:
         return self._request["convergence"] != _CONVERGENCE_EDITION and any(
             row.get(EXPECTED_COLUMN) and any(map(row.get, CONVERGENCE_MEASURES)) for row in self.done.values()
         )
+
+    def may_have_other_title(self, loaded: LoadedScenario) -> bool:
+        """Return whether the scenario has been reworded since the sweep began, and perhaps its title too."""
+        is_reworded = self._identity["text"] != _digest(loaded.text.encode())
+        return is_reworded and bool(loaded.spec.title) and not self._has_misread_keys
 
     def list_edited_unlisted_files(self, fingerprints: Mapping[str, str]) -> list[str]:
         """Return the names of the files that had other fingerprints when the sweep began."""
@@ -340,7 +346,7 @@ class FinishedCells:
         return [label for label, digests in self._current_variables.items() if before[label] != digests]
 
     def mark_rows_verified(self) -> None:
-        """Record that all stored rows come from the data files whose hashes ``sweep.json`` now has."""
+        """Record that all stored rows have the inputs that this version reads from the current files."""
         del self._identity["has_unverified_rows"]
         self._write_manifest()
 
@@ -352,7 +358,8 @@ class FinishedCells:
                 "notebook never resumes; move it to a module"
             )
         has_same_text = stored["format"] == 1 and stored["text"] == self._identity.get("text")
-        if has_same_text or _has_misread_keys(stored):
+        self._has_misread_keys = _has_misread_keys(stored)
+        if has_same_text or self._has_misread_keys:
             stored["scenario"] = self._identity["scenario"]
         # A sweep saved by an earlier version has hashes of the Python modules that its scenario names, but
         # not of their imports. Let it resume if the hashed modules are unchanged.
@@ -398,7 +405,8 @@ class FinishedCells:
         stored_data = stored.get("data", {})
         if data := {**stored_data, **self._identity.get("data", {})}:
             self._identity["data"] = data
-        if stored.get("has_unverified_rows") or data != stored_data:
+        has_other_version = stored.get("version") != self._request["version"]
+        if stored.get("has_unverified_rows") or data != stored_data or has_other_version:
             self._identity["has_unverified_rows"] = True
 
     def _read(self) -> None:
