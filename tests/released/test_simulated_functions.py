@@ -10,6 +10,7 @@ import pytest
 HERE = Path(__file__).parent
 LEFT_OUT = {
     "10f8de35/inputs/add.toml": "returns the round from which it has resumed",
+    "7dbc8e6f/inputs/add.toml": "returns the round from which it has resumed",
     "ccaf6640/inputs/leader.toml": "has islands, which `simulate` refuses",
     "fc5f69a4/inputs/divide.toml": "divides by zero on purpose",
     "fc5f69a4/inputs/package.toml": "needs a package that only its stored run has",
@@ -23,7 +24,7 @@ SCENARIOS = [
 
 
 def simulate(scenario):
-    """Return the exit code. Each call has its own process, because the releases' modules share their names."""
+    """Return the exit code. Each call has its own process, as the releases' modules share names."""
     command = [sys.executable, "-m", "vicinal", "simulate", scenario, "--seeds", "0-5", "--jobs", "1"]
     return subprocess.run(command, stdin=subprocess.DEVNULL, timeout=280).returncode
 
