@@ -14,6 +14,7 @@ which the runner sends over the host's own socket.
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import gc
 import json
@@ -48,7 +49,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     import resource
 
     from vicinal.broker.mqtt import adapter_module_name
-    from vicinal.node._process import control_socket
+    from vicinal.node._process import control_socket, ending
 
     control_socket.uvloop_factory()
     _preload_modules([adapter_module_name("gmqtt"), *played])
@@ -64,6 +65,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
 
     def fork(index: int) -> None:
         fd = waiting.pop(index)
+        ending.flush_standard_streams()  # or each host would write its copy of the buffers
         # Block signals until the forked child has installed its own handlers.
         signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED_SIGNALS)
         pid = os.fork()
@@ -71,7 +73,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
             for other in (wake, waker, *waiting.values()):
                 os.close(other)
             control.close()
-            os._exit(_run_host_process(control_socket.main, fd))
+            ending.run_and_exit(lambda: _run_host_process(control_socket.main, fd))
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED_SIGNALS)
         os.close(fd)
         children[pid] = index
@@ -132,18 +134,8 @@ def _run_host_process(run_host: Callable[[socket.socket], int], fd: int) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED_SIGNALS)
-    try:
-        _reseed_numpy()
-        return run_host(socket.socket(fileno=fd))
-    except BaseException:
-        # Print the traceback here, because the caller's os._exit prints nothing.
-        import traceback
-
-        traceback.print_exc()
-        return 1
-    finally:
-        sys.stdout.flush()
-        sys.stderr.flush()
+    _reseed_numpy()
+    return run_host(socket.socket(fileno=fd))
 
 
 def _reseed_numpy() -> None:
@@ -220,8 +212,12 @@ if __name__ == "__main__":
             from vicinal.node._process import fault_target
 
             sys.exit(fault_target.main(sys.argv[1:]))
-        from vicinal.node._process import standalone
+        from vicinal.node._process.unclosed_files import complete_files_if_user_code_ran
 
+        atexit.register(complete_files_if_user_code_ran)  # the first handler runs last
+        from vicinal.node._process import ending, standalone
+
+        ending.prepare_process()
         sys.exit(standalone.main(sys.argv[1:]))
     control, *fds = [int(word) for word in sys.argv[1:] if word.isdigit()]
     sys.exit(main(control, fds, [word for word in sys.argv[1:] if not word.isdigit()]))

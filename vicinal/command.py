@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import sys
@@ -9,6 +10,7 @@ import sys
 
 def main() -> int:
     """Run the command line; returns the exit code."""
+    atexit.register(_complete_users_files)  # the first handler runs last
     # Run the garbage collector less often. Imports create many long-lived objects, and by default it would
     # run after every 700 new objects.
     gc.set_threshold(200_000, 10, 10)
@@ -26,3 +28,11 @@ def main() -> int:
         return 130
     finally:
         gc.freeze()  # skip the full garbage collections at interpreter exit
+
+
+def _complete_users_files() -> None:
+    """Complete the files of the user's code, which the skipped garbage collections would have closed."""
+    if "vicinal.node.protocol.imports" in sys.modules:
+        from vicinal.node._process.unclosed_files import complete_files_if_user_code_ran
+
+        complete_files_if_user_code_ran()

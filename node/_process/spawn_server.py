@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import gc
 import json
-import os
 import shutil
 import signal
 import socket
@@ -25,6 +24,7 @@ import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.broker._system import children
+from vicinal.node._process.ending import run_and_exit
 from vicinal.node._process.ticket import connect_to_runner
 
 if TYPE_CHECKING:
@@ -111,26 +111,20 @@ def _run_host(order: dict[str, Any], import_modules: Callable[[Sequence[str]], N
 
 
 def main(import_modules: Callable[[Sequence[str]], None], grace_seconds: float) -> NoReturn:
-    """Run the server or a host, as standard input says, and exit as abruptly as a forked host does.
+    """Run the server or a host, as standard input says, and exit as a forked host does.
 
     Args:
         import_modules: imports the modules that an order names.
         grace_seconds: the time that hosts get to exit after the runner has gone.
     """
-    code = 1
-    try:
-        if text := sys.stdin.buffer.read():  # it is empty if the parent was killed at once
-            order = json.loads(text)
-            code = _run_host(order, import_modules) if "host" in order else _run_server(order, grace_seconds)
-    except ConnectionError:
-        pass  # the runner has gone, so nobody is left to tell
-    except BaseException:
-        # Print the traceback here, because os._exit prints nothing.
-        import traceback
 
-        traceback.print_exc()
-    finally:
-        for stream in filter(None, (sys.stdout, sys.stderr)):
-            with contextlib.suppress(OSError, ValueError):  # the stream is closed
-                stream.flush()
-        os._exit(children.FAILURE_EXIT_CODE if code else 0)
+    def obey_order() -> int:
+        with contextlib.suppress(ConnectionError):  # the runner has gone, so nobody is left to tell
+            if text := sys.stdin.buffer.read():  # it is empty if the parent was killed at once
+                order = json.loads(text)
+                if "host" in order:
+                    return _run_host(order, import_modules)
+                return _run_server(order, grace_seconds)
+        return 1
+
+    run_and_exit(obey_order)

@@ -243,6 +243,7 @@ class StandaloneHost:
             for task in (running, *others):
                 task.cancel()
             await asyncio.gather(running, *others, return_exceptions=True)
+            self._host.close_protocols()
         missing = [agent for agent in self._host.outlets if agent not in self._results]
         if missing:
             return _print_error(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)

@@ -9,13 +9,11 @@ from __future__ import annotations
 import signal
 from typing import TYPE_CHECKING
 
+from vicinal.node._process.ending import STALL_SIGNAL
 from vicinal.node._process.hosted_drivers import HostGroup
 
 if TYPE_CHECKING:
     from vicinal.node._process.hosted_drivers import HostedDriver
-
-# A process without a handler ignores this signal. Windows lacks it.
-STALL_SIGNAL: int | None = getattr(signal, "SIGURG", None)
 
 
 class StepTimeout(Exception):

@@ -59,13 +59,13 @@ class Program:
         self._terminal.stdin.write(b"\n")
         self._terminal.stdin.flush()
 
-    def wait(self):
+    def wait(self, *, traceback=False):
         """Wait until the program and all processes that it has started have ended. Return its exit code."""
         code = self._terminal.wait(TIMEOUT)
         for reader in self._readers:
             reader.join(TIMEOUT / 10)
             assert not reader.is_alive(), f"a process is left\n{self.err}"
-        assert "Traceback" not in self.err
+        assert traceback or "Traceback" not in self.err
         return code
 
     def close(self):

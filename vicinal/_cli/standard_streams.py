@@ -47,6 +47,35 @@ def guard_standard_streams() -> Iterator[None]:
         yield
 
 
+@contextlib.contextmanager
+def reserve_stdout(*, until_exit: bool) -> Iterator[None]:
+    """Keep standard output for the command's JSON, and send all other prints to standard error.
+
+    This covers child processes and compiled code too. With ``until_exit``, it also covers exit handlers.
+    """
+    with contextlib.ExitStack() as stack:
+        output = sys.stdout
+        stack.callback(setattr, sys, "stdout", output)
+        if _find_descriptor(output) == 1 and (errors := _find_descriptor(sys.stderr)) is not None:
+            copy = stack.enter_context(open(os.dup(1), "w", encoding=output.encoding, errors=output.errors))
+            output = cast("TextIO", _RaisingStream(copy))
+            if not until_exit:
+                stack.callback(os.dup2, copy.fileno(), 1)
+            os.dup2(errors, 1)
+        sys.stdout = cast("TextIO", _ReservedStream(output))
+        try:
+            yield
+        finally:
+            output.flush()
+
+
+def _find_descriptor(stream: TextIO) -> int | None:
+    try:
+        return stream.fileno()
+    except (OSError, ValueError):  # a program has replaced the stream
+        return None
+
+
 def flush_stdout() -> None:
     """Flush standard output now, since a failure at interpreter exit could only print a traceback.
 
@@ -67,6 +96,18 @@ def _redirect_to_null(stream: TextIO) -> None:
             os.dup2(null_descriptor, stream.fileno())
         finally:
             os.close(null_descriptor)
+
+
+class _ReservedStream:
+    """Standard output for the modules of the command line, and standard error for all other code."""
+
+    def __init__(self, output: TextIO) -> None:
+        self._output = output
+        self._errors = sys.stderr
+
+    def __getattr__(self, name: str) -> object:
+        is_command = str(sys._getframe(1).f_globals.get("__package__")).startswith("vicinal._cli")
+        return getattr(self._output if is_command else self._errors, name)
 
 
 class _GuardedStream:

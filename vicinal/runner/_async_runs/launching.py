@@ -22,6 +22,7 @@ from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.linearizability import NEEDS_SIMULATION, Linearizable, Undecided
 from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
+from vicinal.node.protocol._notice import name_of
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.diagram import draw_diagram
@@ -145,6 +146,8 @@ def launch(
     def warn(text: str) -> None:
         if " floods " in text:  # the other notices are about the faults that the caller has asked for
             setup.warn(text)
+        elif name_of(text) == "unfinished-work" or " crashed in " in text:
+            log_notice(text)
 
     with tempfile.TemporaryDirectory() as directory:
         settings = LaunchSettings(

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from vicinal.node.protocol._async_rules import ASYNC_KIND
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog, describe_report_conflict, valid_reports
 from vicinal.runner._launch.host_processes import ControlMessage
@@ -134,6 +135,9 @@ class LaunchState:
                 # the same warning.
                 self._warned.add(message["kind"])
                 self.warn(message["text"])
+            case "skipped_handler" if message["type"] not in self._warned:
+                self._warned.add(message["type"])
+                self.warn(Notice("unfinished-work", message["text"]))
             case "bye":
                 self.mark_host_left(host)
 
@@ -166,18 +170,23 @@ class LaunchState:
         if agent in self.reports and report["epoch"] > self.reports[agent]["epoch"]:
             del self.reports[agent]  # the agent has restarted the computation since it reported this result
 
-    def handle_host_exit(self, host: int, code: int) -> None:
+    def handle_host_exit(self, host: int, code: int, crash: str = "") -> None:
         """Handle the exit of an agent process (host) by restarting it, if restarts are allowed.
 
         Without a restart, its agents are marked as lost if the run may continue without them. If the run
-        needs them and their results are missing, the run fails.
+        needs them and their results are missing, the run fails. ``crash`` is the place of a crash, if known.
         """
         departed = self.roll.departure_times
         missing = [
             agent for agent in self.shares[host] if agent not in self.reports and agent not in departed
         ]
+        if host in self.farewells and not missing:
+            return  # it has said goodbye, so nothing in its exit handlers can change the outcome
         final = host in self.doomed or host in self.failures or host in self.farewells
-        if not final and self.revive(host, code):
+        is_revived = not final and self.revive(host, code)
+        if crash and (is_revived or self.goes_on or not missing):
+            self.warn(f"the process of agent {abbreviate_agents(self.shares[host])} crashed{crash}")
+        if is_revived:
             for agent in self.shares[host]:
                 self.lives.count_restart(agent)
             return
@@ -189,7 +198,7 @@ class LaunchState:
                 self.mark_agent_lost(agent, died=code != -signal.SIGTERM)
         elif missing and host not in self.failures:
             ending = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
-            self.fail(RunFailed(f"the process of agent {abbreviate_agents(missing)} {ending}"))
+            self.fail(RunFailed(f"the process of agent {abbreviate_agents(missing)} {ending}{crash}"))
 
     def mark_agent_lost(self, agent: str, *, died: bool, quiet: bool = False) -> None:
         """Mark an agent as permanently gone and stop waiting for its result."""

@@ -39,7 +39,7 @@ def list_modules_to_preload(
     protocol = protocol_path(rules, free=free) if start == DEFAULT_PROTOCOL else start
     # For a protocol function or an async agent, a bundled protocol calls the user's function.
     agent_code = str(rules.get("function", "")) if is_bundled(protocol) else protocol
-    modules = [_module_of(start), _module_of(protocol)]
+    modules = [_module_of(path) for path in (start, protocol) if is_bundled(path)]
     if _module_of(agent_code) != "__main__":  # the agents do not run a script's imports
         modules += _find_library_imports(_module_of(agent_code), set())
     for module in copied:

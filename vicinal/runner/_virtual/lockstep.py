@@ -19,6 +19,7 @@ from vicinal.interface.registry import block_of, protocol_of
 from vicinal.node._arrays.references import keeps_arrays
 from vicinal.node._process.agent_reports import simulated_message_counts
 from vicinal.node.protocol import AgentConfig, lockstep
+from vicinal.node.protocol._closing import close_all
 from vicinal.node.protocol._islands import split_into_islands, step_islands
 from vicinal.node.protocol._lockstep_wire import LockstepWire
 from vicinal.node.protocol._user_code import format_user_error_location
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.node.protocol import Say
-    from vicinal.node.protocol.block import BlockMessages
+    from vicinal.node.protocol.block import Block, BlockMessages
     from vicinal.runner._record.parquet import Record
     from vicinal.runner._virtual.world import ProtocolFactory
 
@@ -84,6 +85,7 @@ def _step_agents(
     may_have_islands = next(iter(configs.values()))._is_user_protocol
     islands = split_into_islands(configs) if may_have_islands else [configs]
     rounds: dict[str, int] = {}
+    blocks: list[Block] = []
     try:
         with (
             limit_to_one_thread(any(config._exact for config in configs.values())),
@@ -102,6 +104,8 @@ def _step_agents(
         raise RunFailed(
             f"{notes}: {type(error).__name__}: {error}{format_user_error_location(error)}"
         ) from error
+    finally:
+        close_all(blocks)
 
 
 def run_scenario_in_lockstep(

@@ -1,0 +1,43 @@
+"""Recognise the limit on processes and threads, whose own errors do not name it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from pathlib import Path
+
+THREAD_LIMIT_ADVICE = "raise ulimit -u or the container's limit on pids, or use --hosts 2 or --lockstep"
+OUT_OF_THREADS = f"the limit on processes and threads is reached; {THREAD_LIMIT_ADVICE}"
+
+
+def is_out_of_threads(error: BaseException) -> bool:
+    """Return whether an error means that the system has refused a new thread or process."""
+    if isinstance(error, BaseExceptionGroup):
+        return any(map(is_out_of_threads, error.exceptions))
+    if isinstance(error, BlockingIOError):
+        return not hasattr(error, "characters_written")  # that would be a write to a full pipe
+    return isinstance(error, RuntimeError) and str(error) == "can't start new thread"
+
+
+def count_spare_threads() -> int | None:
+    """Return how many more processes and threads Linux allows, or None if no limit is known."""
+    if sys.platform != "linux":
+        return None
+    import resource
+
+    spare = []
+    with contextlib.suppress(OSError, ValueError):  # there is no such limit, or it is "max"
+        limit, used = (int(Path("/sys/fs/cgroup", f"pids.{name}").read_text()) for name in ("max", "current"))
+        spare.append(limit - used)
+    limit, _ = resource.getrlimit(resource.RLIMIT_NPROC)
+    if limit != resource.RLIM_INFINITY and os.getuid() != 0:
+        spare.append(limit - sum(map(_count_own_threads, Path("/proc").glob("[0-9]*"))))
+    return min(spare, default=None)
+
+
+def _count_own_threads(process: Path) -> int:
+    try:
+        return len(os.listdir(process / "task")) if process.stat().st_uid == os.getuid() else 0
+    except OSError:  # it has just exited
+        return 0

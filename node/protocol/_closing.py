@@ -1,0 +1,22 @@
+"""Close the generators of agents that have not finished, so that their ``finally`` blocks run."""
+
+from __future__ import annotations
+
+import sys
+import traceback
+from typing import TYPE_CHECKING
+
+from vicinal.node.protocol._user_traceback import format_user_traceback
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+
+def close_all(generators: Iterable[object]) -> None:
+    """Close each that can be closed. An error is only printed, since it must not hide why the run ended."""
+    for generator in generators:
+        try:
+            if (close := getattr(generator, "close", None)) is not None:
+                close()
+        except Exception as error:
+            sys.stderr.write(f"{format_user_traceback(error) or traceback.format_exc().rstrip()}\n")
