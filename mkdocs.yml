@@ -51,7 +51,9 @@ not_in_nav: |
   /source/
 
 plugins:
-  - search
+  - search:
+      # Also split at _ and . and around code, so that "timeout" finds synchrony.step_timeout.
+      separator: '[\s\-_.,:=/"`()\[\]]+'
   - offline                         # search works from the file system, too
   - mkdocstrings:
       handlers:
@@ -103,60 +105,86 @@ validation:
     absolute_links: warn
     unrecognized_links: warn
 
+# The first three tabs are the books of the manual.
 nav:
-  - Start:
+  - Manual:
       - index.md
-      - Install: install.md
-      - Launch a network: guides/running.md
-      - Run your own algorithm: guides/your-algorithm.md
-      - Run in containers: operation/docker.md
-      - Test an async protocol: guides/async-agents.md
-  - Examples: examples/index.md
-  - Recipes: recipes.md
-  - Guides:
+      - Start:
+          - Install: install.md
+          - Launch a network: guides/running.md
+          - Run your own algorithm: guides/your-algorithm.md
+          - Run in containers with Docker Compose: operation/docker.md
+          - Test an async protocol: guides/async-agents.md
+          - Examples: examples/index.md
+          - Recipes: recipes.md
       - Algorithms in rounds:
           - Write and test a protocol in rounds: guides/protocol.md
           - Debug your algorithm: guides/debug.md
           - Compare algorithms for a paper: guides/experiments.md
           - Data sets and large models: guides/large-workloads.md
+          - Protocol functions: reference/protocol-functions.md
       - Async protocols:
+          - Rules for async agents: guides/async-rules.md
           - Find and debug rare bugs: guides/find-bugs.md
           - Check a replicated store: guides/async-stores.md
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
+          - Running async agents: reference/async-runs.md
+          - Searching for bugs: reference/exploring.md
       - Describe and run:
           - Write scenario files: guides/scenarios.md
           - Read agents and graphs from files: guides/tables.md
+          - Tables and graph files: reference/table-files.md
           - Run from Python: guides/python.md
+          - Inputs from Python: reference/python-inputs.md
           - Inject faults: guides/faults.md
+          - Faults: reference/faults.md
       - Analyse:
           - Read, plot and watch a run: guides/outcome.md
           - Sweep and compare: guides/sweep.md
+          - Figures and sweeps: reference/figures.md
           - Check a recorded run: guides/check.md
           - Know what a pass rests on: guides/verdicts.md
+          - Checks and notices: reference/checks.md
       - Machines and brokers:
           - Run on several machines: operation/machines.md
           - Use a broker of your own: operation/brokers.md
           - Check this machine: operation/doctor.md
           - Windows and macOS: operation/systems.md
+          - Compose projects: reference/containers.md
+          - Machines, brokers and large workloads: reference/deployment.md
+      - Limits and formats:
+          - Limits: reference/limits.md
+          - Privacy and isolation: design/privacy.md
+          - Modes and exit codes: reference/runs.md
+          - The run directory: reference/run-directory.md
+          - Upgrading: upgrading.md
+          - Data of older versions: reference/older-versions.md
+      - Design:
+          - Architecture: design/architecture.md
+          - The driver: design/driver.md
+          - Alternatives: design/alternatives.md
   - Mechanisms:
-      - Tutorial:
-          - tutorial/index.md
-          - A first run: tutorial/1-first-run.md
-          - A scenario of your own: tutorial/2-scenario.md
-          - A utility of your own: tutorial/3-utility.md
-          - A mechanism of your own: tutorial/4-mechanism.md
-          - A protocol and its test: tutorial/5-protocol.md
+      - Tutorial: tutorial/index.md
+      - A first run: tutorial/1-first-run.md
+      - A scenario of your own: tutorial/2-scenario.md
+      - A utility of your own: tutorial/3-utility.md
+      - A mechanism of your own: tutorial/4-mechanism.md
+      - A protocol and its test: tutorial/5-protocol.md
       - Which mechanism for my problem?: mechanisms/which.md
       - Gallery: mechanisms/gallery.md
-      - From the papers to vicinal: mechanisms/papers.md
       - Study and extend:
           - Study a mechanism: guides/study-a-mechanism.md
           - Choose or write utilities: guides/utilities.md
           - Measure gains from deviating: guides/deviate.md
           - Let agents learn only totals: guides/masked-sums.md
-          - Add a mechanism: guides/adding-a-mechanism.md
+          - Add and check a mechanism: guides/adding-a-mechanism.md
           - Check a mechanism: guides/conformance.md
+          - Mechanism and utility classes: reference/own-classes.md
+          - The conformance kit: reference/conformance.md
+          - Options of deviate: reference/deviate.md
+          - False inputs: reference/false-inputs.md
+          - Limits of masked sums: reference/masked-sums.md
       - Bundled mechanisms:
           - Private and public goods: mechanisms/goods.md
           - Summaries on a tree: mechanisms/summary.md
@@ -169,27 +197,45 @@ nav:
           - Consensus and gossip: mechanisms/consensus.md
           - Decisions without money: mechanisms/apex.md
           - Games over time: mechanisms/dynamic-games.md
-  - Bills and decisions:
-      - Schedule and bill shared energy: guides/bills.md
-      - Use prices, profiles and clock times: guides/time-series.md
-      - Make a group decision: guides/decide.md
-  - Garage:
-      - Run a standing network: operation/standing.md
-      - Try one in containers: operation/standing-demo.md
-      - Study a day: operation/standing-study.md
-      - Connect a charger or device: operation/chargers.md
-      - Connect Home Assistant: operation/home-assistant.md
-      - Keep it running: operation/maintenance.md
-      - Settle the bills: operation/settlement.md
-      - How cars are charged: operation/charging.md
-      - Network files and inputs: operation/standing-mechanisms.md
+          - Special cases of the mechanisms: reference/mechanism-limits.md
+          - Special cases of the network mechanisms: reference/network-rules.md
+          - Devices of convex agents: reference/convex-agents.md
+          - Rules and checks of APEX: reference/apex-rules.md
+      - Theory and sources:
+          - From the papers to vicinal: mechanisms/papers.md
+          - Theory of goods and networks: design/goods-theory.md
+          - Theory of the network mechanisms: design/network-theory.md
+          - Errata: design/errata.md
+          - Reproducing published figures: design/reproduce.md
+  - Applications:
+      - Bills and decisions:
+          - Schedule and bill shared energy: guides/bills.md
+          - Use prices, profiles and clock times: guides/time-series.md
+          - Make a group decision: guides/decide.md
+          - Price and meter files: reference/series-files.md
+          - How bills are computed: reference/bills.md
+          - Files and options of decide: reference/decide-files.md
+      - A shared garage:
+          - Run a standing network: operation/standing.md
+          - Try one in containers: operation/standing-demo.md
+          - Network files and studies: operation/standing-mechanisms.md
+          - Study a day: operation/standing-study.md
+          - How cars are charged: operation/charging.md
+          - Connect a charger or device: operation/chargers.md
+          - Connect Home Assistant: operation/home-assistant.md
+          - Keep it running and settle bills: operation/maintenance.md
+          - Settle the bills: operation/settlement.md
+          - Guarantees and formats: design/standing-guarantees.md
+          - Files and rules of a standing network: reference/standing-networks.md
+          - Operating a standing network: reference/standing-operation.md
+          - Chargers and devices: reference/chargers.md
+          - Formats of a standing network: reference/messages.md
   - Reference:
       - reference/index.md
       - Commands: reference/commands.md
       - Scenario file: reference/scenario.md
-      - Glossary: reference/glossary.md
-      - Limits: reference/limits.md
       - Size limits: reference/sizes.md
+      - Glossary: reference/glossary.md
       - Python:
           - Running from Python: reference/runner.md
           - Scenarios from Python: reference/topologies.md
@@ -202,51 +248,6 @@ nav:
           - Learning and utilities: reference/learning.md
           - Testing: reference/testing.md
           - Transport: reference/broker.md
-      - Runs:
-          - Modes and exit codes: reference/runs.md
-          - The run directory: reference/run-directory.md
-          - Inputs from Python: reference/python-inputs.md
-          - Tables and graph files: reference/table-files.md
-          - Faults: reference/faults.md
-          - Checks and notices: reference/checks.md
-          - Figures and sweeps: reference/figures.md
-          - Compose projects: reference/containers.md
-          - Machines, brokers and large workloads: reference/deployment.md
-          - Data of older versions: reference/older-versions.md
-      - Your own agents:
-          - Protocol functions: reference/protocol-functions.md
-          - Rules for async agents: guides/async-rules.md
-          - Running async agents: reference/async-runs.md
-          - Searching for bugs: reference/exploring.md
-      - Mechanisms:
-          - Mechanism and utility classes: reference/own-classes.md
-          - The conformance kit: reference/conformance.md
-          - Options of deviate: reference/deviate.md
-          - False inputs: reference/false-inputs.md
-          - Limits of masked sums: reference/masked-sums.md
-          - Special cases of the mechanisms: reference/mechanism-limits.md
-          - Special cases of the network mechanisms: reference/network-rules.md
-          - Devices of convex agents: reference/convex-agents.md
-          - Rules and checks of APEX: reference/apex-rules.md
-      - Bills and decisions:
-          - Price and meter files: reference/series-files.md
-          - How bills are computed: reference/bills.md
-          - Files and options of decide: reference/decide-files.md
-      - Garage:
-          - Files and rules of a standing network: reference/standing-networks.md
-          - Operating a standing network: reference/standing-operation.md
-          - Chargers and devices: reference/chargers.md
-          - Formats of a standing network: reference/messages.md
-  - Design:
-      - design/architecture.md
-      - The driver: design/driver.md
-      - Alternatives: design/alternatives.md
-      - Privacy and isolation: design/privacy.md
-      - Guarantees of standing networks: design/standing-guarantees.md
-      - Theory of the goods mechanisms: design/goods-theory.md
-      - Theory of the network mechanisms: design/network-theory.md
-      - Errata: design/errata.md
-      - Reproducing published figures: design/reproduce.md
   - Project:
       - project/readme.md
       - Benchmarks:
@@ -261,5 +262,4 @@ nav:
           - Charging cars: project/benchmarks-charging.md
           - Rounds and gains: project/rounds.md
       - Contributing: project/contributing.md
-      - Upgrading: upgrading.md
       - Change log: project/changelog.md
