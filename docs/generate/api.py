@@ -39,7 +39,8 @@ _PAGES = {
         "Lower-level parts of the interface that [`vicinal.mechanisms`](mechanisms.md) does not export.",
         """
         interface.contract interface.game interface.legend interface.checks interface.reproduction
-        interface.plugins interface.registry mechanisms.game.play
+        interface.plugins interface.registry mechanisms.game.play mechanisms.apex.generic.problem
+        mechanisms.apex.bidding.*
         """,
     ),
     "bundled": (

@@ -1,12 +1,14 @@
 """Generate the reference of scenario keys from the pydantic models.
 
 A field provides its key's type, range and default. Its ``title`` says what the key is for. Its
-``description`` says which values are expected, and error messages use it too.
+``description`` says which values are expected, and error messages use it too. The page shows only the part of
+it that the key's row does not already say.
 """
 
 from __future__ import annotations
 
 import enum
+import inspect
 import json
 import re
 import types
@@ -38,11 +40,11 @@ if TYPE_CHECKING:
 _HEAD = """# Scenario file: every key
 
 Generated from the models that read scenario files. [Scenario files](../guides/scenarios.md) explains them
-with examples, and [network mechanisms](../mechanisms/networks.md#scenarios) covers networks. The text
-after "Expected" also appears in the error message for an invalid value.
+with examples, and [network mechanisms](../mechanisms/networks.md#scenarios) covers networks.
 
 """
-_OBVIOUS = {"", "a table", "true or false"}  # descriptions that only repeat the type column
+# Words with which a description spells out a type or a range.
+_FILLER = {"a", "an", "at", "finite", "from", "in", "least", "most", "of", "or", "to"}
 _LEFT_OUT = {"kind", "generator", "name", "family"}  # keys that select the variant of a table
 # The models for a user's own agents, which no plugin registers, and their headings.
 _OWN_CODE: dict[str, dict[type[BaseModel], str]] = {
@@ -159,7 +161,7 @@ def _table(table: Table) -> str:
         parts.append(f"{_prose(model)}\n")
         if rows := _rows(model, section):
             parts.append(
-                "| key | type | range | default | |\n|---|---|---|---|---|\n" + "\n".join(rows) + "\n"
+                "| key | type | range | default | meaning |\n|---|---|---|---|---|\n" + "\n".join(rows) + "\n"
             )
     return "\n".join(parts)
 
@@ -183,8 +185,8 @@ def _variant(model: type[BaseModel]) -> str:
 
 
 def _prose(model: type[BaseModel]) -> str:
-    doc = " ".join((model.__doc__ or "").split())
-    return re.sub(r" \(docs/[^)]*\)", "", doc).replace("``", "`")
+    doc = inspect.cleandoc(model.__doc__ or "")
+    return re.sub(r"\s\(docs/[^)]*\)", "", doc).replace("``", "`")
 
 
 def _listed_fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
@@ -203,14 +205,26 @@ def _listed_fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
 def _rows(model: type[BaseModel], section: str) -> list[str]:
     rows = []
     for key, field in _listed_fields(model).items():
-        annotation = _annotation(field)
-        said = described(field)
-        expected = f"*Expected:* {_escaped(said)}" if said not in _OBVIOUS else ""
-        text = "<br>".join(part for part in (_escaped(field.title or ""), expected) if part)
+        kind, bounds, title = _type(_annotation(field)), _range(field), field.title or ""
+        addition = _strip_repetition(described(field), f"{kind} {bounds} {title}")
+        text = "<br>".join(_escaped(part) for part in (title, addition) if part)
         anchor = f'<span id="{_anchor(section, key)}"></span>'
-        cells = (f"`{key}`", _type(annotation), _range(field), _default(field), anchor + text)
+        cells = (f"`{key}`", kind, bounds, _default(field), anchor + text)
         rows.append("| " + " | ".join(cells) + " |")
     return rows
+
+
+def _strip_repetition(description: str, shown: str) -> str:
+    """Return a description without its first clause, if that has no word or number that ``shown`` lacks."""
+    first, *rest = re.split(r"[;:] |, (?=with |for )", description, maxsplit=1)
+    if _find_terms(first.removeprefix("one of ")) <= _find_terms(shown) | _FILLER:
+        return "".join(rest)
+    return description
+
+
+def _find_terms(text: str) -> set[str]:
+    """Return the words and numbers of a text."""
+    return set(re.findall(r"\w+(?:\.\d+)?", text))
 
 
 def described(field: FieldInfo) -> str:
