@@ -33,6 +33,9 @@ def _normalise_name(name: str) -> str:
 
 
 def did_you_mean(seen: str, known: Iterable[str]) -> str:
-    """Return `` (did you mean NAME?)`` for the end of an error message, or "" if no name is close."""
-    closest = closest_name(seen, known)
+    """Return `` (did you mean NAME?)`` for the end of an error message, or "" if no name is close.
+
+    A private name is suggested only for another one.
+    """
+    closest = closest_name(seen, (name for name in known if seen[:1] == "_" or name[:1] != "_"))
     return f" (did you mean {closest}?)" if closest is not None else ""

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import functools
 import linecache
 import re
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
 from vicinal.node.protocol._user_code import find_cell_label
-from vicinal.node.protocol._user_traceback import format_user_traceback
+from vicinal.node.protocol._user_traceback import format_user_traceback, shorten_traceback
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
+_Arguments = ParamSpec("_Arguments")
+_Returned = TypeVar("_Returned")
 _Error = TypeVar("_Error", bound=BaseException)
 # A frame in a notebook's cell that is not followed by its source.
 _CELL_FRAME = re.compile(r'^  File "(cell [^"]+)", line (\d{1,9}), in .*\n(?!    )', re.MULTILINE)
@@ -22,6 +25,20 @@ class AgentTraceback(Exception):
 
     def __str__(self) -> str:
         return f"in the agent's process\n{self.args[0]}"
+
+
+def with_short_traceback(function: Callable[_Arguments, _Returned]) -> Callable[_Arguments, _Returned]:
+    """Let the errors that a public function explains show only the user's frames and the message."""
+
+    @functools.wraps(function)
+    def call(*arguments: _Arguments.args, **keywords: _Arguments.kwargs) -> _Returned:
+        try:
+            return function(*arguments, **keywords)
+        except Exception as error:
+            shorten_traceback(error)
+            raise  # which, unlike `raise error`, does not add this frame again
+
+    return call
 
 
 def attach_traceback(failure: _Error, report: Mapping[str, object]) -> _Error:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Unpack
 from rich.console import Console
 
 from vicinal.node._async.agent_function import require_seconds
+from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._agents.arguments import build_setup, to_seed
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
 from vicinal.runner._agents.exploration_summary import PERMANENT_CRASH, Exploration, add_explorations
@@ -49,6 +50,7 @@ _STEPS_PER_PROGRESS_UNIT = 1000
 _TRACE_EVENTS_PER_STEP = 3  # converts a limit on steps for the shrinker, which counts events; a rough ratio
 
 
+@with_short_traceback
 def explore(
     graph: object,
     agent: Agent,

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, Self, Unpack
 from vicinal.broker._faults.virtual_links import LinkOutage
 from vicinal.node._async.agent_function import require_seconds
 from vicinal.node._async.conditions import require_conditions
+from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._agents.arguments import DEFAULT_DURATION, build_setup, to_seed
 from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import is_verdict
@@ -86,6 +87,7 @@ class Simulation:
         {'starts': 2} {'starts': 1}
     """
 
+    @with_short_traceback
     def __init__(
         self,
         graph: object,
@@ -142,6 +144,7 @@ class Simulation:
     def __enter__(self) -> Self:
         return self
 
+    @with_short_traceback
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
         if kind is None and not self._world.closed:
             with self._world.running():
@@ -159,6 +162,7 @@ class Simulation:
         """Agent id -> its ``node.state``, without the agents that are down."""
         return self._world.snapshot.states
 
+    @with_short_traceback
     def run(self) -> Snapshot:
         """Run until all agents have returned or ``duration`` is over, check ``eventually``, and close.
 
@@ -170,11 +174,13 @@ class Simulation:
         self._world.count_evidence().report()
         return final
 
+    @with_short_traceback
     def advance(self, seconds: float) -> None:
         """Let ``seconds`` of virtual time pass. This raises the same exceptions as ``run``."""
         require_seconds("seconds", seconds, zero=True)
         self._world.advance(seconds)
 
+    @with_short_traceback
     def run_until(self, condition: Condition, limit: float = 60.0) -> float:
         """Advance until a condition holds, and return that time. It is first checked once agents have begun.
 
@@ -300,6 +306,7 @@ class Simulation:
         return links
 
 
+@with_short_traceback
 def search(
     graph: object,
     agent: Agent,

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._default_evaluation import NO_OPTIMUM
+from vicinal.interface._generic.answer_check import describe_wrong_value
 from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.interface._missing_results import is_about_unheard
 from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED
@@ -65,7 +66,7 @@ class VerdictSummary:
 def summarise_verdict(result: Result) -> VerdictSummary:
     """Return the verdict of a run."""
     if not result.has_passed():
-        return _summarise_failure(result.verdict)
+        return _summarise_failure(result.verdict + describe_wrong_value(result.numbers))
     gaps = [*_list_gaps(result), *_list_gaps_in_notices(result.list_notices())]
     return _summarise_pass([check.as_dict() for check in result.list_run_checks()], gaps)
 
@@ -73,7 +74,7 @@ def summarise_verdict(result: Result) -> VerdictSummary:
 def summarise_stored_verdict(stored: Mapping[str, Any]) -> VerdictSummary:
     """Return the verdict in a ``result.json``, without loading the run's mechanism."""
     if not stored["kept_promise"]:
-        return _summarise_failure(str(stored["verdict"]))
+        return _summarise_failure(str(stored["verdict"]) + describe_wrong_value(stored))
     if "laws" not in stored:
         return VerdictSummary("kept")
     notices = stored.get("run_notices", stored.get("notices"))

@@ -1,0 +1,85 @@
+"""Describe an exception of a user's code, with the line and with advice on the usual mistakes."""
+
+from __future__ import annotations
+
+import linecache
+import re
+import traceback
+from typing import TYPE_CHECKING
+
+from vicinal.node.protocol._user_code import (
+    format_relative_path_advice,
+    format_user_error_location,
+    is_bundled,
+    is_user_file,
+)
+from vicinal.node.protocol.agent_config import AgentConfig
+from vicinal.node.protocol.protocol import Heard, Say
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+# These classes have further attributes, which are stored forms or serve the driver.
+_ATTRIBUTES = {
+    "Heard": "messages, direct, gone, skipped, report and decision",
+    "AgentConfig": "agent, private, rules, in_neighbours, out_neighbours and seed",
+}
+_MISUSED_CLASS = re.compile(r"'(Heard|AgentConfig)' (object|has no len)")
+_LOOKUP = re.compile(r"\b(\w+)\.(messages|direct|rules|private)\[([^]]*)")
+_MAX_LISTED_KEYS = 8
+
+
+def describe_user_error(error: BaseException) -> str:
+    """Return an exception's class and message, the user's line, and any advice."""
+    return f"{type(error).__name__}: {error}{format_user_error_location(error)}{advise_on_error(error)}"
+
+
+def advise_on_error(error: BaseException) -> str:
+    """Return "; ADVICE" if an exception shows a usual mistake, and otherwise ""."""
+    steps = traceback.walk_tb(error.__traceback__)
+    frames = [(frame, line) for frame, line in steps if is_user_file(frame.f_code.co_filename)]
+    advice = None
+    if frames and isinstance(error, AttributeError | TypeError):
+        advice = _list_attributes(error) or _explain_empty_input(error, [frame for frame, _ in frames])
+    elif frames and isinstance(error, KeyError) and error.args:
+        advice = _list_keys(error.args[0], *frames[-1])
+    return f"; {advice}" if advice else format_relative_path_advice(error)
+
+
+def _list_attributes(error: AttributeError | TypeError) -> str | None:
+    """Say what an object of vicinal has, if it was asked for another attribute or used as a container."""
+    if misused := _MISUSED_CLASS.search(str(error)):
+        return f"{misused[1]} has the attributes {_ATTRIBUTES[misused[1]]}"
+    owner = getattr(error, "obj", None)
+    if isinstance(owner, Say) and hasattr(Heard, getattr(error, "name", None) or ""):
+        return "write `heard = yield Say(...)`, with `yield`, to get the neighbours' messages"
+    if is_bundled(type(owner), "node"):
+        names = [name for name in dir(owner) if not name.startswith("_") and not hasattr(tuple, name)]
+        return f"{type(owner).__name__} has the attributes {', '.join(names)}"
+    return None
+
+
+def _explain_empty_input(error: Exception, frames: list[FrameType]) -> str | None:
+    """Name the missing inputs, if the error is about a dict and the agent's input is the default one."""
+    configs = (value for frame in frames for value in frame.f_locals.values() if type(value) is AgentConfig)
+    if "'dict'" in str(error) and any(type(c.private) is dict and not c.private for c in configs):
+        return "config.private is {}, as when no inputs are given with private= or environment.values"
+    return None
+
+
+def _list_keys(key: object, frame: FrameType, line: int) -> str | None:
+    """List the keys of the messages, rules or input in which a line has looked up ``key`` in vain."""
+    source = linecache.getline(frame.f_code.co_filename, line)
+    for name, attribute, subscript in _LOOKUP.findall(source):
+        owner = frame.f_locals.get(name)
+        table = getattr(owner, attribute, None) if type(owner) in (Heard, AgentConfig) else None
+        # Other brackets in the line may have raised the error, unless these spell out the key.
+        is_culprit = subscript.strip("'\"") == str(key) or source.count("[") == 1
+        if isinstance(table, dict) and is_culprit and not (type(key) in (str, int) and key in table):
+            keys = ", ".join(map(repr, list(table)[:_MAX_LISTED_KEYS]))
+            keys += ", ..." if len(table) > _MAX_LISTED_KEYS else ""
+            advice = f"{name}.{attribute} has the keys {keys}" if keys else f"{name}.{attribute} is empty"
+            if type(owner) is Heard and not isinstance(key, str):
+                advice += ", and agents' ids are strings"
+            return advice
+    return None
