@@ -61,6 +61,14 @@ def atomic_record_file(path: Path) -> Iterator[Path]:
         raise RecordError(f"cannot write {path}: {cause}") from error
 
 
+def to_arrow_file(path: Path, mode: str = "r") -> Path | pa.NativeFile:
+    """Return a path for pyarrow, or the open file if the path is not UTF-8, which pyarrow assumes."""
+    import pyarrow as pa
+
+    name = os.fsencode(path)
+    return path if name.decode(errors="replace") == str(path) else pa.OSFile(name, mode)
+
+
 def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = False) -> bool:
     """Write a run's measurements, given in pieces, atomically to one Parquet file. If there are no pieces,
     write nothing and return False.
@@ -79,7 +87,9 @@ def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = Fals
     with (
         atomic_record_file(path) as temporary,
         # Arrow's default pool would keep megabytes for each thread that has written.
-        pq.ParquetWriter(temporary, first.schema, memory_pool=pa.system_memory_pool(), **_OPTIONS) as writer,
+        pq.ParquetWriter(
+            to_arrow_file(temporary, "w"), first.schema, memory_pool=pa.system_memory_pool(), **_OPTIONS
+        ) as writer,
     ):
         for table in chain([first], tables):
             writer.write_table(table, len(table) if undivided else ROW_GROUP_SIZE)
@@ -97,7 +107,7 @@ def open_with_checksums(path: Path) -> pq.ParquetFile:
     import pyarrow.parquet as pq
 
     try:
-        return pq.ParquetFile(path.absolute(), page_checksum_verification=True)
+        return pq.ParquetFile(to_arrow_file(path.absolute()), page_checksum_verification=True)
     except NotImplementedError as error:  # no checksum covers the types of the columns
         raise ValueError(str(error)) from None
 

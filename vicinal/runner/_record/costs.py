@@ -19,6 +19,7 @@ from vicinal.runner._record.arrow import (
     number_column,
     open_with_checksums,
     sorted_codes,
+    to_arrow_file,
 )
 from vicinal.runner._record.directory import read_json_object
 from vicinal.runner.errors import UserError
@@ -124,7 +125,9 @@ def _write_pieces(directory: Path, pieces: Iterable[Costs]) -> None:
     schema = first.schema.with_metadata(first.schema.metadata | ({_RUN_KEY: run} if run else {}))
     with (
         atomic_record_file(_locate_costs(directory)) as temporary,
-        pq.ParquetWriter(temporary, schema, compression="zstd", write_page_checksum=True) as writer,
+        pq.ParquetWriter(
+            to_arrow_file(temporary, "w"), schema, compression="zstd", write_page_checksum=True
+        ) as writer,
     ):
         for table in chain([first], tables):
             writer.write_table(table)

@@ -47,7 +47,8 @@ def write_file_atomically(path: Path, content: bytes) -> None:
             return
         with replace_atomically(path) as temporary, temporary.open("wb") as file:
             if path.exists():
-                shutil.copymode(path, temporary)
+                with contextlib.suppress(OSError):  # a Windows share may have no modes
+                    shutil.copymode(path, temporary)
             file.write(content)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from error

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner._record import downsampling
-from vicinal.runner._record.arrow import SCHEMA, RecordError, atomic_record_file, write_pieces
+from vicinal.runner._record.arrow import SCHEMA, RecordError, atomic_record_file, to_arrow_file, write_pieces
 from vicinal.runner._record.columns import Integers, Record, Vector, record_from_batches
 from vicinal.runner._record.sorted_scan import SortedScan, count_rows, read_all_rows
 
@@ -223,4 +223,4 @@ def write_table(table: pa.Table, path: Path) -> None:
     import pyarrow.parquet as pq
 
     with atomic_record_file(path) as temporary:
-        pq.write_table(table, temporary, compression="zstd", write_page_checksum=True)
+        pq.write_table(table, to_arrow_file(temporary, "w"), compression="zstd", write_page_checksum=True)

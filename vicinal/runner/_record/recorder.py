@@ -44,6 +44,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker import topics
 from vicinal.broker._system import children
 from vicinal.broker._system.portability import hide_reset_tracebacks
+from vicinal.broker._system.thread_limit import OUT_OF_THREADS, is_out_of_threads
 from vicinal.broker.codec import MAX_MESSAGE_MIB, Malformed
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.broker.workload import Workload
@@ -314,6 +315,10 @@ async def record_telemetry(
                 other.cancel()
     except* RecordError as errors:
         session.error = str(errors.exceptions[0])
+    except* RuntimeError as errors:
+        if not is_out_of_threads(errors):
+            raise
+        session.error = OUT_OF_THREADS
     finally:
         with contextlib.suppress(NotImplementedError):
             loop.remove_signal_handler(signal.SIGTERM)
