@@ -4,6 +4,8 @@ async agents. Each engine is imported only if it is used.
 
 from __future__ import annotations
 
+import sys
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +13,7 @@ from vicinal.interface.registry import protocol_of
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._notices import log_notice
+from vicinal.runner._threads.slow_steps import watch_for_slow_step
 from vicinal.runner._threads.stacks import name_interrupted_step
 
 if TYPE_CHECKING:
@@ -66,47 +69,49 @@ def run_in_this_process(
     """
     scenario = loaded.spec
     membership = MembershipLog()
-    if lockstep:
-        from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
+    watch_steps = watch_for_slow_step(scenario.synchrony.step_timeout, sys._getframe().f_code, observers.warn)
+    with nullcontext() if loaded._has_async_agents else watch_steps:  # async agents fail instead
+        if lockstep:
+            from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
 
-        reports, seconds = run_scenario_in_lockstep(
-            configs,
-            observers.record_in,
-            observers.watch,
-            protocol=protocol,
-            stopped=stopped,
-            thin=observers.may_thin and loaded._thins_record,
-            thin_above=loaded._thin_above,
-            warn=observers.warn,
-            on_round=observers.on_round,
-            inspects_messages=observers.inspects_messages,
-            _merged=observers.on_record,
-        )
-    elif loaded._has_async_agents:
-        from vicinal.runner._async_runs.virtual_run import RunOutput, run_async_agents_virtually
+            reports, seconds = run_scenario_in_lockstep(
+                configs,
+                observers.record_in,
+                observers.watch,
+                protocol=protocol,
+                stopped=stopped,
+                thin=observers.may_thin and loaded._thins_record,
+                thin_above=loaded._thin_above,
+                warn=observers.warn,
+                on_round=observers.on_round,
+                inspects_messages=observers.inspects_messages,
+                _merged=observers.on_record,
+            )
+        elif loaded._has_async_agents:
+            from vicinal.runner._async_runs.virtual_run import RunOutput, run_async_agents_virtually
 
-        output = None
-        if observers.record_in is not None:
-            watch = observers.watch or (lambda agent, progress: None)
-            output = RunOutput(observers.record_in, watch, observers.warn)
-        reports, seconds = run_async_agents_virtually(
-            configs, scenario.faults, membership, output, stopped=stopped, warn=observers.warn
-        )
-    else:
-        from vicinal.runner._virtual.virtual_time import run_virtual
+            output = None
+            if observers.record_in is not None:
+                watch = observers.watch or (lambda agent, progress: None)
+                output = RunOutput(observers.record_in, watch, observers.warn)
+            reports, seconds = run_async_agents_virtually(
+                configs, scenario.faults, membership, output, stopped=stopped, warn=observers.warn
+            )
+        else:
+            from vicinal.runner._virtual.virtual_time import run_virtual
 
-        reports, seconds = run_virtual(
-            configs,
-            scenario.seed,
-            observers.record_in,
-            observers.watch,
-            faults=scenario.faults,
-            durable=scenario.recovery.durable != "none",
-            protocol=protocol,
-            stopped=stopped,
-            warn=observers.warn,
-            roll=membership,
-            happens=observers.on_fault,
-        )
+            reports, seconds = run_virtual(
+                configs,
+                scenario.seed,
+                observers.record_in,
+                observers.watch,
+                faults=scenario.faults,
+                durable=scenario.recovery.durable != "none",
+                protocol=protocol,
+                stopped=stopped,
+                warn=observers.warn,
+                roll=membership,
+                happens=observers.on_fault,
+            )
     run_id = next(iter(configs.values())).run
     return RunReports(run_id, "lockstep" if lockstep else "virtual", reports, seconds, roll=membership)
