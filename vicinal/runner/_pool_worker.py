@@ -11,9 +11,12 @@ import threading
 from concurrent import futures
 from concurrent.futures.process import BrokenProcessPool
 from multiprocessing.connection import wait
+from multiprocessing.util import Finalize
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.broker._system.portability import limit_pool_size
+from vicinal.node._process import ending
+from vicinal.runner._notices import log_notice
 from vicinal.runner._scripts.main_guard import hide_unguarded_script
 from vicinal.runner._threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
 from vicinal.runner.errors import Interrupted, RunFailed
@@ -32,6 +35,8 @@ QUEUED_PER_WORKER = 1
 POLL_INTERVAL = 0.25
 # Seconds to wait for the thread of a closed queue.
 _FEEDER_SECONDS = 0.5
+# A priority above all that multiprocessing gives to its own finalizers.
+_BEFORE_OTHER_FINALIZERS = 100
 
 
 def _ignore_progress(*progress: object) -> None:
@@ -63,7 +68,7 @@ def map_in_processes(
         RunFailed: if an item's worker is killed twice, and there is no ``if_killed``.
     """
     global _report
-    if jobs == 1:
+    if jobs == 1 or not _has_semaphores():
         _report = on_progress
         yield from ((item, work(item)) for item in items)
         return
@@ -77,6 +82,16 @@ def map_in_processes(
                         "free some memory, or run it with --jobs 1 to see the cause"
                     )
                 yield item, if_killed()
+
+
+def _has_semaphores() -> bool:
+    """Return whether this system has the semaphores that a pool needs, and give a notice if not."""
+    try:
+        WorkerContext().Lock()
+    except (OSError, ImportError) as error:
+        log_notice(f"running with one job, because more need semaphores, on Linux in /dev/shm: {error}")
+        return False
+    return True
 
 
 def _map_in_one_pool(
@@ -160,6 +175,9 @@ def _start_worker(
     reports.cancel_join_thread()  # unread reports must not keep the worker alive
     _stop, _report = stop, lambda *progress: reports.put(progress)
     initialise_pool_worker(steps)
+    ending.prepare_process()
+    # Some versions of Python wait for a worker's children before they tell a pool such as joblib's to end.
+    Finalize(None, ending.join_threads, exitpriority=_BEFORE_OTHER_FINALIZERS)
     _work = pickle.loads(deliveries.get())
 
 

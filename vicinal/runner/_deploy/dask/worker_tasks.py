@@ -97,11 +97,10 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
         start["import_path"] = [name]
         if durable:
             start["stores"] = {agent: str(_ensure_folder(stores / "of" / agent)) for agent in _agents(start)}
-        with (folder / "said").open("w+") as error_log:
+        with (folder / "said").open("w") as error_log, (folder / "said").open(errors="replace") as said:
             process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "vicinal.node", "--part", "-", "--stay", "--quiet"],
                 stdin=subprocess.PIPE,
-                stdout=subprocess.DEVNULL,
                 stderr=error_log,
                 cwd=folder,
                 env=os.environ | ONE_THREAD_ENVIRONMENT,
@@ -114,17 +113,17 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
                 process.stdin.flush()
                 while process.poll() is None and should_continue():
                     time.sleep(POLL_SECONDS)
+                    sys.stderr.write(said.read())  # the agents' prints belong in the worker's log
                 if run in _ended_runs:
                     process.terminate()
                     with contextlib.suppress(subprocess.TimeoutExpired):
                         process.wait(EXIT_TIMEOUT)
             code = process.wait()
+            sys.stderr.write(said.read())
             if not should_continue():
                 return None
-            error_log.seek(0)
-            return TaskExit(
-                code, error_log.read()[-_STDERR_TAIL_CHARS:].strip() or f"it ended with code {code}"
-            )
+            said.seek(0)
+            return TaskExit(code, said.read()[-_STDERR_TAIL_CHARS:].strip() or f"it ended with code {code}")
 
 
 def run_broker_server(

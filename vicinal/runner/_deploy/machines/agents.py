@@ -32,9 +32,10 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
         raise UserError(f"an agent without a runner {NEEDS_POSIX}, because signals control it")
     # NumPy reads these variables when it is imported. With more threads, it would round sums differently.
     os.environ.update(ONE_THREAD_ENVIRONMENT)
-    from vicinal.node._process import control_socket, standalone
+    from vicinal.node._process import control_socket, ending, standalone
     from vicinal.node.protocol.errors import AgentError
 
+    ending.prepare_process()
     start = folders.read_settings(folder, folders.AGENTS_FILE, name)
     state = folder.absolute() / folders.STATE_FOLDER / start["run"]
     _place_agents(start, folder.absolute(), state)

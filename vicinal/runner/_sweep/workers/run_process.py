@@ -17,7 +17,9 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from vicinal.node._build import build_id
+from vicinal.node._process import ending
 from vicinal.node.protocol.imports import extend_import_path
+from vicinal.runner._notices import log_notice
 from vicinal.runner.errors import UserError
 
 
@@ -43,8 +45,8 @@ def _exit_with_worker(pipe: int, folder: Path) -> None:
     os._exit(1)
 
 
-def main() -> None:
-    """Serve the worker that started this process."""
+def main() -> int:
+    """Serve the worker that started this process, and return the exit code."""
     connection, lifeline, folder = sys.argv[1:]
     watchdog = threading.Thread(target=_exit_with_worker, args=(int(lifeline), Path(folder)), daemon=True)
     watchdog.start()
@@ -52,7 +54,9 @@ def main() -> None:
         serve_requests(Connection(int(connection)), Path.cwd())
     finally:
         shutil.rmtree(folder, ignore_errors=True)
+    return 0
 
 
 if __name__ == "__main__":
-    main()
+    ending.expect_user_code(None, log_notice)
+    ending.run_and_exit(main)

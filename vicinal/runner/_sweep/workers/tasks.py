@@ -7,6 +7,7 @@ sweep; a crash does not end the worker; and a run can be stopped. Later tasks of
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import multiprocessing
 import os
 import shutil
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
 
 # A process without work ends after this many seconds, because a command that was killed cannot stop it.
 IDLE_SECONDS = 30.0
+# Seconds for the threads and exit handlers of the user's code.
+_EXIT_SECONDS = 10.0
 _PROCESS_MODULE = "vicinal.runner._sweep.workers.run_process"
 
 
@@ -111,8 +114,12 @@ class _RunProcess:
                 raise EOFError  # a process that the user's code forked keeps the connection open
         return self._connection.recv()
 
-    def close(self) -> None:
-        """End the process and delete its folder."""
+    def close(self, *, is_idle: bool = False) -> None:
+        """End the process and delete its folder. One without work first completes the user's files."""
+        if is_idle:
+            self._connection.close()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._process.wait(_EXIT_SECONDS)
         self._process.kill()
         self._process.wait()
         self._release()
@@ -150,7 +157,7 @@ class _IdleProcesses:
         with self._lock:
             is_idle = self._waiting.pop(process, None) is not None
         if is_idle:
-            process.close()
+            process.close(is_idle=True)
 
 
 _idle_processes = _IdleProcesses()
@@ -205,4 +212,4 @@ async def stop_sweep_tasks(sweep: str, dask_worker: Worker) -> None:
     """Stop a sweep's tasks and processes on this Dask worker. Dask supplies the argument ``dask_worker``."""
     await stop_run_tasks(sweep, dask_worker)
     while (process := _idle_processes.take(sweep)) is not None:
-        await asyncio.to_thread(process.close)
+        await asyncio.to_thread(process.close, is_idle=True)
