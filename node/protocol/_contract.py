@@ -10,6 +10,7 @@ import reprlib
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._user_code import format_location
+from vicinal.node.protocol._world import ANY_KIND
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable
@@ -21,6 +22,8 @@ _SHORT.maxstring = _SHORT.maxother = 60
 
 def format_round(agent: str, round_: int, kind: str = "") -> str:
     """Return the place of an error in a run, such as "agent a, round 3 (average)"."""
+    if kind == ANY_KIND:
+        return f"the world, round {round_}"
     return f"agent {agent}, round {round_} ({kind})" if kind else f"agent {agent}, round {round_}"
 
 

@@ -18,6 +18,7 @@ from vicinal.node.protocol._bundles import UserBundle, accepts_broadcast_bundle,
 from vicinal.node.protocol._islands import split_into_islands
 from vicinal.node.protocol._local_group import LocalAgentGroup, UserFunctionGroup
 from vicinal.node.protocol._wire_format import runs_user_function
+from vicinal.node.protocol._world import ANY_KIND, WORLD, find_world
 from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 from vicinal.node.protocol.block import Block, BlockMessages
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
@@ -67,7 +68,14 @@ def build_host_config(
     if runs_user_function(first):  # a sender too must learn that its listener has returned early
         hears = heard_by = tuple(sorted({*hears, *heard_by}))
     return replace(
-        first, agent=host, hears=hears, heard_by=heard_by, utility={}, record_every=0, _is_user_protocol=False
+        first,
+        agent=host,
+        hears=hears,
+        heard_by=heard_by,
+        utility={},
+        record_every=0,
+        _is_user_protocol=False,
+        _world_host=homes.get(WORLD) if find_world(first.rules) else None,
     )
 
 
@@ -99,6 +107,8 @@ def run_host_group(
     group_by_reader = {i: group for group in active_groups for i in group.says}
     accepts_told = partial(accepts_direct_messages, group_by_reader, homes)
     build_bundle = Say if wire is None else UserBundle
+    # Bundles omit the broadcasts that only the world would receive, since it reads none.
+    agents_of_world = members[WORLD].hears if find_world(own.rules) in members else ()
     stopping_say = next(stopping)
     while True:
         active_groups[:] = [group for group in active_groups if not group.finished]
@@ -126,6 +136,8 @@ def run_host_group(
             for kind, entries, *shared in bundle
             for i, message in entries
         }
+        for i in agents_of_world:
+            received.setdefault(i, (ANY_KIND, Say()))
         for direct in heard.told.values():
             for i, j, message in direct:
                 received[i][1].to = {**received[i][1].to, j: message}

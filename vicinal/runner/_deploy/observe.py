@@ -183,7 +183,9 @@ async def _collect_final_reports(
     collector = ReportCollector(
         loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts
     )
-    unseen_statuses = {topics.status(access.run, name) for name in access.hosts or loaded.agents}
+    unseen_statuses = {
+        topics.status(access.run, name) for name in access.hosts or (*loaded.agents, *loaded._worlds)
+    }
     last_join = 0.0
 
     def receive(topic: str, payload: bytes) -> None:
@@ -201,7 +203,7 @@ async def _collect_final_reports(
                 "client": access.client,
                 **access.recorder,
                 "place": access.place,
-                "agents": sorted(loaded.recorded),
+                "agents": sorted(loaded._recorded_with_world),
                 "patient": access.patient,
             }
             recorder = RecorderProcess(

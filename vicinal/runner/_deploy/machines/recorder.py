@@ -71,7 +71,7 @@ class MachinesRecorder:
         self._progress = progress
         self._announce = announce
         self._warn = warn
-        self._unstarted = set(loaded.agents)
+        self._unstarted = {*loaded.agents, *loaded._worlds}
         self._announced = ""
         self._ready_at = 0.0
 

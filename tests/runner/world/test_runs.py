@@ -1,0 +1,206 @@
+"""Test that a world gives a plain loop's bits, and counts for nothing in the network."""
+
+from pathlib import Path
+
+import networkx as nx
+import pytest
+
+import vicinal
+from tests.runner.world.plants import LINE, STEPS, arena, gather, gather_in_a_loop, gather_without_world
+from vicinal.mechanisms import Say
+from vicinal.node.consensus.spanning_tree import tree_sum
+from vicinal.node.protocol import together
+from vicinal.runner.errors import RunFailed
+from vicinal.topologies import ScenarioError
+
+GROUPS = {"hosts": 2, "overrides": {"broker.connections": "group"}}
+MODES = [
+    pytest.param({"lockstep": True}, id="lockstep"),
+    pytest.param({"virtual": True}, id="virtual"),
+    pytest.param(GROUPS, id="groups", marks=[pytest.mark.processes, pytest.mark.extended("real processes")]),
+]
+SIMULATED = MODES[:2]
+
+
+@pytest.fixture(autouse=True)
+def _importable_plants(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))
+
+
+def run(protocol=gather, world=arena, graph=LINE, **options):
+    return vicinal.run(graph, protocol=protocol, world=world, plot=False, **options)
+
+
+def echo(actions):
+    return actions
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_run_equals_a_plain_loop_and_counts_only_the_agents(mode):
+    watched = set()
+    result = run(**mode, watch=lambda agent, progress: watched.add(agent))
+    assert result.values == gather_in_a_loop()
+    assert result.world == {"steps": STEPS, "top": max(gather_in_a_loop().values())}
+    assert (result.rounds, result.acting_rounds, result.notices) == (3 * STEPS + 2, 2 * STEPS + 2, [])
+    assert "world" not in watched
+    without = run(gather_without_world, None, **mode)
+    for name in ("agents", "diameter", "rounds", "messages"):
+        assert getattr(result, name) == getattr(without, name)
+    # With the world's host, the groups need a few more rounds to agree that all have finished.
+    assert result.bytes == pytest.approx(without.bytes, rel=0.1 if mode is GROUPS else 0)
+
+
+def test_a_sum_does_not_travel_through_the_world():
+    def count(config):
+        return (yield from tree_sum(config.agent, [1.0])).total[0]
+
+    result, without = (run(count, world, nx.path_graph(8), lockstep=True) for world in (echo, None))
+    assert set(result.values.values()) == {8.0}
+    assert result.rounds - result.acting_rounds == without.rounds
+
+
+@pytest.mark.parametrize("durable", ["snapshot", "none"])
+def test_the_bits_survive_losses_and_crashes_of_an_agent_and_of_the_world(durable):
+    crashes = [
+        {"kind": "crash", "at": at, "agents": [i], "down": 0.1} for at, i in ((0.1, "b"), (0.5, "world"))
+    ]
+    faults = {"loss": 0.2, "delay": [0.02, 0.03], "event": crashes}
+    result = run(
+        virtual=True, overrides={"faults": faults, "recovery": {"restart": True, "durable": durable}}
+    )
+    assert result.values == gather_in_a_loop()
+    assert (result.restarts, result.world_restarts) == (1, 1)
+
+
+def test_faults_spare_the_links_to_the_world():
+    def act_thrice(config):
+        for _ in range(3):
+            yield from config.world.act(config.agent)
+        return config.world.reading
+
+    result = run(act_thrice, echo, nx.empty_graph("ab"), virtual=True, overrides={"faults.delay": [5.0, 5.0]})
+    assert result.values == {"a": "a", "b": "b"}
+    assert result.seconds < 2 * 5  # only the echo of an agent's own status is late
+    assert (result.messages, result.bytes, result.published, result.retransmissions) == (0, 0, 0, 0)
+
+
+@pytest.mark.parametrize("mode", SIMULATED)
+def test_islands_may_use_different_kinds(mode):
+    def chat(config):
+        yield Say(kind="left" if config.agent in "ab" else "right")
+        return (yield from config.world.act(config.agent))
+
+    assert run(chat, echo, [("a", "b"), ("c", "d")], **mode).values == {i: i for i in "abcd"}
+
+
+def test_an_agent_can_act_inside_together_and_a_plain_world_gets_the_rules():
+    def scale(actions, rules):
+        return {i: rules["gain"] * u for i, u in actions.items()}
+
+    def chatter(resume):
+        while True:
+            yield Say(1)
+
+    def act_once(config):
+        first = config.world.reading
+        return first, (yield from together(lambda resume: config.world.act(2), chatter))
+
+    assert run(act_once, scale, rules={"gain": 3}, lockstep=True).values["a"] == [None, 6]
+
+
+def forgets_yield_from(config):
+    config.world.act(1.0)
+    yield Say()
+
+
+def acts_alone(config):
+    if config.agent == "a":
+        yield from config.world.act(1.0)
+    else:
+        yield Say()
+        yield Say()
+
+
+def returns_early(config):
+    for _ in range(1 if config.agent == "a" else 2):
+        yield Say()
+
+
+@pytest.mark.parametrize("mode", SIMULATED)
+@pytest.mark.parametrize(
+    ("protocol", "graph", "text"),
+    [
+        (forgets_yield_from, LINE, "an action was never sent"),
+        (acts_alone, LINE, "'<act>'.*all agents must act in the same round"),
+        (acts_alone, nx.empty_graph("ab"), "after step 0 of the world, a acted, and b did not"),
+        (returns_early, nx.empty_graph("ab"), "after step 0 of the world, a returned, and b did not"),
+    ],
+)
+def test_agents_that_do_not_act_together_are_named(protocol, graph, text, mode):
+    with pytest.raises(RunFailed, match=text):
+        run(protocol, echo, graph, **mode)
+
+
+def divides_by_zero(config):
+    yield dict.fromkeys(config.agents, 0.0)
+    yield 1 / 0
+
+
+def ends_early(config):
+    yield dict.fromkeys(config.agents, 0.0)
+
+
+def omits_an_agent(config):
+    yield {"a": 0.0}
+
+
+def records_steps(config):
+    yield Say(to=dict.fromkeys(config.agents), record={"steps": 1})
+
+
+def gives_an_object(config):
+    yield dict.fromkeys(config.agents, object())
+
+
+@pytest.mark.parametrize("mode", SIMULATED)
+@pytest.mark.parametrize(
+    ("world", "text"),
+    [
+        (divides_by_zero, r"the world, step 1: ZeroDivisionError.*test_runs.py, line \d+"),
+        (ends_early, r"the world, step 1: it returned before the agents.*test_runs.py, line \d+"),
+        (omits_an_agent, "the world, step 0: .*no reading for agent b"),
+        (records_steps, 'it recorded "steps"'),
+        (gives_an_object, "the world, round 0: "),
+    ],
+)
+def test_a_failing_world_is_named(world, text, mode):
+    with pytest.raises(RunFailed, match=text):
+        run(world=world, **mode)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "text"),
+    [
+        ({"graph": [("a", "world")]}, "an agent named world"),
+        ({"overrides": {"synchrony.mode": "free"}}, "synchrony.mode"),
+        ({"overrides": {"recovery.on_down": "continue"}}, "recovery.on_down"),
+        ({"overrides": {"faults.event": [{"kind": "leave", "at": 1, "agents": ["a"]}]}}, "leaves"),
+        ({"overrides": {"mechanism.name": "async"}}, "world"),
+        ({"protocol": None}, "world: given without a protocol function"),
+    ],
+)
+def test_what_a_world_cannot_be_combined_with_is_refused(arguments, text):
+    with pytest.raises(ScenarioError, match=text):
+        run(virtual=True, **arguments)
+
+
+def test_without_a_world_the_word_is_the_users():
+    def greet(config):
+        heard = yield Say(
+            to=dict.fromkeys(config.out_neighbours, config.rules["world"]), record={"world.x": 1}
+        )
+        return dict(heard.direct)
+
+    result = run(greet, None, [("a", "world")], rules={"world": "hello"}, virtual=True)
+    assert result.values == {"a": {"world": "hello"}, "world": {"a": "hello"}}
+    assert (result.agents, result.messages, "world" in result.numbers) == (2, 2, False)
