@@ -120,8 +120,9 @@ def run_block(
 def _check_encodable(round_: int, says: Mapping[AgentId, Say], wire: codec.WireFormat) -> None:
     """Check that the messages of the first ``MAX_CHECKED_AGENTS`` agents can be encoded."""
     for i, say in islice(says.items(), MAX_CHECKED_AGENTS):
+        direct = {str(j): message for j, message in say.to.items()}  # receivers are not part of a message
         try:
-            codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, dict(say.to))
+            codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, direct)
         except (TypeError, ValueError) as error:
             error.add_note(format_round(i, round_, say.kind))
             raise
