@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import dis
-import inspect
 from collections import Counter
-from functools import lru_cache, partial
+from functools import lru_cache
 from itertools import pairwise
 from types import CodeType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.conditions import evaluate_condition, explain_result
 from vicinal.node._async.linearizability import list_history_checks
+from vicinal.node._async.none_results import (
+    describe_none_from_lambda,
+    describe_none_from_value,
+    find_function,
+)
 from vicinal.node.protocol._evidence import Evidence, describe_hidden_verdict
 
 if TYPE_CHECKING:
@@ -20,9 +24,6 @@ if TYPE_CHECKING:
 
     from vicinal.node._async.conditions import Condition, Snapshot
     from vicinal.node._async.history import Operation
-
-# A value of any other type may be a function that asserts, or have a method that does.
-_PLAIN_TYPES = (type(None), bool, int, float, str, bytes, list, tuple, set, frozenset, dict)
 
 
 class ConditionChecker:
@@ -57,8 +58,10 @@ class ConditionChecker:
         for gap in self._hidden_verdicts.values():
             evidence.count(gap, 0)
         for condition in self._returned_none.values():
-            if lambda_gap := _describe_none_from_lambda(condition):
+            if lambda_gap := describe_none_from_lambda(condition):
                 evidence.count(lambda_gap, 0)
+            elif notice := describe_none_from_value(condition):
+                evidence.doubts[notice] = None
         names = {name for condition in self._evaluated.values() for name in _list_names(condition)}
         if "results" in names:
             evidence.count("a condition reads `results`, but no agent returned", len(final.results))
@@ -74,10 +77,9 @@ def _list_names(condition: Condition) -> frozenset[str]:
 
     The code is inspected, so that a condition gets the real ``results`` and ``states`` and no stand-ins.
     """
-    function = inspect.unwrap(condition.func if isinstance(condition, partial) else condition)
-    code = getattr(function, "__code__", None) or getattr(type(function).__call__, "__code__", None)
-    if code is None:
+    if (function := find_function(condition)) is None:
         return frozenset()
+    code = function.__code__
     return _list_attributes(code, frozenset(code.co_varnames[: code.co_argcount]) - {"self"})
 
 
@@ -101,27 +103,3 @@ def _count_returned_operations(history: Iterable[Operation], evidence: Evidence)
         returned[operation.name] += operation.returned is not None
     for name, count in returned.items():
         evidence.count(f"no operation {name!r} returned, so its linearizability was not tested", count)
-
-
-def _describe_none_from_lambda(condition: Condition) -> str | None:
-    """Return a gap if a condition's None cannot mean that its assertions have passed."""
-    function = inspect.unwrap(condition)
-    if not inspect.isfunction(function) or function.__code__.co_name != "<lambda>" or _may_assert(function):
-        return None
-    code = function.__code__
-    return (
-        f"the lambda in {code.co_filename}, line {code.co_firstlineno} returned None, which counts as true; "
-        "return True or False"
-    )
-
-
-def _may_assert(function: Any) -> bool:
-    """Return whether a lambda can reach an ``assert``, which it cannot contain itself."""
-    if any(name.startswith("assert") for name in function.__code__.co_names):
-        return True  # such as the methods of unittest
-    try:
-        closure = inspect.getclosurevars(function)
-    except ValueError:  # it refers to a variable that has no value now, and may be anything
-        return True
-    values = [*closure.nonlocals.values(), *closure.globals.values(), *(function.__defaults__ or ())]
-    return not all(type(value) in _PLAIN_TYPES for value in values)

@@ -15,6 +15,7 @@ import numpy as np
 NOT_CHECKED = "not checked: "
 # The key of a result's numbers under which its evaluation lists gaps. It is absent if there are none.
 GAPS_KEY = "verdict_gaps"
+DOUBTS_KEY = "doubtful_conditions"  # likewise for `Evidence.doubts`
 NO_FAULT_STRUCK = "the run ended before any of its fault events struck"
 
 
@@ -32,17 +33,22 @@ class Evidence:
         evidence = Evidence()
         evidence.count("no fault struck", len(faults))
         evidence.report()
+
+    Attributes:
+        doubts: the notices, as keys, on checks that were made but may not mean what the user thinks.
     """
 
     def __init__(self) -> None:
         self._counts: dict[str, int] = {}
+        self.doubts: dict[str, None] = {}
 
     def count(self, gap: str, cases: int) -> None:
         """Add to a count. Adding 0 declares that the verdict needs such cases."""
         self._counts[gap] = self._counts.get(gap, 0) + cases
 
     def add(self, other: Evidence) -> None:
-        """Add all the counts of another run."""
+        """Add all the counts and doubts of another run."""
+        self.doubts |= other.doubts
         for gap, cases in other._counts.items():
             self.count(gap, cases)
 
@@ -51,7 +57,9 @@ class Evidence:
         return [gap for gap, cases in self._counts.items() if not cases]
 
     def report(self, warn: Callable[[str], None] | None = None) -> None:
-        """Give one notice for each gap, to ``warn`` or else to the logger. Call this after a pass."""
+        """Give a notice for each doubt and gap, to ``warn`` or the logger. Call this after a pass."""
+        for doubt in self.doubts:
+            (warn or logging.getLogger("vicinal").warning)(doubt)
         for gap in self.list_gaps():
             if warn is None:
                 log_unchecked(gap)

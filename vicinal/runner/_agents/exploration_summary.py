@@ -34,6 +34,7 @@ class Exploration:
         sometimes: the name of each such condition -> the number of runs that met it.
         spared: the agents that were never crashed, paused or cut off.
         options_off: those of ``hold``, ``stall`` and, under ``intercept``, ``short_reads`` that were off.
+        doubts: a notice for each condition without assertions that returned None, which counts as true.
     """
 
     runs: int = 0
@@ -51,6 +52,7 @@ class Exploration:
     sometimes: dict[str, int] = field(default_factory=dict)
     spared: tuple[str, ...] = ()
     options_off: tuple[str, ...] = field(default=(), compare=False)
+    doubts: tuple[str, ...] = field(default=(), compare=False)
 
     def __str__(self) -> str:
         def describe(counts: dict[str, int]) -> str:
@@ -59,6 +61,7 @@ class Exploration:
         struck = f"{self.step_kinds_struck} of {self.step_kinds}"
         lines = [
             f"No failure in {self.runs:,} runs ({self.steps:,} steps); {self.complete_runs:,} ran in full.",
+            *(f"But {doubt}." for doubt in self.doubts),
             f"Events: {describe(self.faults)}.",
             f"Runs with rates: {describe(self.rates)}.",
             f"Faults struck {struck} kinds of step, and spared the last {self.quiet:g} s.",
@@ -101,6 +104,7 @@ def add_explorations(first: Exploration, second: Exploration) -> Exploration:
         sometimes={name: runs + second.sometimes[name] for name, runs in first.sometimes.items()},
         spared=first.spared,
         options_off=first.options_off,
+        doubts=tuple(dict.fromkeys(first.doubts + second.doubts)),
     )
 
 

@@ -1,0 +1,119 @@
+"""Tell from a condition's code whether its None is a missing value, or means that its assertions have passed.
+
+None counts as true either way, so a condition that ends in ``return state.get("done")`` can never fail.
+"""
+
+from __future__ import annotations
+
+import dis
+import inspect
+from functools import lru_cache, partial
+from itertools import pairwise
+from types import CodeType
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._async.agent_function import function_name
+from vicinal.node.protocol._notice import Notice
+
+if TYPE_CHECKING:
+    from vicinal.node._async.conditions import Condition
+
+NONE_AS_TRUE = "none-as-true"
+# A value of any other type may be a function that asserts, or have a method that does.
+_PLAIN_TYPES = (type(None), bool, int, float, str, bytes, list, tuple, set, frozenset, dict)
+
+
+def describe_none_from_lambda(condition: Condition) -> str | None:
+    """Return a gap in the evidence if a condition that has returned None is a lambda that cannot assert."""
+    function = inspect.unwrap(condition)
+    if not inspect.isfunction(function) or function.__code__.co_name != "<lambda>" or _may_assert(function):
+        return None
+    code = function.__code__
+    return (
+        f"the lambda in {code.co_filename}, line {code.co_firstlineno} returned None, which counts as true; "
+        "return True or False"
+    )
+
+
+def describe_none_from_value(condition: Condition) -> Notice | None:
+    """Return a notice if a condition that has returned None has no assertions, and returns what it reads."""
+    function = find_function(condition)
+    if function is None or _has_raise(function.__code__):
+        return None
+    code = function.__code__
+    lines, has_bare_return = _list_returning_lines(code)
+    if has_bare_return or _may_assert(function):  # the None may have another origin, so ask for a likely one
+        lines = _list_lines_with_get(code)
+    if not lines:
+        return None
+    return Notice(
+        NONE_AS_TRUE,
+        f"{function_name(condition)} ({code.co_filename}, line {max(lines)}) returned None, which counts as "
+        "true; if it should fail then, return bool(...)",
+    )
+
+
+def find_function(condition: Condition) -> Any:
+    """Return the Python function or method that a call of the condition runs, or None."""
+    function = inspect.unwrap(condition.func if isinstance(condition, partial) else condition)
+    candidates = (function, type(function).__call__)
+    return next((candidate for candidate in candidates if hasattr(candidate, "__code__")), None)
+
+
+@lru_cache(maxsize=256)  # a search asks again after each run
+def _has_raise(code: CodeType) -> bool:
+    """Return whether the code or a function in it has an ``assert``, which compiles to a ``raise``."""
+    if any(instruction.opname == "RAISE_VARARGS" for instruction in dis.get_instructions(code)):
+        return True
+    return any(_has_raise(constant) for constant in code.co_consts if isinstance(constant, CodeType))
+
+
+@lru_cache(maxsize=256)
+def _list_returning_lines(code: CodeType) -> tuple[frozenset[int], bool]:
+    """Return the lines of the ``return`` statements that compute a value, and whether another gives None."""
+    lines = set[int]()
+    has_bare_return = False
+    for previous, instruction in pairwise(dis.get_instructions(code)):
+        if instruction.opname == "RETURN_CONST":  # Python 3.12 and 3.13
+            has_bare_return |= instruction.argval is None
+        elif instruction.opname != "RETURN_VALUE":
+            continue
+        elif previous.opname in ("LOAD_CONST", "LOAD_COMMON_CONSTANT"):
+            has_bare_return |= previous.argval is None or previous.argrepr == "None"
+        elif previous.positions and previous.positions.lineno:
+            lines.add(previous.positions.lineno)
+    return frozenset(lines), has_bare_return
+
+
+@lru_cache(maxsize=256)
+def _list_lines_with_get(code: CodeType) -> frozenset[int]:
+    """Return the lines on which a call of ``get`` without a default is returned."""
+    instructions = list(dis.get_instructions(code))
+    lines = set()
+    for call, following in pairwise(instructions):
+        if (call.opname, call.arg, following.opname) == ("CALL", 1, "RETURN_VALUE") and call.positions:
+            # The method's name is the last attribute that starts where the call does.
+            attributes = [
+                other.argval
+                for other in instructions
+                if other.opname in ("LOAD_ATTR", "LOAD_METHOD")
+                and other.positions
+                and other.positions[::2] == call.positions[::2]
+            ]
+            if attributes[-1:] == ["get"] and call.positions.lineno:
+                lines.add(call.positions.lineno)
+    return frozenset(lines)
+
+
+def _may_assert(function: Any) -> bool:
+    """Return whether a function can reach an ``assert`` outside its own code."""
+    if any(name.startswith("assert") for name in function.__code__.co_names):
+        return True  # such as the methods of unittest
+    if not inspect.isfunction(function) or "self" in function.__code__.co_varnames:
+        return True
+    try:
+        closure = inspect.getclosurevars(function)
+    except ValueError:  # it refers to a variable that has no value now, and may be anything
+        return True
+    values = [*closure.nonlocals.values(), *closure.globals.values(), *(function.__defaults__ or ())]
+    return not all(type(value) in _PLAIN_TYPES for value in values)
