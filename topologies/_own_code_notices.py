@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface._generic.private_inputs import PrivateInputs
 from vicinal.interface.errors import format_for_error
+from vicinal.node.protocol._notice import Notice
 from vicinal.topologies._connectivity import runs_on_any_graph
 from vicinal.topologies._node_names import describe_names_for_ids
 
@@ -32,7 +33,12 @@ def list_own_code_notices(loaded: LoadedScenario) -> list[str]:
             type(section)(), field
         )
         if field in section.model_fields_set and value is not None and not is_stored_default:
-            notices.append(f"{key} = {format_for_error(value)} has no effect, because {reason}; remove it")
+            notices.append(
+                Notice(
+                    "unused-input",
+                    f"{key} = {format_for_error(value)} has no effect, because {reason}; remove it",
+                )
+            )
     if loaded.labels and isinstance(loaded.environment, PrivateInputs):
         names = {agent: agent for agent in loaded.agents} | loaded.labels
         inputs = {agent: private["value"] for agent, private in loaded.utilities.items()}
@@ -62,7 +68,7 @@ def describe_passed_round_limit(loaded: LoadedScenario, rounds: int) -> list[str
     if limit is None or rounds <= limit or not runs_on_any_graph(dict(loaded.spec.mechanism)):
         return []
     notice = (
-        f"the run took {rounds:,} rounds, although stopping.max_rounds = {limit}: that key does not stop "
-        'your function, which must return after config.rules["stopping"]["max_rounds"] rounds by itself'
+        f"the run has passed stopping.max_rounds = {limit}: that key does not stop your function, "
+        'which must return after config.rules["stopping"]["max_rounds"] rounds by itself'
     )
-    return [notice]
+    return [Notice("round-limit", notice)]

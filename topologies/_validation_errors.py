@@ -21,6 +21,7 @@ from vicinal.topologies.faults import ALL_EVENTS, FaultsSection, LinkFaults, Ran
 from vicinal.topologies.model import (
     ExplicitTopology,
     FileTopology,
+    NoticesSection,
     PrivacySection,
     Scenario,
     SharedLinkTopology,
@@ -60,7 +61,7 @@ SECTIONS: dict[str, type[BaseModel]] = {
     name: info.annotation
     for name, info in Scenario.model_fields.items()
     if isinstance(info.annotation, type) and issubclass(info.annotation, BaseModel)
-} | {"faults": FaultsSection, "privacy": PrivacySection, "units": UnitsSection}
+} | {"faults": FaultsSection, "privacy": PrivacySection, "units": UnitsSection, "notices": NoticesSection}
 
 
 def translate_validation_errors(error: ValidationError, data: Mapping[str, object] = EMPTY) -> list[Problem]:

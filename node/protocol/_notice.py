@@ -1,7 +1,7 @@
 """Named notices. A notice that a right program can get has a name, by which a scenario ignores it.
 
 A name stands for a topic, and never changes once it is released. A notice that only a mistake or a failure
-of the machine causes is a plain ``str``.
+of the machine causes has no name.
 """
 
 from __future__ import annotations
@@ -9,30 +9,40 @@ from __future__ import annotations
 # Name -> when a notice of that name is given. The reference is generated from this table.
 NOTICE_NAMES = {
     "changed-types": "A message or snapshot holds a type that arrives as another, such as a list as a tuple.",
-    "doubtful-file": "A file of edges, agents or time series could also be read in another way.",
+    "doubtful-file": "A file or table could also be read in another way.",
+    "doubtful-record": "A curve, or a number that comes from it, covers less than it seems to.",
+    "faults": "An agent or the broker was restarted, an agent left, or the network split.",
     "global-random": "Agents in one process draw from a global random generator.",
+    "interpreted-input": "vicinal has completed, merged or converted some of the input.",
     "islands": "The graph is not connected.",
     "leaders": "In a directed graph, some agents hear none of the others.",
+    "mechanism-caveat": "With these settings, a mechanism may not give what you expect of it.",
+    "negative-share": "An agent's share of a good is negative.",
     "not-checked": "A check was skipped, or a pass rests on less than it seems to.",
+    "round-limit": "Your function runs for more rounds than stopping.max_rounds.",
     "sampled-record": "The record holds only some rounds or agents.",
-    "shared-state": "Agents in one process change a variable that separate processes would not share.",
+    "shared-state": "A variable or a setting of a library would differ in another mode.",
     "slow": "A step or a conversion takes long, or the run needs much memory.",
+    "stored-runs": "A sweep reuses runs that may be stale, or leaves some out.",
+    "stray-message": "A message is addressed to an agent that is no neighbour.",
     "unfinished-work": "A thread, task or subprocess of an agent failed, or outlived the agent.",
+    "unlisted-file": "Your code mentions a file that the scenario does not list under include.",
+    "unsimulated": "A simulated agent uses something that behaves differently outside a simulation.",
     "unused-input": "A key, or a part of the graph or of a file, has no effect on this run.",
 }
 
 
 class Notice(str):
-    """The text of a notice, with a ``name`` from ``NOTICE_NAMES``."""
+    """The text of a notice, with a ``name`` from ``NOTICE_NAMES`` or None."""
 
-    name: str
+    name: str | None
 
-    def __new__(cls, name: str, text: str) -> Notice:
+    def __new__(cls, name: str | None, text: str) -> Notice:
         notice = super().__new__(cls, text)
         notice.name = name
         return notice
 
-    def __reduce__(self) -> tuple[type[Notice], tuple[str, str]]:
+    def __reduce__(self) -> tuple[type[Notice], tuple[str | None, str]]:
         return Notice, (self.name, str(self))
 
 
@@ -41,11 +51,16 @@ def name_of(notice: str) -> str | None:
     return notice.name if isinstance(notice, Notice) else None
 
 
-def with_name(name: str | None, text: str) -> str:
-    """Return a text as a notice with this name, or unchanged if the name is None."""
-    return text if name is None else Notice(name, text)
+def with_name(name: str | None, text: str) -> Notice:
+    """Return a text as a notice with this name, unless it already has one."""
+    return Notice(name_of(text) or name, text)
 
 
-def reword(notice: str, text: str) -> str:
+def reword(notice: str, text: str) -> Notice:
     """Return ``text`` with the name of ``notice``. Formatting or joining a notice drops its name."""
-    return with_name(name_of(notice), text)
+    return Notice(name_of(notice), text)
+
+
+def append_name(notice: str) -> str:
+    """Return a notice as a terminal shows it."""
+    return f"{notice} [{name}]" if (name := name_of(notice)) else notice

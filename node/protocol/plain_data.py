@@ -8,6 +8,8 @@ from dataclasses import fields, is_dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._notice import Notice
+
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
@@ -39,7 +41,7 @@ def to_plain_data(value: Any) -> Any:
             name: item if type(item := getattr(value, name)) in _IMMUTABLE_TYPES else to_plain_data(item)
             for name in _dataclass_field_names(value.__class__)
         }
-    return copy.deepcopy(value)
+    return str(value) if kind is Notice else copy.deepcopy(value)
 
 
 @functools.cache

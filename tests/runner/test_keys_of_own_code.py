@@ -164,7 +164,7 @@ def test_the_defaults_that_a_run_stores_get_no_notice():
 @pytest.mark.parametrize(("function", "is_named"), [(count, True), (obey, False)])
 def test_a_function_that_passes_max_rounds_is_named_by_runs_and_sweeps(function, is_named, caplog):
     arguments = {"protocol": function, "overrides": {"stopping.max_rounds": 2}, "lockstep": True}
-    notice = "the run took 3 rounds, although stopping.max_rounds = 2"
+    notice = "the run has passed stopping.max_rounds = 2"
     vicinal.run(EDGES, plot=False, **arguments)
     assert (notice in caplog.text) == is_named
     caplog.clear()

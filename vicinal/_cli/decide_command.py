@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 import json
 import re
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal._cli import run_command
+from vicinal._cli.scenario_arguments import print_notes
+from vicinal.node.protocol._notice import with_name
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -119,8 +120,7 @@ def main(arguments: argparse.Namespace) -> int:
     ``vicinal run --lockstep --agents``.
     """
     loaded = build_scenario(arguments)
-    for note in loaded.notes:
-        sys.stderr.write(f"note: {note}\n")
+    print_notes(loaded)
     parser = argparse.ArgumentParser()
     run_command.add_arguments(parser)
     options = parser.parse_args(["--lockstep", "--agents"], arguments)
@@ -169,5 +169,5 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
         # with the corresponding option.
         text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
         raise UserError(text.replace("environment.file: ", "")) from None
-    loaded.graph.graph["notes"] = (*notes, *loaded.notes)
+    loaded.graph.graph["notes"] = (*(with_name("doubtful-file", note) for note in notes), *loaded.notes)
     return loaded

@@ -5,7 +5,9 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._notice import append_name
 from vicinal.runner._load_scenario import load_user_scenario
+from vicinal.runner._notices import is_ignored
 
 if TYPE_CHECKING:
     import argparse
@@ -36,6 +38,10 @@ def scenario_from_arguments(arguments: argparse.Namespace) -> LoadedScenario:
     """
     loaded = load_user_scenario(arguments.scenario, arguments.overrides, arguments.seed)
     if not getattr(arguments, "quiet", False):
-        for note in loaded.notes:
-            sys.stderr.write(f"note: {note}\n")
+        print_notes(loaded)
     return loaded
+
+
+def print_notes(loaded: LoadedScenario) -> None:
+    """Print the notices from loading a scenario, unless it ignores them."""
+    sys.stderr.writelines(f"note: {append_name(x)}\n" for x in loaded.notes if not is_ignored(loaded, x))

@@ -14,9 +14,11 @@ import pyarrow as pa
 from vicinal.interface import plugins
 from vicinal.interface._hints import suggest_mechanism
 from vicinal.interface.mechanism import PRIVATE_INPUTS
+from vicinal.node.protocol._notice import reword
 from vicinal.runner import _limits
 from vicinal.runner._compare_direct import find_direct_class, is_scenario, pose_to_direct_class
 from vicinal.runner._judge.verdict_summary import summarise_verdict
+from vicinal.runner._notices import is_ignored, log_notice
 from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
 from vicinal.runner._show.python_progress import show_finished_runs
 from vicinal.runner._sweep.measurement import list_payments, measure_scenario
@@ -205,11 +207,16 @@ class _Comparison:
     def log_notices(self) -> None:
         """Log each notice once, with the mechanisms that it concerns."""
         accepted = self._accepted_scenarios()
-        notes = (note for loaded in self._scenarios_with_utilities() for note in loaded.notes)
+        notes = (
+            note
+            for loaded in self._scenarios_with_utilities()
+            for note in loaded.notes
+            if not is_ignored(loaded, note)
+        )
         for note in dict.fromkeys(notes):
             labels = ", ".join(label for label, loaded in accepted.items() if note in loaded.notes)
             text = note.removeprefix(f"{from_python.PSEUDO_PATH}: ")
-            logging.getLogger("vicinal").warning("%s: %s", labels, text)
+            log_notice(reword(note, f"{labels}: {text}"))
 
     def run(
         self, out: str | Path | None, *, lockstep: bool, gain: bool, progress: bool | None
@@ -394,7 +401,8 @@ def _measure_row(
     """
 
     def warn(text: str) -> None:
-        logging.getLogger("vicinal").warning("%s: %s", label, text)
+        if not is_ignored(loaded, text):
+            log_notice(reword(text, f"{label}: {text}"))
 
     lockstep |= _limits.switches_to_lockstep(loaded.spec, len(loaded.agents))
     try:

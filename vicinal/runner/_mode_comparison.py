@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import logging
 import tempfile
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
+from vicinal.runner._notices import log_notice, skip_ignored
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api import from_python
@@ -75,7 +75,7 @@ def assert_same_in_all_modes(source: Any, **arguments: Unpack[AllModesKeywords])
                 f"assert_same_in_all_modes() has no argument {name!r}, because it runs every mode"
             )
     remaining: dict[str, Any] = dict(arguments)
-    warn = remaining.pop("warn", lambda text: logging.getLogger("vicinal").warning("%s", text))
+    warn = remaining.pop("warn", log_notice)
     loaded = _load_scenario(source, remaining, warn)
     modes = _list_modes(loaded, remaining)
     with tempfile.TemporaryDirectory(prefix="vicinal-") as folder:
@@ -108,7 +108,7 @@ def _load_scenario(source: Any, arguments: dict[str, Any], warn: Callable[[str],
     else:
         loaded = from_python.scenario_from_arguments(source, **changes)
         for note in loaded.notes:
-            warn(note)
+            skip_ignored(loaded, warn)(note)
     if loaded.spec.synchrony.mode != "rounds":
         raise UserError(
             f"{loaded.path}: the messages of asynchronous agents depend on timing, so the modes cannot be "

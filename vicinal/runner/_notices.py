@@ -1,18 +1,52 @@
-"""The receivers of notices, which are warnings that do not affect a verdict."""
+"""The receivers of notices, and the effects of a scenario's section ``[notices]``."""
 
 from __future__ import annotations
 
 import logging
+import sys
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.protocol._notice import Notice, append_name, name_of, reword
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
+
+    from vicinal.topologies import LoadedScenario
+
+    Watch = Callable[[str, dict[str, Any]], None]
+
+# The key of a result's numbers that says why ``notices.strict`` has failed the run. Other runs lack it.
+FORBIDDEN_NOTICES = "forbidden_notices"
 
 
 def log_notice(text: str) -> None:
-    """Give a notice as a warning of the logger ``vicinal``."""
-    logging.getLogger("vicinal").warning("%s", text)
+    """Give a notice as a warning of the logger ``vicinal``. Without a handler, that goes to the terminal."""
+    logger = logging.getLogger("vicinal")
+    logger.warning("%s", text if logger.hasHandlers() else append_name(text))
+
+
+def name_notices(name: str, warn: Callable[[str], None]) -> Callable[[str], None]:
+    """Return a function that passes notices to ``warn`` under this name."""
+    return lambda text: warn(Notice(name, text))
+
+
+def is_ignored(loaded: LoadedScenario, notice: str) -> bool:
+    """Return whether ``notices.ignore`` lists the name of a notice."""
+    return loaded.spec.notices is not None and name_of(notice) in loaded.spec.notices.ignore
+
+
+def skip_ignored(loaded: LoadedScenario, warn: Callable[[str], None]) -> Callable[[str], None]:
+    """Return a function that passes those notices to ``warn`` which the scenario does not ignore."""
+    return lambda text: None if is_ignored(loaded, text) else warn(reword(text, text))
+
+
+def describe_forbidden_notices(loaded: LoadedScenario, notices: Iterable[str]) -> str | None:
+    """Return why ``notices.strict`` fails a run with these notices, or None if it does not."""
+    if loaded.spec.notices is None or not loaded.spec.notices.strict:
+        return None
+    labels = dict.fromkeys(name_of(text) or f'"{text}"' for text in notices if not is_ignored(loaded, text))
+    return f"notices.strict forbids {', '.join(labels)}" if labels else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +56,26 @@ class NoticeCollector:
     forward: Callable[[str], None]
     notices: list[str]
 
+    @classmethod
+    def for_run(cls, loaded: LoadedScenario, warn: Callable[[str], None]) -> NoticeCollector:
+        """Return ``warn`` if it is a collector, or else one that begins with the notices from loading."""
+        return warn if isinstance(warn, cls) else cls(skip_ignored(loaded, warn), list(loaded.notes))
+
     def __call__(self, text: str) -> None:
-        self.notices.append(text)
+        self.notices.append(reword(text, text))
         self.forward(text)
+
+
+def watch_round_limit(loaded: LoadedScenario, watch: Watch, warn: Callable[[str], None]) -> Watch:
+    """Return ``watch``, extended to give the notice on ``stopping.max_rounds`` while the run goes on."""
+    from vicinal.topologies._own_code_notices import describe_passed_round_limit
+
+    limit = loaded.spec.stopping.max_rounds
+    pending = describe_passed_round_limit(loaded, sys.maxsize)
+
+    def watch_rounds(agent: str, progress: dict[str, Any]) -> None:
+        if pending and progress.get("round", 0) > limit:
+            warn(pending.pop())
+        watch(agent, progress)
+
+    return watch_rounds if pending else watch

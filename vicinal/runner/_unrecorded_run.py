@@ -47,7 +47,7 @@ def run_unrecorded(
         RunFailed: if the run does not finish, or cannot be evaluated.
         Interrupted: if ``stopped()`` becomes true.
     """
-    collector = None if warn is None else NoticeCollector(warn, list(loaded.notes))
+    collector = None if warn is None else NoticeCollector.for_run(loaded, warn)
     notify = collector or (lambda text: None)
     precheck_values = precheck.require_solvable(loaded, notify)
     with contextlib.ExitStack() as stack:

@@ -106,12 +106,14 @@ def test_a_missed_answer_keeps_its_released_verdict_beside_the_printed_one(folde
     assert "printed verdict" not in runs.column_names
 
 
-@pytest.mark.further_cases(core=["config.seed-False"])
+UNSEEDED = "import random; x += random.SystemRandom().random() * 1e-9"
+
+
+@pytest.mark.further_cases(core=[f"{UNSEEDED}-False"])
 @pytest.mark.parametrize(
-    ("line", "alike"),
-    [("import random; random.seed(0)", True), ("# config.seed is unused", True), ("config.seed", False)],
+    ("line", "alike"), [("config.seed", True), ("x += config.seed * 1e-9", False), (UNSEEDED, False)]
 )
-def test_seeds_are_alike_unless_the_code_reads_one(folder, capsys, line, alike):
+def test_seeds_are_alike_only_if_their_runs_are(folder, capsys, line, alike):
     code = Path("halves.py")
     code.write_text(code.read_text().replace("    return x", f"    {line}\n    return x"))
     assert main([*COMMAND, "--seeds=0-1", "--json"]) == 0

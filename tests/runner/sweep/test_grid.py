@@ -6,7 +6,6 @@ import json
 import tomllib
 from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -17,7 +16,6 @@ from vicinal.runner._sweep.grid import (
     grid_combinations,
     list_cells,
     load_grid_variants,
-    may_read_seed,
     overwritten_set_warnings,
     parse_grid,
     plugin_setting_keys,
@@ -178,14 +176,6 @@ def test_seeds_are_alike_only_if_nothing_is_random(option, seeds, matter):
     }
     source = InlineScenario(Path("fixed.json"), json.dumps(fixed))
     assert seeds_matter(source, (), parse_grid([option]), seeds) == matter
-
-
-def test_only_python_code_that_reads_a_seed_counts_as_seeded():
-    files = {"broken.py": b"config.seed(", "notes.txt": b"config.seed", "a.py": b"np.random.seed(0)"}
-    loaded = SimpleNamespace(_bundle=SimpleNamespace(contents=files))
-    assert not may_read_seed(loaded)
-    files["b.py"] = b"draw(config.seed)"
-    assert may_read_seed(loaded)
 
 
 def test_functions_in_a_grid_get_names_under_which_workers_find_them():

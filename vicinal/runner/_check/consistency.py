@@ -18,7 +18,7 @@ from vicinal.interface.mechanism import get_protocol_guarantees
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._check.convergence_keys import explain_incomparable_key, list_convergence_keys
 from vicinal.runner._judge.outcome_table import compute_utilities
-from vicinal.runner._notices import log_notice
+from vicinal.runner._notices import FORBIDDEN_NOTICES, log_notice
 from vicinal.runner._record.damage import describe_missing_costs
 from vicinal.runner._record.directory import read_json_object, read_meta
 from vicinal.runner.errors import RunFailed
@@ -157,6 +157,8 @@ def check_stored_result(recorded_run: RecordedRun) -> Check:
     if stored.get("bytes_to_tolerance") and (notice := describe_missing_costs(recorded_run.directory)):
         log_notice(notice)
     differences = {}
+    if FORBIDDEN_NOTICES in stored:
+        expected["kept_promise"] = False  # the final reports do not hold the run's notices
     for name in _list_compared_keys(recorded_run, expected):
         if key_differences := list(_find_differences(name, stored.get(name), expected[name])):
             differences[name] = key_differences

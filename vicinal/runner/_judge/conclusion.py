@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING
 from vicinal.interface._generic.agent_sample import count_sample, describe_sample
 from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.node._async.waiting import describe_reported_waits
+from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._judge.finite_numbers import describe_not_finite_number
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.verdict_summary import list_gap_notices
+from vicinal.runner._notices import FORBIDDEN_NOTICES, describe_forbidden_notices
 from vicinal.runner.errors import RunFailed
 from vicinal.topologies._own_code_notices import describe_passed_round_limit
 
@@ -68,8 +70,11 @@ def conclude_run(
         for sentence in describe_reported_waits(run_reports.reports):
             warn(sentence)
     for notice in describe_passed_round_limit(loaded, result.rounds):
-        warn(notice)
+        if notice not in warn.notices:
+            warn(notice)
     warn.notices.extend(_list_notices_in_table(result))
+    if reason := describe_forbidden_notices(loaded, warn.notices):
+        result.numbers[FORBIDDEN_NOTICES] = reason
     return result
 
 
@@ -89,11 +94,11 @@ def _reads_record(loaded: LoadedScenario, result: Result) -> bool:
 def _list_notices_in_table(result: Result) -> list[str]:
     """Return the notices for which a run's printed table has lines, so that they are not also warned of."""
     negative = [check for check in result.list_run_checks() if check.name == "negative share"]
-    notices = [f"{check.name} {check.text} {check.statement}" for check in negative]
-    return notices + list_outcome_notes(result)
+    notices = [Notice("negative-share", f"{x.name} {x.text} {x.statement}") for x in negative]
+    return [*notices, *list_outcome_notes(result)]
 
 
 def list_outcome_notes(result: Result) -> list[str]:
     """Return the notes among the lines in which a mechanism sums up its outcome."""
     summary = result.numbers.get("outcome_summary", ())
-    return [line.removeprefix("note: ") for line in summary if line.startswith("note: ")]
+    return [Notice("mechanism-caveat", x.removeprefix("note: ")) for x in summary if x.startswith("note: ")]

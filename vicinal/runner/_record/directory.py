@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from vicinal.interface.suggestions import closest_name
+from vicinal.node.protocol._notice import name_of
 from vicinal.runner._agent_traceback import find_traceback
 from vicinal.runner._record.estimate_targets import write_estimate_targets
 from vicinal.runner._record.files import encode_json_fast, replace_atomically, write_file_atomically
@@ -31,7 +32,7 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code.bundle import digest_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from vicinal.topologies import LoadedScenario
 
@@ -290,3 +291,10 @@ def is_written_before(meta: Mapping[str, Any], release: tuple[int, int]) -> bool
     versions = meta.get("versions")
     found = re.match(r"(\d+)\.(\d+)", str(versions.get("vicinal") if isinstance(versions, dict) else None))
     return found is not None and (int(found[1]), int(found[2])) < release
+
+
+def write_notice_names(directory: Path, notices: Iterable[str]) -> None:
+    """Add the names of a run's notices to its ``meta.json``, because ``result.json`` has only the texts."""
+    if names := {text: name for text in notices if (name := name_of(text))}:
+        path = directory / "meta.json"
+        write_json(path, {**json.loads(path.read_text("utf-8")), "notice_names": names})

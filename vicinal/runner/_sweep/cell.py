@@ -14,6 +14,7 @@ from vicinal.interface._generic.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal.interface._generic.answer_check import collect_convergence_notices
 from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import NOT_CHECKED
+from vicinal.node.protocol._notice import name_of, reword
 from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import read_total_costs
@@ -44,6 +45,8 @@ PRINTED_VERDICT_KEY = "printed verdict"
 CONVERGENCE_NOTICES_KEY = "notices on convergence"
 # The key of a row that lists its run's other notices, if there are any. It is no column.
 NOTICES_KEY = "notices of the run"
+# The key of a row that maps each notice of its run to its name or None. It is no column.
+NOTICE_NAMES_KEY = "names of the notices"
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +103,8 @@ def load_cell(plan: SweepPlan, cell: SweepCell) -> LoadedScenario:
     """
     with use_snapshot(plan.inputs), _limits.enforce_limits_on_load(plan._execution, again=True):
         values = quote_literal_texts(cell.overrides, plan.literal_texts)
-        return load_sweep_scenario(plan.source, [*plan.settings, *values], cell.seed)
+        # A stored row does not depend on [notices], so that a sweep can resume with other settings.
+        return load_sweep_scenario(plan.source, [*plan.settings, *values, "notices={}"], cell.seed)
 
 
 def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lambda: False) -> MetricsRow:
@@ -142,6 +146,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
             row[SAMPLE_COLUMN] = sample[0]
         # The verdict names what the run has not checked.
+        row[NOTICE_NAMES_KEY] = {x: name_of(x) for x in result.list_notices() if x not in loaded.notes}
         gaps = [notice for notice in result.list_notices() if notice.startswith(NOT_CHECKED)]
         notices = [notice for notice in notices if notice not in gaps]
         is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
@@ -169,15 +174,17 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
 def list_input_notices(loaded: LoadedScenario) -> list[str]:
     """Return the notices from loading a scenario, without its path, which differs between machines."""
     folder = f"{loaded.path.parent.absolute()}{os.sep}"
-    return [note.removeprefix(f"{loaded.path}: ").replace(folder, "") for note in loaded.notes]
+    return [reword(x, x.removeprefix(f"{loaded.path}: ").replace(folder, "")) for x in loaded.notes]
 
 
 def _store_notices(row: MetricsRow, notices: Sequence[str]) -> None:
     """Enter those notices in a row that it does not yet have among those on convergence."""
     on_convergence = row.get(CONVERGENCE_NOTICES_KEY, {}).values()
     # The words "not checked" would fail a strict test of a sweep whose runs all pass.
-    if others := [text.replace(NOT_CHECKED, "left open: ") for text in notices if text not in on_convergence]:
+    others = [reword(x, x.replace(NOT_CHECKED, "left open: ")) for x in notices if x not in on_convergence]
+    if others:
         row[NOTICES_KEY] = list(dict.fromkeys(others))
+    row[NOTICE_NAMES_KEY] = row.get(NOTICE_NAMES_KEY, {}) | {text: name_of(text) for text in others}
 
 
 def _require_whole_record(result: Result) -> None:

@@ -24,6 +24,7 @@ from vicinal.runner._sweep.cell import (
     CONVERGENCE_NOTICES_KEY,
     INCONCLUSIVE_KEY,
     METRICS,
+    NOTICE_NAMES_KEY,
     NOTICES_KEY,
     PRINTED_VERDICT_KEY,
     STATUS_COLUMNS,
@@ -43,8 +44,10 @@ from vicinal.runner._sweep.options import (
     SENT_METRICS,
 )
 from vicinal.runner._sweep.recorded_columns import COUNT_PREFIXES, CURVE_PREFIXES, is_curve_column
+from vicinal.runner._sweep.released_hashes import RESTATED_SCENARIO_HASHES
 from vicinal.runner.errors import UserError
 from vicinal.topologies._sections.key_paths import has_index_or_quotes
+from vicinal.topologies._sections.overrides import key_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -125,15 +128,16 @@ def sweep_identity(
         "counts_steps": plan.counts_steps,
         "modules": modules,
         **optional,
-        "overrides": list(plan.overrides),
+        "overrides": [x for x in plan.overrides if key_of(x).partition(".")[0] != "notices"],
         "mode": "lockstep" if plan.lockstep else "virtual",
     }
 
 
 def digest_sections(sections: Mapping[str, Any]) -> str:
-    """Return the hash of a parsed scenario. Its title does not count."""
-    content = {name: section for name, section in sections.items() if name != "title"}
-    return _digest(json.dumps(content, default=str).encode())
+    """Return the hash of a parsed scenario. Its title and ``[notices]`` do not count."""
+    content = {name: section for name, section in sections.items() if name not in ("title", "notices")}
+    digest = _digest(json.dumps(content, default=str).encode())
+    return RESTATED_SCENARIO_HASHES.get(digest, digest)
 
 
 def list_all_modules(identity: Mapping[str, Any]) -> dict[str, str]:
@@ -462,6 +466,7 @@ class FinishedCells:
             RETURNED_KEY,
             CONVERGENCE_NOTICES_KEY,
             NOTICES_KEY,
+            NOTICE_NAMES_KEY,
         )
         schema += [
             (name, pa.int64() if name in (*SENT_METRICS, SAMPLE_COLUMN) else pa.float64())

@@ -1,4 +1,4 @@
-"""Notice the values of a swept rule that give the same runs, whatever the cause."""
+"""Notice the seeds, and the values of a swept rule, that give the same runs, whatever the cause."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_name_list
+from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -40,13 +41,22 @@ def describe_idle_rules(
         groups = _group_equal_values(position, cells, rows)
         same = "give the same measured numbers and returned values for every seed"
         if groups and len(groups[0]) == len(grid[key]):
-            yield (
+            yield Notice(
+                "unused-input",
                 f"{key} changes nothing: its values {format_name_list(groups[0])} {same}. Check that your "
-                "code reads the rule by this name, and gets the type that it expects"
+                "code reads the rule by this name, and gets the type that it expects",
             )
         elif groups:
             values = format_name_list([f"{{{format_name_list(group)}}}" for group in groups])
-            yield f"{key}: the values {values} {same}"
+            yield Notice("unused-input", f"{key}: the values {values} {same}")
+
+
+def have_equal_outcomes(rows: Sequence[Mapping[str, Any]], seeds: int) -> bool:
+    """Return whether all seeds give the same run, given a sweep's rows in the order of its cells."""
+    outcomes = [
+        {k: x for k, x in row.items() if _is_outcome(k, x) and k not in ("cell", "seed")} for row in rows
+    ]
+    return all(outcome == outcomes[k - k % seeds] for k, outcome in enumerate(outcomes))
 
 
 def _is_outcome(name: str, value: object) -> bool:

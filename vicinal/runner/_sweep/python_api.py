@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -16,6 +15,7 @@ import pyarrow as pa
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node._arrays.array_file import copy_arrays_for_one_job
 from vicinal.node._arrays.references import list_files
+from vicinal.runner._notices import is_ignored, log_notice, skip_ignored
 from vicinal.runner._record.arrow import open_with_checksums
 from vicinal.runner._show.figures import canvas
 from vicinal.runner._show.figures.horizontal_axis import X_AXES, parse_axes
@@ -173,17 +173,13 @@ def sweep(
     prepared = prepare_sweep(plan, axes, _list_seeds(seeds), None if out is None else Path(out))
     for note in prepared.notes:
         warn_once(note)
-    if prepared.alike:
-        _warn(SEEDS_IRRELEVANT_NOTICE)
-    rows, path = prepared.run(jobs, again=again, progress=progress, warn=_warn, workers=workers)
+    rows, path = prepared.run(jobs, again=again, progress=progress, warn=log_notice, workers=workers)
+    if prepared.repeats_runs(rows) and not is_ignored(prepared.loaded, SEEDS_IRRELEVANT_NOTICE):
+        log_notice(SEEDS_IRRELEVANT_NOTICE)
     if failed := [row for row in rows if not row["kept"]]:
         reason = failed[0]["error"] or failed[0].get(PRINTED_VERDICT_KEY, failed[0]["verdict"])
-        _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {reason}")
+        log_notice(f"{len(failed)} of {len(rows)} runs failed; the first: {reason}")
     return arrow_to_frame(open_with_checksums(path).read(), chosen_library)
-
-
-def _warn(text: str) -> None:
-    logging.getLogger("vicinal").warning("%s", text)
 
 
 def _make_warn_once() -> Callable[[str], None]:
@@ -193,7 +189,7 @@ def _make_warn_once() -> Callable[[str], None]:
     def warn_once(text: str) -> None:
         if not any(f"{earlier}. ".startswith(f"{text}. ") for earlier in logged):
             logged.append(text)
-            _warn(text)
+            log_notice(text)
 
     return warn_once
 
@@ -252,7 +248,7 @@ def _make_picklable_source(
     overrides = given.overrides if arrays else settings  # as text, a reference does not lead to its array
     loaded = from_python.scenario_from_arguments(source, overrides=overrides, **given.problem)
     for note in loaded.notes:
-        warn(note)
+        skip_ignored(loaded, warn)(note)
     folders = tuple(loaded.graph.graph.get("code_folders", ()))
     text = json.dumps(from_python.explicit_settings(loaded.spec))
     return InlineScenario(loaded.path, text, folders, {**loaded._array_files, **arrays})

@@ -62,3 +62,10 @@ RELEASED_SCENARIO_HASHES = {
     "ad420d62b5d7c45f": "dc920e9795719a67",  # two-sided-log-15
     "5464be65cedbc3f2": "ffcc2c62e183667b",  # two-sided-network-15
 }
+
+# Bundled scenarios that now state a default: the hash of their content -> its hash in earlier versions.
+RESTATED_SCENARIO_HASHES = {
+    "64df713bea641b78a4407bfb1a0b895cc4e1cb433b4a7088ee10673d51f1a746": (  # apex-voting-31
+        "84880b9f5d0e4b86e3926296e42030097c5ed8463bbca8a08e19492ac01656a6"
+    ),
+}

@@ -10,7 +10,8 @@ import json
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from vicinal.runner._sweep.cell import run_cell
+from vicinal.node.protocol._notice import name_of
+from vicinal.runner._sweep.cell import NOTICE_NAMES_KEY, list_input_notices, run_cell
 from vicinal.runner._sweep.grid import SweepCell
 
 if TYPE_CHECKING:
@@ -32,12 +33,14 @@ class RunRequest:
         scenario: the resolved scenario, as JSON text.
         seed: the scenario's seed.
         original_paths: the name of each file in the worker's folder -> its path on the user's machine.
+        input_notices: those from loading the scenario, which its resolved form may not give.
     """
 
     plan: SweepPlan
     scenario: str
     seed: int
     original_paths: Mapping[str, str]
+    input_notices: tuple[str, ...] = ()
 
     @classmethod
     def from_scenario(cls, plan: SweepPlan, loaded: LoadedScenario) -> RunRequest:
@@ -48,6 +51,7 @@ class RunRequest:
             json.dumps(loaded.resolved()),
             loaded.spec.seed,
             paths | {_SCENARIO_FILE: str(loaded.path)},
+            tuple(list_input_notices(loaded)),
         )
 
     def run(self, folder: Path) -> MetricsRow:
@@ -55,6 +59,7 @@ class RunRequest:
         path = folder / _SCENARIO_FILE
         path.write_text(self.scenario, encoding="utf-8")
         row = run_cell(replace(self.plan, source=str(path)), SweepCell((), self.seed))
+        row[NOTICE_NAMES_KEY] |= {text: name_of(text) for text in self.input_notices}
         return {key: self._restore_paths(x, folder) if isinstance(x, str) else x for key, x in row.items()}
 
     def _restore_paths(self, message: str, folder: Path) -> str:
