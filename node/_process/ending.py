@@ -34,7 +34,7 @@ _has_user_code = False
 _was_interrupted = False
 
 
-class _Interrupted(KeyboardInterrupt):
+class _Interrupted(SystemExit):
     """The runner no longer waits for this host. The argument is the place that has been printed, if any."""
 
 

@@ -167,7 +167,7 @@ FOLDER = os.path.abspath("written")
 
 @functools.cache
 def files(agent):
-    log = logging.getLogger(agent)
+    log = logging.Logger(agent)
     log.addHandler(logging.FileHandler(f"{FOLDER}/{agent}.log"))
     table = csv.writer(open(f"{FOLDER}/{agent}.csv", "a", newline=""))
     return table, gzip.open(f"{FOLDER}/{agent}.gz", "at"), log
