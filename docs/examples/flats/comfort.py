@@ -1,4 +1,4 @@
-"""A custom utility for heating a flat; see docs/tutorial/3-utility.md."""
+"""A custom utility for heating a flat; see docs/tutorial/index.md."""
 
 import numpy as np
 

@@ -1,4 +1,4 @@
-"""A market contract for a complete graph; see docs/tutorial/4-mechanism.md."""
+"""A market contract for a complete graph; see docs/tutorial/index.md."""
 
 import numpy as np
 

@@ -1,4 +1,4 @@
-"""The protocol that each flat runs; see docs/tutorial/5-protocol.md."""
+"""The protocol that each flat runs; see docs/tutorial/index.md."""
 
 from dataclasses import dataclass
 
