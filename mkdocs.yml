@@ -167,7 +167,6 @@ nav:
   - Mechanisms:
       - Tutorial: tutorial/index.md
       - Which mechanism for my problem?: mechanisms/which.md
-      - Gallery: mechanisms/gallery.md
       - Study and extend:
           - Study a mechanism: guides/study-a-mechanism.md
           - Choose or write utilities: guides/utilities.md
