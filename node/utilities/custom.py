@@ -69,6 +69,21 @@ _NO_PRICE = 1e-100
 class Custom:
     """A ``Utility`` that wraps and validates a user's class.
 
+    The class needs ``value(x)``, which returns a number, ``gradient(x)``, which returns K numbers to about
+    twelve digits, and ``curvature``. That is a pair (lowest, highest) of bounds on the eigenvalues of minus
+    the Hessian for every x; each is a number, or an array with one number per good. These members are
+    optional:
+
+    - ``separable``: True if the utility is a sum of functions of one good each.
+    - ``hessian(x)``: a K x K matrix, which saves evaluations where goods depend on each other.
+    - ``demand(price, ridge)``: the start of the numerical search for the demand. An exact value avoids the
+      search.
+    - ``goods``: K, if only one number of goods makes sense.
+
+    ``x``, ``price`` and ``ridge`` are fresh float64 arrays of shape (K,), and so are parameters that are
+    drawn or are lists of numbers. Other parameters arrive as in the file. ``vicinal.run`` also accepts
+    instances of a dataclass in ``utilities``, as a dict by agent.
+
     Args:
         user: an instance of the user's class.
         goods: the number of goods K, at least 1.
