@@ -176,8 +176,6 @@ nav:
           - Check a mechanism: guides/conformance.md
           - Mechanism and utility classes: reference/own-classes.md
           - The conformance kit: reference/conformance.md
-          - Options of deviate: reference/deviate.md
-          - False inputs: reference/false-inputs.md
           - Limits of masked sums: reference/masked-sums.md
       - Bundled mechanisms:
           - Private and public goods: mechanisms/goods.md

@@ -1,4 +1,4 @@
-"""The values that an input's type declares, and the doubtful changes, as docs/reference/false-inputs.md lists
+"""The values that an input's type declares, and the doubtful changes, as ``search_false_inputs`` lists
 them.
 """
 

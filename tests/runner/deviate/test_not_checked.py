@@ -1,4 +1,4 @@
-"""What the searches say that they have left out, as docs/reference/false-inputs.md lists it."""
+"""What the searches say that they have left out."""
 
 import math
 from typing import Any, Literal

@@ -72,6 +72,11 @@ class Strategy:
 
     Subclass it and override any of ``lie``, ``ask`` and ``repeat``. It is created as ``Class(size, seed)``.
 
+    A subclass works with the mechanisms for goods and networks. If several agents deviate,
+    ``vicinal deviate`` lets them do so together for the column ``learning``, and one at a time for ``fixed``.
+    If no default size gains, it also tries sizes closer to the honest one. It writes ``deviation.json`` and
+    ``deviation.png``.
+
     Args:
         size: the size of the deviation, in a unit that each strategy defines.
         seed: the seed of the strategy's random numbers.

@@ -1,4 +1,18 @@
-"""Search for one agent's best report, with the reports of all others fixed."""
+"""Search for one agent's best report, with the reports of all others fixed.
+
+Candidates are tried in this order:
+
+- Numbers next to those of the nearest rivals; one number or list halved or doubled, and then changed in
+  smaller steps; numbers far outside the rivals', or of the other sign. These get 40 runs by default.
+- A list with its tail set to 0 or halved, a ranking in another order, and another agent's word. These get 12
+  runs.
+- The declared values of each part, and up to 256 combinations of them, with one run each.
+- An amount moved from one number to another, a number moved up to the nearest value that the protocol
+  refuses, and a new search from another start. These get 100 runs.
+
+Only the halving, doubling and smaller steps apply to every bundled mechanism. A class that overrides
+``misreport`` gets its own lies in place of the last two groups.
+"""
 
 from __future__ import annotations
 

@@ -142,6 +142,19 @@ def find_equilibria(
     Play that cycles, runs away or uses up its iterations gives no equilibrium, and logs which it was.
     If no play settles in a finite game with at most 4,096 profiles of reports, all of them are tried.
 
+    The command writes ``equilibria.json``, and ``equilibria.png`` with the reports after each iteration.
+    Equilibria count as different if their allocations or payments differ by more than 1 %. Raise
+    ``tolerance`` if your protocol only approximates its outcome. A play that does not settle has one of these
+    endings:
+
+    - ``cycles``: the same reports came back, as in matching pennies.
+    - ``runs away``: a report passed a million times the largest true number, or ten times and was still
+      growing when the iterations ended.
+    - ``out of iterations``: somebody still gained. Bidders who outbid each other by 0.01 % end like this; let
+      them bid whole numbers.
+    - ``untested``: no agent had another usable report.
+    - ``undefined``: an agent has no utility for its final allocation.
+
     Args:
         source: a scenario or a graph, as for ``run``, with the true inputs.
         agents: the agents that may misreport, in the order of their turns. By default all.

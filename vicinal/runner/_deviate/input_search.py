@@ -98,6 +98,34 @@ def search_false_inputs(
 ) -> list[FalseInput]:
     """Search for each agent's most profitable false input, as ``vicinal deviate --search`` does.
 
+    By default three agents lie: those whose market tax differs most from their VCG tax, or else those with
+    the largest utility and payment, or without money the first three. With a one-class mechanism, up to nine
+    more get a short try, and the three most successful continue.
+
+    Numbers are halved, doubled and then changed in steps down to 0.1 %. A fixed load is never changed, and a
+    vehicle may draw less than it is billed for. For a ``DirectMechanism[T]``, the search also tries what
+    ``T`` declares, at any depth:
+
+    - every member of a ``Literal``, an enum or ``bool``, and ``None`` in a union;
+    - 0, and the bounds of ``Annotated[float, Field(ge=..., le=...)]``;
+    - every value of an ``int`` with both bounds, or of a bounded number with ``multiple_of``, if there are at
+      most 256;
+    - every subset of a ``set`` of up to eight members;
+    - for a ``list`` of declared words, other members in each place, and one item less or more.
+
+    Some changes fit the type but may be no possible lie: another word, truth value or form in a record, which
+    may be a public role, a repeated item in a list, or another length. A gain from one is reported as
+    ``doubtful_gain``, and is not part of ``gain``. Override ``misreport`` to state the possible lies. An
+    environment of your own can choose them with ``vary_entry``, and value a partly used allocation with
+    ``value_after_misreport``.
+
+    A finding is ``exact`` only if the type has finitely many values, which a list has only with a declared
+    length. The command's ``--json`` prints the fields of the best finding, all findings under ``agents``, and
+    the total of ``usable_runs``.
+
+    A run is not usable if it fails, if its allocation breaks the agent's true constraints, or if it takes 100
+    times the CPU time of the honest run, and at least 10 seconds.
+
     Args:
         source: a scenario or a graph, as for ``run``, with the true inputs.
         agents: the agents that misreport, one at a time. By default those with most at stake.
