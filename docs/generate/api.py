@@ -58,7 +58,10 @@ _PAGES = {
     "protocols": (
         "Protocols",
         "See [Write a protocol](../guides/protocol.md). `shapes` is under [Mechanisms](mechanisms.md).",
-        "node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.driver.store",
+        """
+        node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.protocol.block.vectorised
+        node.driver.store
+        """,
     ),
     "agents": (
         "Async agents",
@@ -85,7 +88,7 @@ _PAGES = {
     ),
     "testing": (
         "Testing",
-        "See [Check a mechanism](../guides/conformance.md) and [Protocols](../guides/protocol.md#test-it).",
+        "See [Mechanisms](../guides/adding-a-mechanism.md) and [Protocols](../guides/protocol.md#test-it).",
         """
         mechanisms.testing.* mechanisms.testing.problems mechanisms.testing.report mechanisms.testing.samples
         runner.pytest_plugin.virtual_network runner.pytest_plugin.process_network

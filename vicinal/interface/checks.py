@@ -91,6 +91,8 @@ def measured(
 ) -> Check:
     """Return a check that passes if ``number <= tolerance``. It always fails if the number is NaN or if
     ``flaw`` describes another defect.
+
+    ``value`` is the text to print for the number.
     """
     passes = flaw is None and number <= tolerance
     return Check(name, "pass" if passes else "fail", number, tolerance, reason, flaw, **more)

@@ -25,6 +25,27 @@ class Claims:
     ``name-independence``, ``graph-independence``, ``solver-independence`` and ``pareto-efficiency``, which
     need further runs or a search.
 
+    A claim holds if:
+
+    - ``efficiency``: the sum of utilities minus the cost equals that of ``optimum``, which the mechanism must
+      have.
+    - ``feasibility``: ``is_feasible``, which the mechanism must have, accepts the allocation.
+    - ``individual-rationality``: no agent's utility minus payment is below its ``outside_utility``, by
+      default 0.
+    - ``budget-balance``, ``no-deficit``: the payments sum to ``allocation_cost``, by default 0, or to at
+      least that.
+    - ``equal-treatment``: identical agents get the same outcome, also when one agent is given another's
+      input.
+    - ``name-independence``: reversing or rotating the ids changes no agent's outcome. Inputs must refer to
+      agents by id, not by position.
+    - ``graph-independence``: the outcome is the same on a complete graph, a path and a star.
+    - ``solver-independence``: the outcome is the same with each of ``solvers``.
+    - ``pareto-efficiency``: neither the optimum nor a small feasible change is better for one agent and worse
+      for none. If anybody pays, none has a higher welfare.
+
+    In a run, differences are relative, and may reach ``stopping.tolerance``. Unclaimed properties are shown
+    without a verdict. With a separate ``Environment``, the methods belong to it, and take the game first.
+
     Args:
         names: the claimed properties.
         disclaimed: a property that the mechanism cannot guarantee -> the reason, which is shown to users.

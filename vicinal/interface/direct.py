@@ -85,6 +85,15 @@ class DirectMechanism(Mechanism, Generic[T]):
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
 
+    Inputs can be drawn from the seed, with ``{ uniform = [0.0, 10.0] }``, ``{ integers = [1, 6] }`` (both
+    ends included) or ``{ choice = [2.0, 5.0] }``. For random records, give a draw for each field in
+    ``environment.values.each``. With ``utilities.file``, the columns of a table become the fields of a record
+    or dict, and otherwise a list.
+
+    Such a mechanism cannot use VCG payments, masked sums or asynchronous mode. From Python, pass its
+    attributes as ``rules``. The argument of ``checks`` has ``allocation`` and ``payment`` by agent and, if
+    the class has ``optimum``, ``welfare`` and ``optimal_welfare``.
+
     Examples:
         A second-price auction between two neighbours:
 

@@ -6,7 +6,7 @@ Use it in a test like this:
         report = check_mechanism(build, ring(5), quadratics(ring(5)), Shares([5.0]))
         report.raise_if_broken()
 
-Every check is seeded and needs no network. docs/guides/conformance.md has a worked example.
+Every check is seeded and needs no network. docs/guides/adding-a-mechanism.md has a worked example.
 """
 
 from __future__ import annotations

@@ -50,6 +50,8 @@ def undetected_alterations(
     last entry are altered. The files are not modified, and ``result.json`` is ignored: a faulty agent would
     have put the same wrong value there.
 
+    If ``Mechanism.judge`` returns the outcome under names of its own, add them to ``Mechanism.outcome_keys``.
+
     Args:
         directory: a run that passes ``vicinal check``, with amounts and money of order 1.
         fields: the fields to alter. By default, all but ``diameter``, ``play_rounds`` and those in

@@ -22,6 +22,12 @@ def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -
     """Run a scenario without a broker, and check that its mechanism works with the rest of vicinal. For
     example, its results must be serialisable and must not change under network faults.
 
+    The run must converge and pass, no validator may raise on a malformed message, and every storm must give
+    the lockstep result, bit for bit. The first agent must gain from no bundled strategy while the others keep
+    their messages. In a one-class mechanism, it must also gain from none of the false inputs of
+    ``vicinal deviate --search``, or of ``misreport`` if the class overrides it. Signs stay those of the true
+    inputs or the declared bounds.
+
     Args:
         scenario: a file, the name of a bundled scenario, or a loaded scenario. A small one is enough.
         storms: the number of random fault schedules (message loss, crashes, state loss, cuts) to run.
