@@ -173,7 +173,6 @@ nav:
           - Measure gains from deviating: guides/deviate.md
           - Let agents learn only totals: guides/masked-sums.md
           - Add and check a mechanism: guides/adding-a-mechanism.md
-          - Limits of masked sums: reference/masked-sums.md
       - Bundled mechanisms:
           - Private and public goods: mechanisms/goods.md
           - Summaries on a tree: mechanisms/summary.md
