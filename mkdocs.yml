@@ -186,7 +186,6 @@ nav:
           - Decisions without money: mechanisms/apex.md
           - Games over time: mechanisms/dynamic-games.md
           - Special cases of the mechanisms: reference/mechanism-limits.md
-          - Special cases of the network mechanisms: reference/network-rules.md
           - Devices of convex agents: reference/convex-agents.md
           - Rules and checks of APEX: reference/apex-rules.md
       - Theory and sources:

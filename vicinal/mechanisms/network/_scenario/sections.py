@@ -169,6 +169,14 @@ class ValuationSection(Section):
 class ValuationsSection(Section):
     """The agents' utility functions. They are listed per agent, or generated from function families with
     fixed or random parameters.
+
+    The utility of the amount x is:
+
+    - ``log``: w log(1 + x/s), and w log x for s = 0.
+    - ``exponential``: w (1 - exp(-x/s)).
+    - ``square-root``: w (sqrt(x + s) - sqrt(s)).
+    - ``alpha-fair``: w ((x + s)^(1-alpha) - s^(1-alpha)) / (1 - alpha), without the constant for s = 0.
+    - ``quadratic``: theta x^2 + sigma x, only for the mechanism ``linear``.
     """
 
     families: Annotated[tuple[str, ...], Field(strict=False, min_length=1)] = Field(
@@ -210,7 +218,12 @@ class ValuationsSection(Section):
 
 
 class LinkEnvironmentSection(Section):
-    """The agents' utilities and the links, given explicitly or as a backbone with flows."""
+    """The agents' utilities and the links, given explicitly or as a backbone with flows.
+
+    Unused edges are left out, and so may be a link with one user that can never fill up. With
+    ``topology.links``, parts of the network without a common link are joined by an extra edge, so that all
+    agents can stop together.
+    """
 
     kind: Literal["network"] = Field(description="the name of an environment")
     links: dict[Id, LinkSection] = Field(
@@ -257,7 +270,35 @@ class LinkEnvironmentSection(Section):
 
 @absent_reads_as(xi=0.02, zeta=1.0, start=1.0, exchange="flood")
 class LinkMechanismSection(Section):
-    """The settings of a network mechanism and its price dynamics."""
+    """The settings of a network mechanism and its price dynamics.
+
+    These are the rules of ``prices``. Under each, ``stopping.max_rounds`` counts the updates of the prices.
+
+    - ``"fast"`` is scaled by curvature, with momentum. It is proved to converge, by a fallback to
+      ``"proved"``.
+    - ``"newton"`` is proved to converge, and takes the fewest rounds, for up to 100 prices. It does not take
+      s = 0, and can stall if an optimal amount of ``linear`` lies at a bound.
+    - ``"proved"`` is a primal-dual method that converges for any curvature.
+    - ``"padr"`` is scaled by curvature, and has only been observed to converge.
+    - ``"constant"`` takes steps of ``gamma``, which must be small enough.
+    - ``"strategic"`` plays best responses, which do not converge, because an agent's best price repeats the
+      others'. It selects the thesis' taxes throughout, with fixed constants and without the corner cases.
+
+    With ``balance = "weak"``, the sum of the taxes is not negative, unless ``linear`` has groups.
+    ``"everywhere"`` balances them at any prices, but needs five agents on each shared constraint, no negative
+    coefficients and no groups.
+
+    By default, the users of a link flood their quotes. They use ``"convergecast"`` if some link has more than
+    32 users, unless the users of each link are all neighbours. With the same ``moves``, the results are
+    identical. Multicast, ``"newton"``, ``"strategic"`` and the groups of ``linear`` always flood.
+
+    Setting ``eta`` or ``xi`` selects the unscaled tax, and the other of the two is then 0.02. The largest
+    valid weight then depends on the unit of money.
+
+    ``name`` may be the ``module:Class`` of your subclass of ``UnicastMechanism``, ``MulticastMechanism`` or
+    ``LinearMechanism``. It takes these keys, but not VCG payments. If it overrides ``checks``, give it a
+    ``name`` of its own, because a result finds its checks by that name.
+    """
 
     name: str = Field(description="the name of a mechanism")
     balance: Literal["weak", "strong", "equilibrium", "everywhere"] | None = Field(
