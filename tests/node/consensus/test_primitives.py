@@ -117,10 +117,10 @@ def test_every_mixer_belongs_to_a_declared_average():
 
 @pytest.mark.parametrize("name", GOSSIP_AVERAGES)
 def test_the_manual_gives_the_declared_options_of_an_average(name):
-    page = (DOCS / "reference/mechanism-limits.md").read_text("utf-8")
-    table = page.partition("### Options of the averages")[2].partition("###")[0]
+    page = (DOCS / "mechanisms/consensus.md").read_text("utf-8")
+    table = page.partition("### Options of the averages")[2].partition("##")[0]
     rows = [line for line in table.splitlines() if line.startswith(f"| `{name}`")]
-    assert rows, "add a row to docs/reference/mechanism-limits.md"
+    assert rows, "add a row to docs/mechanisms/consensus.md"
     documented = [cell.strip() != "no" for cell in rows[0].split("|")[2:-1]]
     columns = ("weights", "directed", "varying", "asynchronous", "accelerated")
     assert documented == [name in FEATURES[feature][1] for feature in columns]

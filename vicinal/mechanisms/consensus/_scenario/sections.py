@@ -69,7 +69,15 @@ _Edges = Annotated[
 
 
 class ConsensusEnvironment(Section):
-    """The [environment] section: one or more private numbers per agent."""
+    """The [environment] section: one or more private numbers per agent.
+
+    All agents need arrays of the same shape. The results are flat, so restore several axes with
+    ``np.reshape(result.values[agent], result.shape)``. The tolerance applies to each coordinate. An agent
+    with weight 0 relays values and learns the mean.
+
+    Above 16 numbers, the record keeps only the ``norm`` of an estimate. Above 25,000, parts of the array are
+    averaged one after another, each within ``stopping.max_rounds``.
+    """
 
     kind: Literal["consensus"] = Field(description="the name of an environment")
     values: Annotated[
@@ -103,7 +111,20 @@ class ConsensusEnvironment(Section):
 
 
 class ConsensusSection(Section):
-    """The [mechanism] section: the gossip algorithm to run and its options (docs/mechanisms/consensus.md)."""
+    """The [mechanism] section: the gossip algorithm to run and its options (docs/mechanisms/consensus.md).
+
+    The error of ``ratio`` and ``metropolis`` shrinks per round by the second largest absolute eigenvalue of
+    the mixing matrix. For fixed graphs of up to 500 agents, the result has it as ``second_eigenvalue``,
+    unless the run has lost an agent or a link.
+
+    With ``accelerate``, a wrong estimate of that eigenvalue costs rounds, but not accuracy. The error may
+    then leave the tolerance again: ``rounds_to_tolerance`` counts until it is first inside, and
+    ``rounds_until_settled``, if that differs, until it stays there.
+
+    No single one of ``graphs`` needs to be connected, but their union must be. With ``pairwise`` and
+    ``metropolis``, two agents that pick each other take their mean; with ``ratio``, each sends half its mass
+    to its pick.
+    """
 
     name: Literal["consensus"] = Field(description="the name of a mechanism")
     primitive: _PrimitiveName = Field(title="the consensus algorithm", description=_list_choices(PRIMITIVES))
