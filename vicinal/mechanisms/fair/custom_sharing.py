@@ -98,6 +98,14 @@ class FairSharing(SealedMechanism[float]):
     """Fair sharing among agents that each have their own possible types, prior and minimum share. Override
     ``value`` and ``slope`` for your own valuations.
 
+    The valuations must be concave. For correlated or differing priors, override ``belief``. Every agent
+    solves all combinations of types, so there may be at most 512.
+
+    Balanced taxes need SciPy, and between unequal agents they can depend on the order of the ids. The
+    capacity is not divided if the network splits. Under ``vicinal deviate``, an agent reports the type
+    nearest to its scaled one. With Bayesian incentives that can pay for the actual types, though not in
+    expectation.
+
     Attributes:
         types, priors, minimums: by agent, its possible types, their probabilities and its smallest share.
         valuation: the built-in form of ``value`` and ``slope``.

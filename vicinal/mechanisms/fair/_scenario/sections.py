@@ -42,7 +42,16 @@ class CommonStateSection(Section):
 
 
 class TypesSection(Section):
-    """One divisible good, and agents whose private types come from a small public set."""
+    """One divisible good, and agents whose private types come from a small public set.
+
+    To the type t, x units are worth:
+
+    - ``grid``: t x - x^2/4 up to x = 2t, and t^2 beyond. Any total X is supplied, for ``cost`` times X^2.
+    - ``linear``: t x, and ``capacity`` is shared.
+    - ``corn``: 2t x - t x^2, and ``capacity`` is shared.
+
+    Correlated types (``weather``) need SciPy.
+    """
 
     kind: Literal["types"] = Field(description="the name of an environment")
     valuation: Literal["grid", "linear", "corn"] = Field(
@@ -153,7 +162,12 @@ class TypesSection(Section):
 
 
 class FairMechanismSection(Section):
-    """The settings of ``fair``: more equal shares, with taxes that make truthful reporting dominant."""
+    """The settings of ``fair``: more equal shares, with taxes that make truthful reporting dominant.
+
+    The ``"highest"`` taxes leave the high type indifferent between its reports. With ``"strict"``, both types
+    lose by misreporting. Truthful taxes exist if the high type gains at least as much as the low type from
+    the larger share, whatever the others report. That holds up to ``eps_max``.
+    """
 
     name: Literal["fair"] = Field(description="the name of a mechanism")
     eps: float = Field(
@@ -170,7 +184,18 @@ class FairMechanismSection(Section):
 
 
 class BayesianMechanismSection(Section):
-    """The settings of ``fair-bayesian``: fair shares, with taxes that make truth optimal in expectation."""
+    """The settings of ``fair-bayesian``: fair shares, with taxes that make truth optimal in expectation.
+
+    - ``"balanced"`` taxes sum to zero for all reports.
+    - ``"unique"`` taxes also make truth the only equilibrium, for at most 8 agents with two types. They need
+      SciPy.
+    - ``"least"`` taxes have the smallest total that covers the expected supply cost plus ``margin``.
+    - ``"most"`` taxes are the highest that leave no agent worse off, for all types or in expectation
+      (``rationality``).
+
+    ``nudge`` is the thesis' own construction (5.16) of a unique equilibrium. It fails in floating point, so
+    use it only to study the theorem.
+    """
 
     name: Literal["fair-bayesian"] = Field(description="the name of a mechanism")
     eps: float = Field(
