@@ -34,6 +34,10 @@ if TYPE_CHECKING:
 class MaxminSection(Section):
     """The [mechanism] section, which selects whether each agent reports its own needs or those of
     all agents.
+
+    With ``truth = "nash"``, all equilibria are optimal. Among n agents, each contradicted self-report costs
+    1/n of the amount, and overstating another's needs costs all of it. This floods n^2 lists, so it suits
+    only small networks, and it takes no tables of coefficients.
     """
 
     name: Literal["maxmin"] = Field(description="the name of a mechanism")

@@ -11,7 +11,19 @@ from vicinal.topologies._sections.value_types import conflicting_key_error
 
 
 class TradingPostSection(Section):
-    """The trading post's welfare exponent and the dynamics that find its equilibrium."""
+    """The trading post's welfare exponent and the dynamics that find its equilibrium.
+
+    A bid b costs b^(1-rho) of a budget of 1, times the agent's coefficient for the link. Each link is divided
+    in proportion to the bids on it. A special bid requests a link for free, and is granted if nobody pays for
+    that link and the requests fit. At the equilibrium, the prices are the multipliers of the planner's
+    problem. To claim a link that it does not need, an agent needs ``topology.links = "complete"``. With
+    ``"hub"``, groups without a common link are joined by one extra edge. Runs with coefficients are slower,
+    because a process steps its agents one by one.
+
+    The default ``response`` is ``"momentum"``, with a switch to ``"curvature"`` if it makes no progress.
+    Convergence is proved for ``"curvature"`` and ``"price"``, but not for ``"momentum"`` or for ``"best"``,
+    which uses damped best responses. Asynchronous mode supports ``"auto"``, ``"price"`` and ``"curvature"``.
+    """
 
     name: Literal["trading-post"] = Field(description="the name of a mechanism")
     rho: float = Field(
