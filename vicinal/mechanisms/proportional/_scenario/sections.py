@@ -26,7 +26,13 @@ NUMBER_DESCRIPTION = "a finite number, or {uniform = [lo, hi]} for a random one"
 
 
 class CurveSection(Section):
-    """A valuation or cost: a built-in form with parameters, or a custom class with arguments."""
+    """A valuation or cost: a built-in form with parameters, or a custom class with arguments.
+
+    ``log`` is weight log(1 + x/scale), ``linear`` is slope x, ``quadratic`` is slope x^2/2, and ``power`` is
+    factor x^exponent, with an exponent of at least 1. A class needs ``value(x)`` and ``slope(x)``. Valuations
+    must be increasing and concave. Costs must be increasing, convex and 0 at 0. For a pure logarithm, use a
+    ``scale`` of 1e-9 of a capacity.
+    """
 
     form: str = Field(
         title="the shape of the curve",
@@ -152,7 +158,12 @@ class MarketSection(Section):
 
 
 class MarketMechanismSection(Section):
-    """The [mechanism] section: the bidding dynamics and the pricing rule."""
+    """The [mechanism] section: the bidding dynamics and the pricing rule.
+
+    Best responses are slower than ``"posting"``, and can cycle if one supplier has most of the capacity.
+    Price takers may have a single supplier, and linear suppliers that tie then sell in proportion to their
+    capacities. ``power`` raises the price to that power, an extension under which welfare falls.
+    """
 
     name: Literal["proportional", "proportional-gossip"] = Field(description="the name of a mechanism")
     dynamics: Literal["posting", "sequential", "damped"] = Field(
@@ -212,6 +223,10 @@ class NetworkMarketSection(Section):
 
 
 class NetworkMechanismSection(Section):
-    """The [mechanism] section of a network market, which has no options."""
+    """The [mechanism] section of a network market, which has no options.
+
+    A run passes if no player gains more than the tolerance from other bids on open edges. One that does not
+    converge stalls, or ends after ``stopping.max_rounds``, by default 1000.
+    """
 
     name: Literal["proportional-network"] = Field(description="the name of a mechanism")
