@@ -129,7 +129,20 @@ class TypedGameSection(HorizonSection):
 
 
 class DynamicMechanismSection(Section):
-    """The solver settings for a structured perfect Bayesian equilibrium."""
+    """The solver settings for a structured perfect Bayesian equilibrium.
+
+    The agent with the smallest id solves the game backwards on a grid of beliefs. Among several equilibria,
+    it prefers the fewest mixed actions.
+
+    After an action of probability 0, ``"keep"`` keeps the belief. ``"solved"`` searches for another belief if
+    that gives no equilibrium, which is slower. ``"intuitive2"`` attributes the first of two actions to the
+    first of two types, and the second to the second.
+
+    If the solution on the grid misses the tolerance, or the grid would be too large, a game with at most 400
+    histories is solved without a grid. That is five stages for two players with two actions. Strategies then
+    depend on the history, every action has a positive probability, and identical players may be treated
+    differently. ``refine = 0`` or ``unexpected = "keep"`` turns this off.
+    """
 
     name: Literal["dynamic-game"] = Field(description="the name of a mechanism")
     grid: int = Field(
