@@ -185,7 +185,6 @@ nav:
           - Consensus and gossip: mechanisms/consensus.md
           - Decisions without money: mechanisms/apex.md
           - Games over time: mechanisms/dynamic-games.md
-          - Special cases of the mechanisms: reference/mechanism-limits.md
           - Devices of convex agents: reference/convex-agents.md
           - Rules and checks of APEX: reference/apex-rules.md
       - Theory and sources:
