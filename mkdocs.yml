@@ -186,7 +186,6 @@ nav:
           - Decisions without money: mechanisms/apex.md
           - Games over time: mechanisms/dynamic-games.md
           - Devices of convex agents: reference/convex-agents.md
-          - Rules and checks of APEX: reference/apex-rules.md
       - Theory and sources:
           - From the papers to vicinal: mechanisms/papers.md
           - Theory of goods and networks: design/goods-theory.md

@@ -295,7 +295,24 @@ class ApexSection(Section):
 
 @absent_reads_as(cap=200.0)
 class VotingSection(ApexSection):
-    """The settings of ``apex-voting``, which chooses one lottery for all agents."""
+    """The settings of ``apex-voting``, which chooses one lottery for all agents.
+
+    These notes also apply to items and partners:
+
+    - ``max_gain`` is by default 2.5 sqrt(``lag`` / ``rounds``), and at most 0.25. That is a convention, and
+      needs 100 rounds.
+    - A ``lag`` above 1 overlaps rounds, which hides the network's delay but weakens certificates.
+    - Use the rule ``"hold"`` when some items are hardly contested. A rule of your own subclasses
+      ``vicinal.mechanisms.apex.bidding.Bidder``, beside the scenario file.
+    - With the rule ``"total"``, a tie is drawn with the scenario's seed, and sets ``tie`` in the result. The
+      draw treats identical agents alike, but is not uniform over all optimal assignments. Totals of a vote
+      tie within 1e-12 of the largest. For items and partners, scores are rounded, up to 1,024 places to at
+      most 1e-8 of their range.
+    - With ``token_budgets``, defaults such as ``beta`` use the mean budget. ``delta`` takes the budgets as
+      incomes, ``equal-treatment`` compares only agents with the same budget, and ``tally`` is not checked.
+    - With ``final_beta``, each round's weight is recorded as ``round_beta``. Neither it nor ``token_budgets``
+      works with ``"total"`` or ``defaults = 1``, and both make large runs slower.
+    """
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
     template_values: ClassVar[dict[str, object]] = {"rule": "steady", "lag": 1}

@@ -70,6 +70,15 @@ class _OptimiserResult(AgentResult):
 class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     """APEX for your own problem. Implement ``optimise``, ``feasible``, ``utility`` and ``utility_range``.
 
+    ``vicinal.mechanisms.apex.generic.problem.ApexProblem`` describes these methods. In each round, the
+    optimiser maximises the principal's utility plus the bid-weighted utilities of the agents, and each agent
+    pays for the loss that it causes the others. The result has each agent's mean share (``allocation``), its
+    share in one random round (``sample``), its ``utility``, and its ``regret`` and ``bound``.
+
+    Inputs and bids are exchanged by commit and reveal. A decision takes 2 D + 1 message rounds on a graph of
+    diameter D, and 14 solves per agent. There is no asynchronous mode. The run fails if the optimiser raises,
+    returns an infeasible outcome, or differs between agents in any bit.
+
     Attributes:
         rounds: the number of decisions.
         token_budgets: each agent's tokens per decision; by default 1 for all.
