@@ -185,7 +185,6 @@ nav:
           - Consensus and gossip: mechanisms/consensus.md
           - Decisions without money: mechanisms/apex.md
           - Games over time: mechanisms/dynamic-games.md
-          - Devices of convex agents: reference/convex-agents.md
       - Theory and sources:
           - From the papers to vicinal: mechanisms/papers.md
           - Theory of goods and networks: design/goods-theory.md

@@ -44,7 +44,29 @@ _VECTOR, _MATRIX = "a list of finite numbers", "a list of rows of finite numbers
 
 
 class ConvexDevice(Section):
-    """One agent's device. Each kind of device takes some of these keys."""
+    """One agent's device. Each kind of device takes some of these keys.
+
+    Here u is the device's use, and dt the length of a period. Costs are per hour.
+
+    - ``load``: u = ``power``.
+    - ``vehicle``: u is 0, or from ``min_power`` to ``power`` between ``arrive`` and ``depart``, and
+      ``efficiency`` dt sum(u) = ``energy``. It costs ``quadratic`` u^2.
+    - ``battery``: u = c - d, both from 0 to ``power``. The stored energy grows from ``start`` by dt
+      (``efficiency`` c - d / ``efficiency``), stays from 0 to ``capacity``, and ends at ``end`` (by default
+      ``start``) or above. It costs ``wear`` (c + d).
+    - ``heat-pump``: u is from 0 to ``power``. The temperature w begins at ``start`` and becomes k w + (1 -
+      k)(``outside`` + ``resistance`` ``cop`` u), where k = exp(-dt / (``resistance`` ``capacitance``)). It
+      stays from ``low`` to ``high``, and ends at ``end`` or above. It costs ``discomfort`` (w - (``low`` +
+      ``high``) / 2)^2.
+    - ``generator``: the output g = -u is from ``low`` to ``high``, and changes by at most ``ramp`` dt. It
+      costs ``linear`` g + ``quadratic`` g^2, plus the curve through ``points``.
+    - ``program``: Az = b and Gz <= h, with the last rows of h - Gz in the cones. The use is Uz plus the key
+      ``u``, and the total cost is z'Pz / 2 + q'z + r.
+    - ``model``: the cvxpy model that ``function`` builds, in a module next to the file.
+
+    By default, ``efficiency`` is 1, a vehicle stays for all periods, and costs, ``min_power`` and a
+    generator's ``low`` are 0.
+    """
 
     # In a table, a unit or zone in the heading of these columns changes the meaning of the cells.
     time_keys: ClassVar[tuple[str, ...]] = ("arrive", "depart")
@@ -204,7 +226,31 @@ class ConvexEnvironment(Section):
 
 
 class ClearingSection(Section):
-    """The [mechanism] section, which selects the search for prices that clear the shared limits."""
+    """The [mechanism] section, which selects the search for prices that clear the shared limits.
+
+    ``"newton"`` is an interior-point method, with which limits hold to 1e-9 of their size. With ``"admm"``
+    they hold to the tolerance. It is chosen if a model has cones, or if there are too many limits and periods
+    for ``"newton"``.
+
+    The agents settle by the anchored summary contract, whose goods are the rights to each bound in each
+    period. A Nash equilibrium is an optimal schedule with its multipliers, and the agents' regrets add up to
+    at most the duality gap.
+
+    The result has these keys:
+
+    - ``status`` is ``"optimal"``, ``"infeasible"`` or ``"stalled"``. The last two give the exit code 1.
+    - ``allocation``, ``loads`` and ``limit_prices`` have each agent's use, each limit's load and its price of
+      energy, per period. A price is negative where ``lower`` binds.
+    - ``cost`` and ``costs`` are the total cost with the tariff, and each agent's part. ``welfare`` is minus
+      the cost.
+    - ``optimal_cost`` is a central solver's optimum, which equals ``cost`` - ``repair_cost`` -
+      ``rounding_cost`` + ``export_premium``. The last is what sellers earn beyond the plan, if
+      ``export_price`` exceeds the tariff.
+    - ``taxes`` are the congestion payments, ``bills`` and ``by_period`` the two printed tables, and
+      ``outside_cost`` the money paid to the outside.
+    - ``overload`` and ``conflict`` are the least possible excess as energy, and the limits and periods that
+      cause it.
+    """
 
     name: Literal["clearing"] = Field(description='"clearing"')
     prices: Literal["newton", "admm"] | None = _optional_field(
