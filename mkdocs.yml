@@ -188,7 +188,6 @@ nav:
       - Theory and sources:
           - From the papers to vicinal: mechanisms/papers.md
           - Theory of goods and networks: design/goods-theory.md
-          - Theory of the network mechanisms: design/network-theory.md
           - Errata: design/errata.md
           - Reproducing published figures: design/reproduce.md
   - Applications:

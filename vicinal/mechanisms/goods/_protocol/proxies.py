@@ -14,6 +14,8 @@ Both taxes penalise inaccurate proxies with the same three sums of squares (also
                        + sum over the others of |q_i^r - xi q_{n(i,r)}^r|^2,
 
 which a best response makes zero. A contract adds allocation, price, and the demand of a best response.
+
+With derived units, the penalty is weighted by the typical price over the typical amount; see ``scales``.
 """
 
 from __future__ import annotations

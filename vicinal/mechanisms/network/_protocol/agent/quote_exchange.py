@@ -195,7 +195,7 @@ def exchange_quotes(
         )
         return me.preprocess_tables(_require_complete_tables(flooded))
     contract = own.contract
-    # Multicast needs each agent's demand and prices, not just sums (docs/design/network-theory.md).
+    # Multicast needs each agent's demand and prices, not just sums (docs/design/goods-theory.md).
     assert not isinstance(contract, MulticastContract)
     terms = {name: contract.parts(name, quotes[name]) for name in contract.summed}
     summing = sum_over_link_trees(wires.branches, terms, contract.terms, wires.height, kind)

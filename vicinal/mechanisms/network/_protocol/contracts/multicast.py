@@ -15,6 +15,9 @@ wbar the mean w of the other groups, n_k = max a y, m_k = r n_k:
 The redistribution uses the payers' own q1, as corrected (erratum 1). As printed it uses the q2 of their
 predecessors: an agent's q2 then sets its successor's payment, part of which the agent receives. This is
 kept as ``printed=True``, to show that it can be gamed; do not use it for anything else.
+
+At an equilibrium, every group's prices add up to the link's multiplier, and a receiver below its group's rate
+has the price 0.
 """
 
 from __future__ import annotations
