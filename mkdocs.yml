@@ -196,7 +196,6 @@ nav:
           - Use prices, profiles and clock times: guides/time-series.md
           - Make a group decision: guides/decide.md
           - Price and meter files: reference/series-files.md
-          - How bills are computed: reference/bills.md
           - Files and options of decide: reference/decide-files.md
       - A shared garage:
           - Run a standing network: operation/standing.md

@@ -250,6 +250,16 @@ class ClearingSection(Section):
       ``outside_cost`` the money paid to the outside.
     - ``overload`` and ``conflict`` are the least possible excess as energy, and the limits and periods that
       cause it.
+
+    ``result.to_frame(of="bill")`` and ``of="period"`` give the tables that ``vicinal export`` writes. The
+    periods have the power of every household and device, as in ``use.Albers.vehicle``. They also have each
+    battery's energy (``stored.``) and each room's temperature (``temperature.``) at the end of the period.
+
+    With ``min_power``, the agents round their plan, and search again with each vehicle's charging periods
+    fixed. Shorter periods round more finely. Rounding draws lots from the agents' ids, so equal cars may get
+    different schedules, and it looks only at upper bounds. Unless a limit has ``equal``, it keeps the price
+    that it had before rounding, even where some of it is left idle, so that an owner is compensated for
+    charging later. Only the capacity in use is then divided into parts.
     """
 
     name: Literal["clearing"] = Field(description='"clearing"')
