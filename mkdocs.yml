@@ -195,7 +195,6 @@ nav:
           - Schedule and bill shared energy: guides/bills.md
           - Use prices, profiles and clock times: guides/time-series.md
           - Make a group decision: guides/decide.md
-          - Price and meter files: reference/series-files.md
           - Files and options of decide: reference/decide-files.md
       - A shared garage:
           - Run a standing network: operation/standing.md

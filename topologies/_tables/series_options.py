@@ -26,7 +26,32 @@ _Headings = str | Annotated[list[str], Field(min_length=1)]
 
 
 class SeriesOptions(BaseModel):
-    """The keys of a series in a scenario or a network file."""
+    """The keys of a series in a scenario or a network file.
+
+    The header must be among the first 200 rows. Customer lines above the data, a total below it, and exact
+    copies of rows are left out. A repeated heading is numbered, as in ``VALUE #2``, and tables side by side
+    each have their own times. If a file repeats its times for several households and names them in one
+    column, each gets its own rows.
+
+    With ``time``, only the named columns are read, and no unit or zone comes from a title or another column.
+    Without ``time`` and ``unit``, a unit or zone counts if the file states it for the column that is read.
+    With ``time``, ``gaps = "zero"`` also applies before the first value and after the last. The name of a
+    pandas Series sets no unit, and a Series by months or working days is read by position.
+
+    Times may look like ``2027-01-05 18:30``, ``2027-01-05T18:30+01:00``, ``05.01.2027 18:30``,
+    ``2027-01-05 18.30`` or ``5 Jan 2027 6:30 PM``, or be Unix seconds. The date may have its own column,
+    beside clock times or hours such as ``18 - 19``. A row's end may stand in the same cell or in a column
+    such as ``end``, and an end of 18:14 counts as 18:15. For hours that are numbered from 1 to 24, end
+    ``time_format`` with ``%H`` and set ``stamps = "end"``.
+
+    Of two rows for an hour that daylight saving time repeats, the first is summer time, or the second if the
+    newest row comes first. The clock times of ``add`` are in ``environment.timezone``, whatever the zone of
+    the prices.
+
+    If the scenario gives the date of ``start``, and ``end`` or ``periods``, a flawed row outside the plan
+    gives only a notice. The decimal mark, the order of day and month, and the step still come from the whole
+    file.
+    """
 
     model_config = TableFile.model_config
 

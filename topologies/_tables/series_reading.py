@@ -1,5 +1,5 @@
 """Read a time series from a file, a data frame, a pandas Series or a table of a scenario
-(docs/reference/series-files.md).
+(docs/guides/time-series.md).
 """
 
 from __future__ import annotations

@@ -180,7 +180,18 @@ _Household = Annotated[
 
 
 class ConvexEnvironment(Section):
-    """Devices with private constraints and costs, under shared limits."""
+    """Devices with private constraints and costs, under shared limits.
+
+    The periods follow the tariff, or else the first limit or profile that does not repeat. Each period gets
+    the mean of every series over its time, and a series must cover all periods. A run stores the resulting
+    numbers, so it can be checked without the files.
+
+    A vehicle's ``arrive`` and ``depart`` are period numbers, clock times or timestamps. A clock time in
+    ``arrive`` is its first occurrence from ``start`` on, and one in ``depart`` its first after the arrival.
+    Both must lie within the periods, but a timestamp in ``arrive`` may be earlier. In a table of agents, a
+    heading can add a zone, as in ``depart (UTC)``, or a unit, as in ``arrive (min)``, which counts from the
+    start of the first period. A price such as ``wear (EUR/MWh)`` is not converted.
+    """
 
     kind: Literal["convex"] = Field(description='"convex"')
     periods: int = Field(

@@ -1,4 +1,4 @@
-"""Replace the vehicles' arrivals and departures with period numbers (docs/reference/series-files.md)."""
+"""Replace the vehicles' arrivals and departures with period numbers (docs/guides/time-series.md)."""
 
 from __future__ import annotations
 
