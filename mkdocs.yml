@@ -198,7 +198,6 @@ nav:
           - Files and options of decide: reference/decide-files.md
       - A shared garage:
           - Run a standing network: operation/standing.md
-          - Try one in containers: operation/standing-demo.md
           - Network files and studies: operation/standing-mechanisms.md
           - Study a day: operation/standing-study.md
           - How cars are charged: operation/charging.md

@@ -1,7 +1,11 @@
-# A standing network of four owners that runs until it is taken down; see docs/operation/standing-demo.md.
+# A standing network of four owners that runs until it is taken down; see docs/operation/standing.md.
 # This file contains no secrets. The service `setup` generates them. Start the project with:
 #
 #     docker compose up
+#
+# Set VICINAL_PAGE_PORT if port 8230 is taken. After editing inputs/, run `down` and `up`. After editing
+# garage.toml, use `down --volumes`, so that the network is created again. A new member also needs a service
+# and two volumes in this file. Take this project down before you start the one with cars.yaml.
 
 name: vicinal-garage
 x-process: &process

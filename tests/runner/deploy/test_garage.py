@@ -64,9 +64,7 @@ def test_the_documented_commands_have_the_documented_effects(engine):
         "COMPOSE_FILE": os.pathsep.join(files),
         "VICINAL_PAGE_PORT": "0",
     }
-    documented = [
-        command for block in blocks(DOCS / "operation/standing-demo.md") for command in block.commands()
-    ]
+    documented = [command for block in blocks(DOCS / "operation/standing.md") for command in block.commands()]
 
     def execute(command):
         done = subprocess.run(
@@ -76,7 +74,7 @@ def test_the_documented_commands_have_the_documented_effects(engine):
         return done.stdout
 
     def follow(part):
-        return execute(next(command for command in documented if part in command))
+        return execute(next(command for command in documented if part in command and "docker" in command))
 
     def wait_for(member, members, price, limit):
         """Wait until the web page reports that a member's newest decision is confirmed and has the given
