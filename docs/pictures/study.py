@@ -1,4 +1,4 @@
-"""Draw study.png, the figure of the example in docs/operation/standing-study.md.
+"""Draw study.png, the figure of the example in docs/operation/standing-mechanisms.md.
 
 python docs/pictures/study.py
 """

@@ -48,7 +48,30 @@ _TIME_COLUMNS = (("time", "timeofday", "clock"), ("timestamp", "datetime", "date
 
 
 class TimeOptions(BaseModel):
-    """The options for reading the times in a table of members' inputs (docs/operation/standing-study.md)."""
+    """The options for reading the times in a table of members' inputs.
+
+    Set them, and the options of a table of agents, with ``--set inputs.KEY=VALUE``. The table has these
+    columns:
+
+    - ``time`` is when the owner sends the input, which takes effect one to two intervals later. Rows at the
+      table's first time apply from the first decision.
+    - ``agent`` or ``member`` names the member.
+    - Each key of the input has a column, in which an empty cell keeps the previous value. Dotted columns,
+      such as ``sigma.water``, give entries by name. A row that only moves ``depart`` keeps the energy that is
+      left, or begins a new visit if the car has gone.
+    - In ``online``, ``no`` kills the agent and ``yes`` restarts it. Its device keeps following its schedule.
+    - ``tag`` and ``expires`` apply to this row only.
+    - For shared goods, ``min_power`` checks whether such a charger could draw its limits.
+
+    Times are written as in a time series, as elapsed time under ``time (h)``, or as clock times. Clock times
+    may cross midnight once if each member's rows are in order. In ``depart`` and ``expires`` they mean the
+    next occurrence after the row's time, in ``arrive`` the last before ``depart``, and in ``measured`` the
+    last up to the row's time.
+
+    Every message is simulated and takes 1 ms, so the running time grows with the intervals, the edges and the
+    graph's diameter. Batteries and chargers are simulated only with a ``price_cap``. Without one,
+    ``shortfall`` is the agents' estimate.
+    """
 
     model_config = TableFile.model_config
 

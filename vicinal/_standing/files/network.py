@@ -61,8 +61,47 @@ _REFUSED_KEYS = {
 
 
 class _DecisionsSection(BaseModel):
-    """The ``[decisions]`` table of a network file. It is validated as strictly as a scenario section, but
-    is not part of the scenario format.
+    """The ``[decisions]`` table of a network file.
+
+    A network file is a scenario without private inputs, ``[recovery]``, ``[faults]``, ``[units]`` or
+    ``[record]``. Beside this table, it may have these keys:
+
+    - ``fallback.MEMBER`` is what the member may use without a decision, by default 0. It is a table by
+      resource, a list, or one number for each resource that the member uses. The resources are the goods in
+      their given order, or the links or limits in alphabetical order.
+    - ``keys.MEMBER`` is its public key. Either all members have one, or none.
+    - ``turns.groups`` lists groups of members with equal fallback shares and no ``floor`` or ``load``, which
+      hold their sum in turn. A member whose share is set to 0 leaves its group, and a group of one is
+      dissolved. ``turns.every`` is the seconds of one turn, a multiple of the interval, and by default 3600.
+    - ``revision`` and ``series`` are written by ``vicinal network``, to tell old files from new ones.
+
+    A member's private input is a TOML or JSON file, a dict or a utility object. A relay, link or market is a
+    member with an empty input. The other inputs depend on the mechanism:
+
+    - Goods take a utility, whose ``floor`` and ``ceiling`` narrow the public ones. With ``[fallback]``, it
+      must be a sum over single goods, and a floor lies between 0 and the fallback share.
+    - ``unicast``, ``multicast`` and ``linear`` take a utility. Routes, groups and bounds are public.
+    - ``clearing`` takes one device, and optionally its own ``tariff``. It has no ``export_price`` or
+      ``endowments``, and with fallback shares it does not choose among equally good prices.
+    - APEX takes ``scores``, as a list or by name, and for a matching also ``alone``.
+    - ``consensus`` and fair sharing take ``value``, and ``dynamic-game`` takes ``type``. An array needs a
+      public ``shape``.
+    - ``trading-post`` and ``maxmin`` optionally take ``needs``, those of the member's public links that it
+      needs now.
+    - Two-sided markets take ``valuation``, or ``cost`` and optionally ``capacity``. With ``links = "hub"``,
+      the file lists ``players`` with an empty table each.
+    - Your own mechanism takes the member's entry of the environment's ``agent_table``: ``value``, or the
+      entry's keys. Without an ``agent_table``, updates must keep the input's keys, types and lengths.
+
+    An update replaces top-level keys, and a new ``family`` or ``device`` keeps only ``floor``, ``ceiling``
+    and ``tariff``. Only the initial input can name a class or function, which is searched beside its file. An
+    update cannot pass new text, such as a file name, to your code.
+
+    Without ``[fallback]``, a decision's ``result`` has ``allocation_names`` for named goods or alternatives.
+
+    A time series needs a zone, and takes only a number as ``add`` if it repeats. A member's input can hold
+    ``values`` or a table of times, but no file. Bare lists and period numbers count from the start of each
+    horizon.
     """
 
     model_config = Section.model_config
