@@ -1,4 +1,13 @@
-"""Make a member's claim follow the car at its charger."""
+"""Make a member's claim follow the car at its charger.
+
+The metered energy is subtracted from the request. A car that is unplugged, or whose transaction has ended,
+claims and pays nothing from the next decision on. So does one that declines the power that it is offered, as
+when it is full. It regains its claim when it asks for power again, or when its owner requests more. Many
+chargers cannot see that at 0 A, so the agent claims 6 A for one interval each hour (or every 12 intervals, if
+that is sooner), provided that the last price was 0.
+
+If the network has a ``price_cap``, ``min_power`` is raised to 6 A on the charger's phases.
+"""
 
 from __future__ import annotations
 

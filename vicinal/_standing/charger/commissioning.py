@@ -1,4 +1,15 @@
-"""The commissioning test, which shows whether a charger follows a profile without further messages."""
+"""The commissioning test, which shows whether a charger follows a profile without further messages.
+
+A new charger is held at 0 A until it has passed. The agent first clears the transaction profiles of any
+earlier controller, but never an installer's ``ChargePointMaxProfile``. It then sends all stages as one
+profile.
+
+With a ``min_power`` above 6 A, the test offers that current, and ends with a further stage at 6 A, in which
+the car may pause. The test never exceeds the member's limit: under a lower one, it tries 6 A.
+
+The result is kept in ``charger.json`` in the state folder. The test is repeated if the charger, its firmware,
+``--phases`` or ``--volts`` change, or if the network's turns need more periods.
+"""
 
 from __future__ import annotations
 

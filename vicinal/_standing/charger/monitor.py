@@ -1,4 +1,14 @@
-"""Turn a charger's requests into what the agent knows about it: its problems, its energy and its car."""
+"""Turn a charger's requests into what the agent knows about it: its problems, its energy and its car.
+
+The power and the energy register are compared with the limits. After an outage of either side, the agent
+checks the register, any readings that the charger has stored, and one that it asks for before it sends a
+profile. A power or register with the location ``Inlet`` is that of the house, and is ignored once the same
+quantity has been seen for the outlet or without a location. A register that is refreshed only every few
+minutes may catch up with the power that was reported meanwhile, plus 5 %, but never beyond the limits.
+
+After an excess, the agent sets 0 A and acknowledges nothing. If the excess outlasts ``guard`` and three
+readings, it stops the transaction. After a pause, it repeats the commissioning test.
+"""
 
 from __future__ import annotations
 
