@@ -202,9 +202,7 @@ nav:
           - How cars are charged: operation/charging.md
           - Connect a charger or device: operation/chargers.md
           - Keep it running and settle bills: operation/maintenance.md
-          - Settle the bills: operation/settlement.md
           - Guarantees and formats: design/standing-guarantees.md
-          - Operating a standing network: reference/standing-operation.md
           - Formats of a standing network: reference/messages.md
   - Reference:
       - reference/index.md

@@ -102,6 +102,10 @@ class Reader:
             case ["vicinal", "ledger", "ben/" | "anna/" | "cleo/" | "dev/", "--statement", *_]:
                 await self.end_month()
                 await self.run(command)
+            case ["vicinal", "ledger", "ben/", "ben/replaced-1", *_]:
+                # The network must have survived the new passwords and the new certificate.
+                await self.next_decision(confirmed(members=len(OWNERS)))
+                await self.run(command)
             case _:
                 await self.run(command)
 
@@ -141,7 +145,5 @@ async def test_the_guides_run_from_network_init_to_settle(tmp_path, monkeypatch)
         for command in commands:
             await reader.type(command)
         await reader.follow("maintenance.md", ["ben"])
-        await reader.next_decision(confirmed(members=len(OWNERS)))
-        await reader.follow("settlement.md", ["ben"])
         rows = json.loads(Path("ben.json").read_text())["decisions"]
         assert [row for row in rows if row["payment"]]
