@@ -203,7 +203,6 @@ nav:
           - Connect a charger or device: operation/chargers.md
           - Keep it running and settle bills: operation/maintenance.md
           - Guarantees and formats: design/standing-guarantees.md
-          - Formats of a standing network: reference/messages.md
   - Reference:
       - reference/index.md
       - Commands: reference/commands.md

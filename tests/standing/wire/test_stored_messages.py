@@ -9,7 +9,7 @@ from vicinal.node._driver.status import decode_status
 
 ADVICE = (
     "The members' messages have changed, so this version cannot decide with the previous one. Raise "
-    "WIRE_VERSION in vicinal/_standing/member/message_formats.py, add it to docs/reference/messages.md, "
+    "WIRE_VERSION in vicinal/_standing/member/message_formats.py, describe it in that docstring, "
     f"delete {FOLDER.name}, and run python -m tests.standing.wire.transcripts"
 )
 

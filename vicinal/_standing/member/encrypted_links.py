@@ -3,6 +3,16 @@
 Each reader of a topic gets its own ChaCha20-Poly1305 ciphertext, under a key that only it and the sender can
 derive. The topic is the associated data, so the broker can neither move a message to another topic nor
 reflect it to its sender. It can still drop, delay and repeat messages, which the protocol tolerates.
+
+Every payload is replaced by ``{"wire": 2, "encrypted": {READER: BYTES, ...}}``. If that map would exceed 1
+MiB, it is split by reader into several payloads. The bytes are a random 96-bit nonce, followed by the
+ciphertext. The key is HKDF-SHA256 of the X25519 secret of sender and reader, without salt. Its info is
+``vicinal links 1``, a zero byte and the network's name.
+
+This departs from two RFCs. RFC 8439, section 2.6, asks for nonces that are not random; but a counter would
+repeat after a restored backup, whereas a billion random nonces on one link collide with a probability below
+1e-11. RFC 7748, section 6.1, also feeds both public keys into the key derivation, to tell equivalent keys
+apart; network files refuse equivalent keys instead.
 """
 
 from __future__ import annotations

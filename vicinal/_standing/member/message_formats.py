@@ -3,6 +3,59 @@ queries and answers about earlier decisions.
 
 Each is a MessagePack map with the key ``wire``. Every future format must keep that key, so that members of
 different versions can name the mismatch.
+
+The rest of this text specifies format 2 of all messages between members. They use QoS 0, and are not
+retained. Types are strict: 4 is not 4.0, and true is not 1. Floats have 64 bits and are finite. An array of
+floats is extension type 1: the number of axes (one byte, at most 4), each size (32 bits), and the values in
+row-major order, all little-endian. A message has at most 1 MiB. Anything else is counted and dropped.
+
+**Announcements** go to ``NETWORK/MEMBER/status``, which the neighbours and the member itself read:
+
+    {"wire": 2, "status": [NUMBER, DIGEST, NEIGHBOURS, STATUS], "change": [CHANGE, REVISION]}
+
+``MemberAnnouncement`` describes the fields. DIGEST is the first 12 hexadecimal digits of
+``vicinal network digest``, which covers the rules and keys, but not members, edges, fallback shares or turns.
+A member listens to a neighbour only after an announcement with its own format, number and digest that lists
+the edge between them. It starts once the broker has returned its announcement, and each neighbour has
+announced itself or been silent for ``grace``. STATUS is bytes that encode a map with these keys:
+
+- ``state``: ``join`` asks for the neighbours' statuses, ``up`` is running, ``done`` has finished and still
+  answers requests, ``gone`` has left with a result, and ``quit`` without one.
+- ``incarnation``: 0, because a restarted member skips the decision under way.
+- ``epoch``: the attempt at this decision. It grows when the participants change, and the rounds start again.
+- ``digest``: 16 digits that identify the driver's settings, followed by ``~FORMAT.DIGEST.NUMBER``.
+- ``nonce``: identifies the process. Of two that run one member, the one with the larger nonce withdraws.
+- ``without``, ``hears``: the neighbours that are excluded from this epoch, and those of them that have been
+  heard recently.
+- ``beat``: whether this is a heartbeat.
+- ``words``: the number of rounds sent in this epoch, from which a reader detects a loss.
+
+**A round's message** goes to ``NETWORK/MEMBER/say`` or ``NETWORK/MEMBER/to/NEIGHBOUR``:
+
+    ["NETWORK~FORMAT.DIGEST.NUMBER", SENDER, INCARNATION, SINCE, EPOCH, ROUND, KIND, BODY, DIRECT]
+
+ROUND counts from 0, and INCARNATION and SINCE are 0. A round ends when the message of every neighbour has
+arrived, and all of them must have the same KIND. BODY is the same for all neighbours. DIRECT is nil, or
+content for the one reader of a ``to`` topic. Beside the mechanism's own, these kinds exist:
+
+- ``tree``, the roll call, has the body ``[root, hops, parent, subtree, result]``. The member with the
+  smallest name becomes the root. ``subtree`` is nil until it is known, and then
+  ``[sums, maxima, [], members, height, diameter]``. ``result`` is nil or
+  ``[the root's subtree, its first child, the last round]``.
+- ``prepare`` has the body nil.
+- ``totals`` is the vote, and the second roll call while a member waits for its share. ``[sums, maxima]`` goes
+  up the roll call's tree and down again, and the body is nil while the sender has nothing to pass on.
+
+Each sum is a list of floats whose exact total is its value. With masked sums, the roll call and the vote
+carry only public numbers, and each is followed by rounds of the kind ``wave`` for the private ones.
+
+**A retransmission** goes to a ``to`` topic as ``[ASKS, PREVIOUS, CURRENT]``. These are the sender's last two
+messages as bytes; in round 0 there is only one. If ASKS is true, the reader answers with its own.
+
+**Queries** about unconfirmed decisions, and the outcomes that a neighbour knows, go to a ``to`` topic too.
+VERDICT is JSON text.
+
+    {"wire": 2, "queries": [[NUMBER, ID], ...], "outcomes": [[NUMBER, ID, CONFIRMED, VERDICT], ...]}
 """
 
 from __future__ import annotations

@@ -4,7 +4,35 @@ A *series* is a sequence of network files in which no share ever falls. The newe
 capacity and bounds all others, so members can take their shares from any of its files without coordination.
 A member *trusts* a series while it knows that nobody holds more than that series allows. Shares leave a
 series only in a *change*: a decision from which nobody is absent, and before whose vote every member stores
-that it trusts no series. docs/design/standing-guarantees.md has the whole argument.
+that it trusts no series.
+
+The key ``series`` names the series, with a checksum that an edit by hand voids. A participant that trusts the
+series of its own file is a *witness*. A member takes its file's share:
+
+- by itself, if it trusts the series of that file;
+- through a witness, if the roll call has a witness of that series, or every participant claims exactly its
+  share in a witness's file;
+- in a change, if all members of its file take part, nobody misses a neighbour, the claims fit, and its file
+  is not older than any file of an earlier change;
+- at the first start, if more than half of the members take part, with files of one series, and none has seen
+  or heard of the network running.
+
+The last three apply only after a vote without a veto, when every device has its lower schedule. A new or
+restored ledger holds 0 and trusts nothing, and its member skips a decision, because it may have voted.
+
+This is safe, because a share outside the trusted series arises only in a change, in which all claims fit
+together. Before that vote, each member stores the highest revision present, and that it trusts no series.
+Afterwards no intact ledger vouches for the old series, and each exposes an older file. Trust returns, for the
+newest series, when a change shows that all files agree. Two first starts would share a member, which votes
+for one series only.
+
+A member whose ledger lacks a change that its neighbours announce drops to 0. If a roll call still finds more
+shares than capacity, the participants fall back and report the problem ``capacity``, and those with an older
+file drop to 0.
+
+At Unix time t, entry ``floor(t / every) mod size`` of a group of turns holds the sum of its shares. Under a
+changed table, a member keeps only what both tables allow, and its claim counts at its largest turn until all
+files agree.
 """
 
 from __future__ import annotations
