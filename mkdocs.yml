@@ -175,7 +175,6 @@ nav:
           - Add and check a mechanism: guides/adding-a-mechanism.md
       - Bundled mechanisms:
           - Private and public goods: mechanisms/goods.md
-          - Summaries on a tree: mechanisms/summary.md
           - Networks: mechanisms/networks.md
           - Two-sided markets: mechanisms/two-sided-markets.md
           - Truthful payments: mechanisms/truthful-payments.md

@@ -1,4 +1,4 @@
-"""Test that the learning dynamics follow the formulas in docs/reference/mechanism-limits.md, both on their
+"""Test that the learning dynamics follow the formulas in the docstring of LearningSection, both on their
 own and when agents use them in a game.
 """
 

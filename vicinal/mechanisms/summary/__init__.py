@@ -1,3 +1,3 @@
-"""The summary mechanism, which relays sums of demands along a spanning tree (docs/mechanisms/summary.md)."""
+"""The summary mechanism, which relays sums of demands along a spanning tree (docs/mechanisms/goods.md)."""
 
 FAMILIES = {"summary": "mechanism:TreeSummary"}

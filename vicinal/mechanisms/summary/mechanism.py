@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 class SummarySection(Section):
-    """The ``[mechanism]`` section of the summary mechanism (docs/mechanisms/summary.md)."""
+    """The ``[mechanism]`` section of the summary mechanism (docs/mechanisms/goods.md)."""
 
     name: Literal["summary"] = Field(description="the name of a mechanism")
     variant: Literal["anchored", "weighted", "plain"] = Field(

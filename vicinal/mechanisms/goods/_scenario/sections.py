@@ -110,6 +110,22 @@ class PublicGoodsSection(Section):
 class GoodsMechanismSection(Section):
     """The ``[mechanism]`` section of a scenario for private or public goods. Unless it gives the damping xi
     and the price scale delta, the agents derive them from the network.
+
+    By default, the agents search for the price instead of playing best responses if shares have bounds,
+    capacities are upper limits or a utility is linear. Except in the summary mechanism, they also do so if
+    there are two agents, or if curvatures differ by more than a factor of 1000. The result gives the reason
+    as ``price_search``. A message of the search holds up to 600 bytes per agent and good.
+
+    On a graph of diameter D, discovery takes 2D + 2 rounds, and agreeing on the constants 3D rounds by
+    default.
+
+    With bounds, ``solver = "best-response"`` can be slow, and needs some share of each good to lie strictly
+    between its bounds at the optimum.
+
+    Unless ``solver`` is set, two settings select the thesis' fixed scales and best responses. One is an
+    ``environment.eta`` of at most 1000, without bounds or upper limits, which declares that curvatures are
+    near 1. The other is ``parameters = "eta"`` or ``"proof"``, which reveal no private number before play,
+    but can take far more rounds.
     """
 
     name: Literal["private-goods", "public-goods"] = Field(
