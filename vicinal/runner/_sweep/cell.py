@@ -24,6 +24,7 @@ from vicinal.runner._sweep.measurement import measure_scenario
 from vicinal.runner._sweep.options import CURVE_ERROR, EXPECTED_COLUMN, SAMPLE_COLUMN, SENT_METRICS
 from vicinal.runner._sweep.options import METRICS as METRICS
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
+from vicinal.runner._threads.slow_steps import RUN_NAME
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.topologies._files.snapshot import InputChanged, InputSnapshot, use_snapshot
 
@@ -125,6 +126,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row |= dict.fromkeys(SENT_METRICS)
     notices: list[str] = []
     began = time.process_time()
+    unnamed = RUN_NAME.set(" ".join([*cell.overrides, f"seed={cell.seed}"]))
     try:
         loaded = load_cell(plan, cell)
         row["hash"] = loaded.hash
@@ -166,6 +168,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         # Record any error in this run's result row, so that the rest of the sweep still runs.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
         row["error"] = f"{name}{error}"
+    finally:
+        RUN_NAME.reset(unnamed)
     _store_notices(row, notices)
     row["cpu_seconds"] = time.process_time() - began
     return row

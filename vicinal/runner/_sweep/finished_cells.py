@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 from vicinal.broker._system.portability import lock_file
 from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
+from vicinal.runner._record.arrow import to_arrow_file
 from vicinal.runner._record.files import replace_atomically
 from vicinal.runner._sweep.cell import (
     CONVERGENCE_NOTICES_KEY,
@@ -492,5 +493,5 @@ class FinishedCells:
         columns = {name: pa.array([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with report_write_errors(self.directory), replace_atomically(path) as temporary:
-            pq.write_table(pa.table(columns), temporary, write_page_checksum=True)
+            pq.write_table(pa.table(columns), to_arrow_file(temporary, "w"), write_page_checksum=True)
         return path
