@@ -13,6 +13,7 @@ from pydantic import BaseModel, ValidationError
 from vicinal.broker.topics import LEVEL
 from vicinal.interface import plugins
 from vicinal.interface.errors import Invalid, format_name_list, invalid
+from vicinal.node.protocol._notice import Notice
 from vicinal.topologies._files.table_loading import normalise_name
 from vicinal.topologies._graph_building import build_any_graph
 from vicinal.topologies._sections.value_types import Seed  # noqa: TC001 - pydantic reads the annotation
@@ -166,7 +167,7 @@ def warn_of_default_sampling(
         is_random = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
     except Invalid:  # The values are invalid with another seed, so they depend on the seed and are random.
         is_random = True
-    return [notice] if is_random else []
+    return [Notice("random-inputs", notice)] if is_random else []
 
 
 def _has_key(value: object, keys: frozenset[str]) -> bool:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.node._shared_state.digests import digest_value
 from vicinal.node._shared_state.variables import AgentCode
+from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -89,7 +90,8 @@ def _label_functions(objects: Sequence[object]) -> Iterator[tuple[str, object]]:
 def describe_differences(labels: Sequence[str]) -> str:
     """Return the notice about variables that have other values in other processes."""
     verb = "has another value" if len(labels) == 1 else "have other values"
-    return (
+    return Notice(
+        "shared-state",
         f"{', '.join(labels)} {verb} here than in other processes, which import your files again; if your "
-        "script sets a value, pass it in rules or in the private inputs"
+        "script sets a value, pass it in rules or in the private inputs",
     )

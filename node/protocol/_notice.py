@@ -19,6 +19,7 @@ NOTICE_NAMES = {
     "mechanism-caveat": "With these settings, a mechanism may not give what you expect of it.",
     "negative-share": "An agent's share of a good is negative.",
     "not-checked": "A check was skipped, or a pass rests on less than it seems to.",
+    "random-inputs": "The agents' inputs were drawn at random, because none were given.",
     "round-limit": "Your function runs for more rounds than stopping.max_rounds.",
     "sampled-record": "The record holds only some rounds or agents.",
     "shared-state": "A variable or a setting of a library would differ in another mode.",

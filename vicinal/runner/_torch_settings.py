@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from vicinal.broker._system.blas_threads import count_torch_threads_under_limit
+from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -28,10 +29,11 @@ def warn_of_default_type(paths: Sequence[str], warn: Callable[[str], None]) -> N
     if not paths or read_type is None or (name := str(read_type())) == _DEFAULT_TYPE:
         return
     if not _makes_setting(paths, _TYPE_SETTERS):
-        warn(
+        notice = (
             f"PyTorch's default type is {name} here, but {_DEFAULT_TYPE} in other processes, so the results "
             "may depend on the mode; call torch.set_default_dtype inside your function"
         )
+        warn(Notice("shared-state", notice))
 
 
 @contextmanager
@@ -41,10 +43,11 @@ def watch_torch_settings(paths: Sequence[str], warn: Callable[[str], None]) -> I
     with count_torch_threads_under_limit() as counts:
         yield
     if paths and max(counts, default=1) > 1 and not _makes_setting(paths, ["set_num_threads"]):
-        warn(
+        notice = (
             f"synchrony.exact: PyTorch uses {max(counts)} threads here, but one in an agent's process, so "
             "sums may be rounded differently; call torch.set_num_threads(1) inside your function"
         )
+        warn(Notice("shared-state", notice))
 
 
 def _makes_setting(paths: Sequence[str], setters: Sequence[str]) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._notice import Notice
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
@@ -27,9 +29,10 @@ def format_sample(sample: Sequence[int]) -> str:
 
 def describe_sample(sample: Sequence[int]) -> str:
     """Return the notice about a sample."""
-    return (
+    return Notice(
+        "sampled-record",
         f"only {format_sample(sample)} are recorded, so counts to the tolerance, rates, curves and recorded "
-        f"means leave out the others; to record all, set record.agents = {sample[1]}"
+        f"means leave out the others; to record all, set record.agents = {sample[1]}",
     )
 
 

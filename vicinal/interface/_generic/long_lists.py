@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -24,7 +25,7 @@ def describe_long_results(values: Mapping[str, object]) -> list[str]:
         f"the {total:,} returned numbers were stored as lists, which is slow; "
         "return NumPy arrays, with mechanism.keep_arrays = true"
     )
-    return [notice] if total > NOTICE_ABOVE_NUMBERS else []
+    return [Notice("slow", notice)] if total > NOTICE_ABOVE_NUMBERS else []
 
 
 def _count_numbers(value: object) -> int:

@@ -18,6 +18,7 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_for_error, invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
+from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -79,7 +80,9 @@ class PrivateInputs(Environment):
     def _list_notices(self, loaded: LoadedScenario) -> Iterator[str]:
         count = len(loaded._array_files)
         if count > max(NOTICE_ABOVE_ARRAYS, _FEW_ARRAYS_PER_AGENT * len(loaded.graph)):
-            yield f"{count:,} arrays are stored in a file each, which is slow; {STACKING_ADVICE}"
+            yield Notice(
+                "slow", f"{count:,} arrays are stored in a file each, which is slow; {STACKING_ADVICE}"
+            )
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, object]:
         return {"environment": {"kind": self.kind, "values": {i: x["value"] for i, x in own.items()}}}

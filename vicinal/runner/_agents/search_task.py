@@ -44,7 +44,7 @@ class SearchTask:
     """
 
     def __init__(self, setup: Setup, options: SearchOptions, *, copies_script: bool) -> None:
-        arguments = (replace(setup, warn=log_notice), options)
+        arguments = (replace(setup, warn=log_notice, notify=log_notice), options)
         definitions = _list_definitions(arguments)
         self.has_script_code = any(definition.__module__ == "__main__" for definition in definitions)
         variables = digest_variables(_name_agent(setup), definitions, without_script=copies_script)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import warnings
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
@@ -10,6 +9,8 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import BaseModel, ValidationError
 
 from vicinal.interface.errors import Invalid
+from vicinal.node.protocol._notice import with_name
+from vicinal.runner._notices import log_notice as log_notice
 from vicinal.topologies._validation_errors import translate_validation_errors
 from vicinal.topologies.faults import (
     FaultsSection,
@@ -34,11 +35,6 @@ def _warn(text: str) -> None:
     warnings.warn(text, RuntimeWarning, stacklevel=1)
 
 
-def log_notice(text: str) -> None:
-    """Give a notice as a warning of the logger ``vicinal``, which no filter turns into an exception."""
-    logging.getLogger("vicinal").warning(text)
-
-
 @dataclass(frozen=True)
 class Setup:
     """A network of async agents, and the conditions that it must meet.
@@ -48,6 +44,7 @@ class Setup:
         describe_replay: returns the line that reproduces a run, given its seed and its faults as JSON data.
         warn: receives warnings, such as that of a flooded inbox.
         fifo, live_states, step_timeout, intercept, datagram_kind: as for ``Simulation``.
+        notify: receives the notices about what a simulation cannot show.
         noticed: the subjects about which a notice has been given, so that a search gives it once.
     """
 
@@ -64,13 +61,14 @@ class Setup:
     intercept: bool | Literal["full"] = False
     datagram_kind: Callable[[bytes], str | None] | None = None
     noticed: set[str] = field(default_factory=set)
+    notify: Callable[[str], None] = log_notice
 
 
 def notice_once(setup: Setup, subject: str, text: str) -> None:
     """Log a notice, unless the same search has already given one about this subject."""
     if subject not in setup.noticed:
         setup.noticed.add(subject)
-        log_notice(text)
+        setup.notify(with_name("unsimulated", text))
 
 
 def list_edges(configs: Mapping[AgentId, AgentConfig]) -> Iterator[tuple[AgentId, AgentId]]:

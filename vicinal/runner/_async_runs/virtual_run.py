@@ -75,6 +75,7 @@ def build_scenario_setup(configs: Mapping[str, AgentConfig], warn: Callable[[str
     )
     return replace(
         setup,
+        notify=warn,
         fifo=bool(rules.get("fifo")),
         live_states=bool(rules.get("live_states")),
         step_timeout=rules.get("step_timeout"),

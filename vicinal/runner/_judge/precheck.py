@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -29,7 +30,12 @@ def require_solvable(loaded: LoadedScenario, warn: Callable[[str], None]) -> Map
         UserError: if the run is refused.
     """
     if loaded.family._vcg_plugin is not None and getattr(loaded.spec.environment, "price_cap", None):
-        warn('environment.price_cap has no effect on a single run with mechanism.payments = "market"')
+        warn(
+            Notice(
+                "unused-input",
+                'environment.price_cap has no effect on a single run with mechanism.payments = "market"',
+            )
+        )
     precheck = loaded.family.precheck_game(loaded.game())
     if precheck is None:
         return {}
@@ -40,7 +46,7 @@ def require_solvable(loaded: LoadedScenario, warn: Callable[[str], None]) -> Map
             raise UserError(
                 f"{loaded.path}: mechanism: {precheck.doubt}; pass --unguaranteed to run it anyway"
             )
-        warn(precheck.doubt)
+        warn(Notice("mechanism-caveat", precheck.doubt))
     if precheck.remark is not None:
-        warn(precheck.remark)
+        warn(Notice("mechanism-caveat", precheck.remark))
     return precheck.kept

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface._overrides import is_outdated
 from vicinal.interface.checks import Check, measured
 from vicinal.interface.mechanism import Mechanism
+from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._judge.split_runs import restrict_scenario_to_agents
 
@@ -58,8 +59,11 @@ def compare_reported_outcomes(
         mismatch = f"the results cannot be recomputed ({type(error).__name__}: {error})"
     if mismatch is not None:
         warn(
-            f"reported-results: {mismatch}; the run's own code departs from the rules of the bundled "
-            "mechanism. If that is intended, override verify() in a subclass"
+            Notice(
+                "mechanism-caveat",
+                f"reported-results: {mismatch}; the run's own code departs from the rules of the bundled "
+                "mechanism. If that is intended, override verify() in a subclass",
+            )
         )
     return None
 

@@ -14,6 +14,7 @@ from vicinal.interface._generic.answer_check import describe_wrong_value
 from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.interface._missing_results import is_about_unheard
 from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED
+from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_bundled
 
 if TYPE_CHECKING:
@@ -89,7 +90,7 @@ def _summarise_failure(verdict: str) -> VerdictSummary:
 
 def list_gap_notices(result: Result) -> list[str]:
     """Return the notices about what the evaluation of a passing run has not checked."""
-    return [NOT_CHECKED + gap for gap in _list_gaps(result)]
+    return [Notice("not-checked", NOT_CHECKED + gap) for gap in _list_gaps(result)]
 
 
 def _list_gaps(result: Result) -> list[str]:

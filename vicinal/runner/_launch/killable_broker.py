@@ -13,6 +13,7 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -78,7 +79,7 @@ class KillableBroker:
         while True:
             await asyncio.sleep(POLL_SECONDS)
             if any(process.pid == self._shell and process.state == "T" for process in _list_processes()):
-                warn("the broker was killed and is restarting")
+                warn(Notice("faults", "the broker was killed and is restarting"))
                 journal.log_event("down", "the broker is down")
                 await revival()
                 os.kill(self._shell, signal.SIGCONT)

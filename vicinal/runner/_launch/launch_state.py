@@ -134,7 +134,7 @@ class LaunchState:
                 # Show only the first warning of each kind, because a broker problem makes many agents send
                 # the same warning.
                 self._warned.add(message["kind"])
-                self.warn(message["text"])
+                self.warn(Notice(message.get("name"), message["text"]))
             case "skipped_handler" if message["type"] not in self._warned:
                 self._warned.add(message["type"])
                 self.warn(Notice("unfinished-work", message["text"]))
@@ -208,7 +208,9 @@ class LaunchState:
         times[agent] = round(time.monotonic() - self.began, 3)
         if not quiet:
             departure = "died" if died else "left"
-            self.warn(f"agent {agent} has {departure} permanently; the others continue without it")
+            self.warn(
+                Notice("faults", f"agent {agent} has {departure} permanently; the others continue without it")
+            )
         self.stalled.discard(agent)
         self.interruptions.end_replay(agent)
         if agent in self.progress:

@@ -12,6 +12,8 @@ import itertools
 import json
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._notice import Notice
+
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
@@ -112,7 +114,7 @@ class RemoteHosts:
 
     def _on_host_exit(self, host: int, ending: str) -> None:
         del self.pids[host]
-        self._warn(f"agent {self._names(host)} {ending}")
+        self._warn(Notice("faults", f"agent {self._names(host)} {ending}"))
         self._event_log.log_event("down", f"{self._names(host)} {ending}", self._shares[host])
 
     async def _restart_host(self, host: int) -> None:

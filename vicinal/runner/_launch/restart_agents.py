@@ -6,6 +6,8 @@ import asyncio
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._notice import Notice
+
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
@@ -68,7 +70,7 @@ class HostSupervisor:
     async def _restart(self, host: int, code: int, back: Callable[[], None]) -> None:
         agents = self._start_message(host, self._restarts[host])["agents"]
         names = ", ".join([entry["part"]["agent"] for entry in agents][:4])
-        self._warn(f"agent {names} was killed by signal {-code} and is restarting")
+        self._warn(Notice("faults", f"agent {names} was killed by signal {-code} and is restarting"))
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._record.columns import Integers, Record, concatenate_records, select_rows, sort_rows
 
 if TYPE_CHECKING:
@@ -55,9 +56,10 @@ def downsample(pieces: Iterable[Record]) -> Record:
 
 def downsampling_notice(first_round: int) -> str:
     """Return a message telling the user that the measurements are downsampled from ``first_round`` on."""
-    return (
+    return Notice(
+        "sampled-record",
         f"the record is thinned: from round {first_round:,} on, it keeps rounds about 2 % apart and the last "
-        "ones; set record.every = 1 to keep all"
+        "ones; set record.every = 1 to keep all",
     )
 
 

@@ -17,6 +17,7 @@ from vicinal.node.protocol._measurement_names import (
     select_finite_measurements,
     select_recordable,
 )
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._record import downsampling
 from vicinal.runner._record.columns import Record, concatenate_records, positions_by_name, sort_rows
 from vicinal.runner._record.estimate_targets import read_estimate_targets
@@ -173,7 +174,7 @@ class LockstepRecorder:
         self._append_skipped()
         self._flush(last=True)
         for notice in self._notices:
-            self._warn(notice)
+            self._warn(Notice("doubtful-record", notice))
 
     def _record_from_messages(self, round_: int, says: Mapping[str, Say]) -> None:
         """Record one round's measurements from each agent's message. Rounds are selected for recording by

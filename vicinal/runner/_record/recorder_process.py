@@ -9,6 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._system import children
+from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -195,7 +196,7 @@ class RecorderProcess:
                     self._failed = True
                     self._warn(f"the recorder failed: {event['error']}; the run continues unrecorded")
                 case "notice":
-                    self._warn(event["text"])
+                    self._warn(Notice("doubtful-record", event["text"]))
                 case "closed":
                     self._closed = event
         return children.normalise_exit_code(await self._process.wait())

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._notice import Notice
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
@@ -20,4 +22,4 @@ class SnapshotNotices:
         for kind, notice in notices.items():
             if kind not in self._given_kinds:
                 self._given_kinds.add(kind)
-                self._warn(notice)
+                self._warn(Notice("changed-types" if kind == "changed" else "slow", notice))

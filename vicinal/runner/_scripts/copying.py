@@ -13,6 +13,7 @@ import numpy as np
 
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values, read_cell
+from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol._user_code import is_bundled, is_user_file
 from vicinal.node.protocol.imports import import_object
@@ -48,10 +49,11 @@ def copy_script_code(
     tables = [table for table in input_tables if not isinstance(table, str | None)]
     copy, data_labels = copy_with_labels(objects, list(objects.values()), tables)
     if data_labels and warn is not None:
-        warn(
+        notice = (
             f"every agent's process gets the same copy of {', '.join(data_labels)}; pass an agent's own data "
             "in private, and return its results, because changes to a copy do not come back"
         )
+        warn(Notice("shared-state", notice))
     return copy
 
 

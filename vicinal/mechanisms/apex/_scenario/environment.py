@@ -22,6 +22,7 @@ from vicinal.mechanisms.apex._protocol.schema import (
 from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections, size_limits
 from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
 from vicinal.mechanisms.apex._scenario.stated_ranks import read_stated_ranks, to_stated_ranks_setting
+from vicinal.node.protocol._notice import Notice
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
@@ -64,14 +65,16 @@ class Alternatives(Environment):
         if not isinstance(mechanism, sections.VotingSection):
             return
         if "rule" not in mechanism.model_fields_set and mechanism.rule == "root":
-            yield (
+            yield Notice(
+                "mechanism-caveat",
                 "with the default bidding rule, bids can overshoot, so that a minority's choice gets nearly "
-                'all of the chance; set mechanism.rule = "steady"'
+                'all of the chance; set mechanism.rule = "steady"',
             )
         if len(set((mechanism.token_budgets or {}).values())) > 1:
-            yield (
+            yield Notice(
+                "mechanism-caveat",
                 "mechanism.token_budgets are not voting weights: charges grow about as the square of a bid, "
-                "so a large budget buys far less than its share of the say"
+                "so a large budget buys far less than its share of the say",
             )
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:

@@ -23,11 +23,11 @@ from vicinal.mechanisms.proportional._scenario.curve_inputs import (
     sample_curve_parameters,
     validate_player_curve,
 )
-from vicinal.mechanisms.proportional._scenario.sections import GossipSection, MarketSection
+from vicinal.mechanisms.proportional._scenario.sections import MarketSection
 from vicinal.topologies.model import SharedLinkTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Amounts, Game, PrivateInput
     from vicinal.interface.legend import Legend
     from vicinal.interface.section import Section
-    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 
@@ -57,16 +56,6 @@ class TwoSidedMarket(Environment):
         from vicinal.mechanisms.proportional._scenario.footprint import count_problem_size
 
         return count_problem_size(spec, size)
-
-    def _list_notices(self, loaded: LoadedScenario) -> Iterable[str]:
-        mechanism = loaded.spec.mechanism
-        if not isinstance(mechanism, GossipSection):
-            return
-        if "sums" not in mechanism.model_fields_set and mechanism.sums == "gossip":
-            yield (
-                "by default the players gossip afresh for each price, which is slow on a sparse graph; "
-                'mechanism.sums = "tree" sums the bids exactly, and usually in far fewer rounds'
-            )
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
         """Return the communication graph for the setting ``links = "hub"``, or None for other topologies. The

@@ -8,6 +8,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._deploy.dask import worker_tasks
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
 from vicinal.runner._deploy.dask.scheduler import worker_host_name
@@ -159,7 +160,7 @@ class WorkerHosts:
             )
         event_log.log_event("down", f"{names} ended", share)
         worker = self._choose_restart_worker(placement, live_workers)
-        self._warn(f"agent {names}: {task_exit.said}; started again on {worker}")
+        self._warn(Notice("faults", f"agent {names}: {task_exit.said}; started again on {worker}"))
         self._placements[host] = self._submit_host(host, worker, placement.incarnation + 1)
         event_log.log_event("back", f"{names} started again", share)
 
