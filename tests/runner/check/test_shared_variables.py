@@ -1,0 +1,53 @@
+"""Test the replay of agents that change a module's variable, which they share only in a replay."""
+
+import json
+
+import pytest
+
+import vicinal
+from tests.runner.user_module import user_module as user_module
+from vicinal._cli.entry_point import main
+
+COUNTING = """
+steps = 0
+
+def count(config):
+    global steps
+    for _ in range(3):
+        steps += 1
+        yield Say(steps)
+    return steps
+
+def count_until_three(config):
+    global steps
+    while steps < 3:
+        steps += 1
+        yield Say(steps)
+    return steps
+"""
+
+
+def check(directory, capsys):
+    capsys.readouterr()
+    exit_code = main(["check", str(directory)])
+    return exit_code, " ".join(capsys.readouterr().out.split())
+
+
+@pytest.mark.processes
+@pytest.mark.further_cases(core=["count"])
+@pytest.mark.parametrize("function", ["count", "count_until_three"])
+def test_a_right_run_is_not_replayed_and_the_variable_is_named(function, user_module, capsys):
+    module = user_module(COUNTING)
+    vicinal.run([("a", "b")], protocol=getattr(module, function), expected=3, out="run", plot=False)
+    exit_code, output = check("run", capsys)
+    assert exit_code == 0
+    assert f"cannot be replayed, because the agents change {module.__name__}.steps" in output
+
+
+def test_a_variable_that_changes_no_result_leaves_the_replay_checked(user_module, capsys):
+    module = user_module("CALLS = []\ndef note(config):\n    CALLS.append(1)\n    yield Say()\n    return 3")
+    vicinal.run([("a", "b")], protocol=module.note, lockstep=True, out="run", plot=False)
+    capsys.readouterr()
+    assert main(["check", "run", "--json"]) == 0
+    checks = json.loads(capsys.readouterr().out)["laws"]
+    assert [check["verdict"] for check in checks if check["name"] == "replay"] == ["pass"]
