@@ -194,7 +194,6 @@ nav:
           - Schedule and bill shared energy: guides/bills.md
           - Use prices, profiles and clock times: guides/time-series.md
           - Make a group decision: guides/decide.md
-          - Files and options of decide: reference/decide-files.md
       - A shared garage:
           - Run a standing network: operation/standing.md
           - Network files and studies: operation/standing-mechanisms.md

@@ -31,6 +31,24 @@ EXAMPLES = """examples:
   vicinal decide assign projects.soi --only-ranked
   vicinal decide match mentors.csv students.csv --forbid Ada Ben
   vicinal decide match mentors.csv students.csv --rule total --capacity 2
+
+cells and columns:
+  N/A, - and None count as empty, but in a vote with one question None is a choice.
+  Tied ranks get their mean score. Unranked items tie for the last ranks.
+  Choices that differ only in case, accents or final punctuation are merged.
+  A few words in --columns select every column that has them; list choices best first.
+  With --cells 2=1,1=0.5, a column of mostly other numbers is not read; add 0=0 for it.
+  match has no --columns. A column `alone` rates staying unmatched, which else ranks last.
+
+places:
+  A table of capacities must list every chosen item, unless N is given too. In a wider
+  table, call the limit Places. An agent for which no place is left gets (nothing).
+
+results:
+  The lottery runs 2,000 rounds, or 4,000 with more items than agents. An alternative
+  cannot win it if another is as good for all voters and better for some.
+  --json has drawn_names, tally, ranks and rank_counts. `vicinal export` and `vicinal check`
+  take the run, and `vicinal run DIR/resolved.json` repeats it over a broker.
 """
 # The seconds between lines of progress, if the output is not a terminal.
 _PROGRESS_SECONDS = 5.0
