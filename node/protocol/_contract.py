@@ -9,7 +9,7 @@ import inspect
 import reprlib
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._user_code import format_location
+from vicinal.node.protocol._user_code import format_location, is_vicinal_file
 from vicinal.node.protocol._world import ANY_KIND
 
 if TYPE_CHECKING:
@@ -64,6 +64,11 @@ def require_say(yielded: Any, protocol: object, tables: Iterable[str] = ()) -> N
             )
 
 
+def add_yield_location(error: Exception, protocol: object) -> None:
+    """Add to the text of an error the line in which a protocol has yielded the message that is refused."""
+    error.args = (f"{error}{_locate_yield(protocol)[1]}",)
+
+
 def require_generator(protocol: object) -> None:
     """Raise TypeError if something that was passed as a running protocol cannot be stepped."""
     if not hasattr(protocol, "__next__"):
@@ -91,6 +96,8 @@ def _locate_yield(protocol: Any) -> tuple[str, str]:
     frame = getattr(protocol, "gi_frame", None)
     if frame is None:
         return "the protocol", ""
+    if is_vicinal_file(frame.f_code.co_filename) and "protocol" in frame.f_locals:
+        return _locate_yield(frame.f_locals["protocol"])  # the user's, whose messages this one forwards
     name = frame.f_code.co_qualname.rpartition("<locals>.")[2]
     return name, format_location(frame.f_code.co_filename, frame.f_lineno)
 

@@ -106,7 +106,7 @@ def run_block(
         while True:
             if messages.kind not in checked_kinds and not messages._is_checked:
                 checked_kinds.add(messages.kind)
-                _check_encodable(rounds, messages.says, messages._wire)
+                _check_encodable(rounds, messages)
             observe(rounds, messages)
             rounds += 1
             messages = block.send({})
@@ -117,12 +117,14 @@ def run_block(
             gc.enable()
 
 
-def _check_encodable(round_: int, says: Mapping[AgentId, Say], wire: codec.WireFormat) -> None:
+def _check_encodable(round_: int, messages: BlockMessages) -> None:
     """Check that the messages of the first ``MAX_CHECKED_AGENTS`` agents can be encoded."""
-    for i, say in islice(says.items(), MAX_CHECKED_AGENTS):
+    wire = messages._wire
+    for i, say in islice(messages.says.items(), MAX_CHECKED_AGENTS):
         direct = {str(j): message for j, message in say.to.items()}  # receivers are not part of a message
         try:
             codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, direct)
         except (TypeError, ValueError) as error:
             error.add_note(format_round(i, round_, say.kind))
+            messages._locate_refusal(error)
             raise

@@ -24,6 +24,7 @@ from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.node.protocol._notice import name_of
 from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure
@@ -54,6 +55,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.faults import FaultsSection
 
 
+@with_short_traceback
 def launch(
     graph: object,
     agent: Agent,

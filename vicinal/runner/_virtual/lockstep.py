@@ -20,9 +20,9 @@ from vicinal.node._arrays.references import keeps_arrays
 from vicinal.node._process.agent_reports import simulated_message_counts
 from vicinal.node.protocol import AgentConfig, lockstep
 from vicinal.node.protocol._closing import close_all
+from vicinal.node.protocol._error_advice import describe_user_error
 from vicinal.node.protocol._islands import split_into_islands, step_islands
 from vicinal.node.protocol._lockstep_wire import LockstepWire
-from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._garbage import collect_garbage_as_usual
@@ -101,9 +101,7 @@ def _step_agents(
     except Exception as error:
         # Protocols are user code and may raise anything. Report the error with its agent and round.
         notes = "; ".join(getattr(error, "__notes__", []))
-        raise RunFailed(
-            f"{notes}: {type(error).__name__}: {error}{format_user_error_location(error)}"
-        ) from error
+        raise RunFailed(f"{notes}: {describe_user_error(error)}") from error
     finally:
         close_all(blocks)
 
