@@ -9,6 +9,7 @@ import networkx as nx
 
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_error, invalid
+from vicinal.node.protocol._notice import name_of
 from vicinal.topologies._connectivity import HOW_READ, require_connected
 from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.naming import assign_agent_ids as made_ids
@@ -18,16 +19,13 @@ from vicinal.topologies._files.naming import (
     unique_node_names,
 )
 from vicinal.topologies._files.reading import read_graph_file
-from vicinal.topologies._files.table_notices import advise_skipping_first_line
+from vicinal.topologies._files.table_notices import describe_reading
 from vicinal.topologies._graphs.generators import CompleteGraph, GraphGenerator, numbered_agent_ids
 from vicinal.topologies._sections.value_types import ID_RULE
 from vicinal.topologies.model import ExplicitTopology, FileTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
-
-    from vicinal.topologies._files.graph_data import GraphData
 
 Edges = list[tuple[str, str]]
 
@@ -182,20 +180,6 @@ def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, 
         for node, label in graph_data.nodes.items()
     }
     graph.graph["labels"] = {agent: labels[agent] for agent in graph if labels[agent] != agent}
-    graph.graph["notes"] = tuple(f"{topology.file}: {note}" for note in (*graph_data.notes, *notes))
-    graph.graph[HOW_READ] = f"{topology.file} was read as {graph_data.layout}"
-    if graph_data.table is not None and _is_first_line_an_island(graph_data, graph, agents):
-        graph.graph[HOW_READ] += f". {advise_skipping_first_line(graph_data.table, 'topology')}"
+    graph.graph[HOW_READ] = reading = describe_reading(topology.file, graph_data, notes)
+    graph.graph["notes"] = (reading,) if name_of(reading) else ()
     return graph, directed
-
-
-def _is_first_line_an_island(graph_data: GraphData, graph: nx.DiGraph, agents: Mapping[str, str]) -> bool:
-    """Return whether a table's first line was read as data, and gave agents that meet no others."""
-    table = graph_data.table
-    if table is None or table.form == "matrix" or table.columns.row >= 0:
-        return False
-    cells = table.rows[0][1] if table.form == "adjacency" else table.rows[0][1][:2]
-    first = {agents[cell] for cell in cells if cell in agents}
-    if not first or not first < set(graph):
-        return False
-    return all(other in first for agent in first for other in nx.all_neighbors(graph, agent))

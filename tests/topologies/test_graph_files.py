@@ -348,17 +348,19 @@ def test_terminal_control_characters_are_stripped_from_names(tmp_path):
 
 def test_merged_and_dropped_edges_are_reported(tmp_path):
     loops = "a b\nb a\na b\nb c\nc c\n"
-    assert load(tmp_path, "g.edgelist", loops).notes == (
-        "g.edgelist: 1 parallel edge merged with the first one",
-        "g.edgelist: 1 edge given in both directions taken as one",
-        "g.edgelist: 1 self-loop dropped",
-    )
+    (notice,) = load(tmp_path, "g.edgelist", loops).notes
+    assert notice.split("; ")[1:] == [
+        "1 parallel edge merged with the first one",
+        "1 edge given in both directions taken as one",
+        "1 self-loop dropped",
+    ]
+    assert notice.name == "unused-input"
 
 
 def test_the_largest_component_is_taken_on_request(tmp_path):
     scenario = load(tmp_path, "g.edgelist", "x y\na b\nb c\nc a\n", component="largest")
     assert scenario.agents == ("a", "b", "c")
-    assert scenario.notes == ("g.edgelist: 2 nodes outside the largest component left out",)
+    assert "; 2 nodes outside the largest component left out" in scenario.notes[0]
 
 
 def test_agent_labels_are_stored_and_change_no_hash(tmp_path):
@@ -465,7 +467,7 @@ def test_demands_of_a_file_are_flows(tmp_path):
     scenario = network(tmp_path, "g.txt", content, more="demands = 3")
     assert scenario.agents == ("D3", "D4", "D5")
     assert [own["valuation"]["w"] for own in scenario.utilities.values()] == [0.75, 1.0, 1.25]
-    assert scenario.notes == ("g.txt: no capacity is installed on 1 link; the smallest module is used",)
+    assert scenario.notes[0].endswith("; no capacity is installed on 1 link; the smallest module is used")
     (tmp_path / "resolved.json").write_text(json.dumps(scenario.resolved()))
     assert load_scenario(tmp_path / "resolved.json").hash == scenario.hash
     with pytest.raises(ScenarioError, match=r"environment\.backbone\.demands: got 5; expected 4 at most"):
@@ -483,4 +485,4 @@ def test_show_lists_agent_labels_and_merged_edges(tmp_path, capsys):
     assert main(["show", str(tmp_path / "s.json")]) == 0
     said = capsys.readouterr()
     assert "New_Town  (New Town)" in said.out
-    assert said.err == "note: towns.gml: 1 parallel edge merged with the first one\n"
+    assert 'towns.gml was read as format = "gml"; 1 parallel edge merged with the first one' in said.err

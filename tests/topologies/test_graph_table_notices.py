@@ -41,6 +41,10 @@ def empty_folder(tmp_path, monkeypatch):
         ("# 4 3\n0 1 # first\n1 2\n2 3\n", "g.txt"),
         ("0 1 5#first\n1 2 7\n2 3 9\n", "g.txt"),
         ("source,target\n0,1\n1,2\n2,3\n", "g.csv"),
+        ("line;source;target;km\nA;0;1;5\nB;1;2;6\nC;2;3;7\n", "g.csv"),
+        ("0|1\n1|2\n2|3\n", "g.txt"),
+        ("0 1 0.019 0.057\n1 2 0.045 0.165\n2 3 0.057 0.173\n", "g.txt"),
+        ("0 1\n1 0\n1 2\n2 1\n2 3\n3 2\n", "g.txt"),
     ],
 )
 def test_a_clean_edge_list_gets_no_notice(text, name):
@@ -63,11 +67,14 @@ def test_an_adjacency_list_of_addresses_is_read_as_one_of_names(prefix, size):
 def test_addresses_under_an_unknown_header_are_no_weights():
     log = "time,client,server\n0.5,10.0.0.1,10.0.0.2\n0.7,10.0.0.1,10.0.0.3\n"
     notices = read(log, "g.csv")[1]
-    assert 'line 2, "0.5,10.0.0.1,10.0.0.2", is read as the edge 0.5 -- 10.0.0.1' in notices
+    assert (
+        "in the columns 'time' and 'client', split at commas. Its other columns are not read: server"
+        in notices
+    )
     assert "topology.columns" in notices
     edges, notices = read(log, "g.csv", columns=["client", "server"])
     assert edges == {"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.3"}
-    assert "other cells" not in notices
+    assert notices == ""
 
 
 @pytest.mark.parametrize("name", ["g.txt", "g.edgelist"])
@@ -75,7 +82,7 @@ def test_uneven_lines_get_a_notice_that_either_format_silences(name):
     text = "2 5\n1 2 3 4\n"
     edges, notices = read(text, name)
     assert edges == {"1 2", "2 5"}
-    assert 'line 2, "1 2 3 4", is read as the edge 1 -- 2' in notices
+    assert 'Line 2, "1 2 3 4", is read as the edge 1 -- 2' in notices
     assert read(text, name, format="edges") == (edges, "")
     assert read(text, name, format="adjacency") == ({"1 2", "1 3", "1 4", "2 5"}, "")
 
@@ -136,7 +143,7 @@ def test_a_matrix_that_is_not_detected_gets_the_advice_to_state_it(layout):
     assert 'topology.format = "matrix"' in read(text, "g.csv")[1]
     edges, notices = read(text, "g.csv", format="matrix")
     assert edges == expected
-    assert notices == ("run(...): g.csv: 'inf' is read as no edge" if layout == "distances" else "")
+    assert notices.endswith("; 'inf' is read as no edge") if layout == "distances" else not notices
 
 
 @pytest.mark.parametrize("text", ["a,b,c\n0,?,0\n1,0,1\n0,1,0\n", "a,0,?,0\nb,1,0,1\nc,0,1,0\n"])
@@ -192,7 +199,7 @@ def test_tuples_are_read_in_quotes_and_from_graphml():
 
 
 def test_a_name_that_is_cut_at_a_hash_is_named():
-    assert """line 1: "host#1" is read as "host\"""" in read("sw host#1\nsw host#2\n")[1]
+    assert """line 1, "host#1" is read as "host\"""" in read("sw host#1\nsw host#2\n")[1]
     assert read('sw "host#1"\nsw "host#2"\n') == ({"host#1 sw", "host#2 sw"}, "")
     assert read("sw host #1\n") == ({"host sw"}, "")
 
@@ -202,16 +209,15 @@ def test_keys_with_colons_are_named():
     assert read("a b c\nb a c\nc a b\n") == ({"a b", "a c", "b c"}, "")
 
 
-def test_a_header_that_became_an_island_can_be_skipped_in_both_ways():
+def test_a_header_that_became_an_island_is_to_be_named():
     text = "src_ip,dst_ip\n10.0.0.1,10.0.0.2\n10.0.0.2,10.0.0.3\n"
-    (notice,) = read(text, "g.csv")[1].splitlines()
+    notice = read(text, "g.csv")[1]
     assert "2 islands {dst_ip, src_ip}" in notice
     assert 'g.csv was read as format = "edges", with the ends in columns 1 and 2' in notice
-    assert "may be a header: put # before it, or name the columns" in notice
+    assert "may be a header: name the columns" in notice
     assert 'topology.columns = ["src_ip", "dst_ip"]' in notice
     expected = ({"10.0.0.1 10.0.0.2", "10.0.0.2 10.0.0.3"}, "")
     assert read(text, "g.csv", columns=["src_ip", "dst_ip"]) == expected
-    assert read("#" + text, "g.csv") == expected
 
 
 def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
@@ -220,15 +226,15 @@ def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
     Path("s.toml").write_text(
         f'topology.file = "g.txt"\nmechanism = {{name = "protocol", function = "{function}"}}'
     )
-    (notice,) = load_scenario("s.toml").notes
-    assert notice.endswith("Line 1 forms an island, so it may be a header: put # before it")
+    *_, notice = load_scenario("s.toml").notes
+    assert notice.endswith("Line 1 forms an island, so it may be a header: keep only the lines of edges")
     with pytest.raises(ScenarioError, match="Line 1 forms an island"):
         scenario_from_arguments("g.txt", capacities=[1.0])
 
 
 def test_other_islands_are_not_blamed_on_the_first_line():
     assert "header" not in read("a b\nb c\nx y\n")[1]
-    assert read("from,to\na,b\nx,y\n", "g.csv")[1].endswith("with the ends in the columns 'from' and 'to'")
+    assert read("from,to\na,b\nx,y\n", "g.csv")[1].endswith("'from' and 'to', split at commas")
     assert read("graph { a -- b; x -- y }", "g.dot")[1].endswith('g.dot was read as format = "dot"')
 
 
@@ -273,3 +279,87 @@ def test_names_that_hold_the_separator_are_named(keys):
 
 def test_names_with_blanks_between_commas_get_no_notice():
     assert "double quotes" not in read("New York,Los Angeles\nLos Angeles,Reno\n", "g.csv")[1]
+
+
+@pytest.mark.parametrize("keys", [{}, {"format": "edges"}])
+def test_a_known_header_settles_names_with_blanks(keys):
+    text = "line,source,target\nL1,Bus 1,Bus 2\nL2,Bus 2,Bus 3\n"
+    assert read(text, "g.csv", **keys) == ({"Bus 1 Bus 2", "Bus 2 Bus 3"}, "")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Austin,TX Dallas,TX 3\nDallas,TX Tulsa,OK 4\nTulsa,OK Bend 1\n",
+        "source,target\nAustin,TX Dallas,TX\nDallas,TX Tulsa,OK\n",
+        "a,b,red|blue\nb,c,green|blue\n",
+    ],
+)
+def test_neither_a_format_nor_a_header_settles_the_separator(text):
+    assert "do not separate the names, put each name in double quotes" in read(text, format="edges")[1]
+
+
+@pytest.mark.parametrize("first", ["3 2", "#3 2", "% 3 2"])
+def test_a_section_of_nodes_is_named_even_if_its_counts_are_a_comment(first):
+    edges = "0 1 19\n0 2 42\n"
+    notice = read(f"{first}\n0 560 240\n1 450 400\n2 980 210\n{edges}")[1]
+    assert "may count 3 lines of nodes" in notice
+    assert notice.endswith("Keep only the lines of edges")
+    assert read(edges) == ({"0 1", "0 2"}, "")
+
+
+PIPES = "P1,North,Mid,100\nP2,Mid,South,200\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        ("pipe,up,down,km\n" + PIPES, "topology.columns"),
+        ("1,1,2,0.5\n2,1,3,0.7\n3,3,4,0.1\n", "topology.columns"),
+        ("from,to,status\na,b,1\nb,c,0\n", "topology.columns"),
+        ("from,to,start,end\n8,9,a,b\n9,10,b,c\n", "topology.columns"),
+        ("1,2,3,4\n2,5,6,7\n3,8,9,10\n", 'topology.format = "adjacency"'),
+        ("0,0.5,0.25\n1,0.75,0.5\n0,1\n", "keep only the lines of edges"),
+    ],
+)
+def test_a_doubtful_table_gets_one_remedy(text, remedy):
+    notice = read(text, "g.csv")[1]
+    remedies = ["topology.columns", '"adjacency"', '"matrix"', "keep only the lines", "put #"]
+    assert remedy in notice
+    assert sum(other in notice for other in remedies) == 1
+
+
+def test_named_columns_settle_a_table_that_begins_with_ids():
+    assert read("pipe,up,down,km\n" + PIPES, "g.csv", columns=["up", "down"]) == (
+        {"Mid North", "Mid South"},
+        "",
+    )
+
+
+def test_a_table_of_edges_that_is_refused_as_a_matrix_is_to_name_its_columns():
+    text = ",line,up,down\nA,1,1,2\nB,2,2,3\n,3,3,4\n"
+    with pytest.raises(ScenarioError, match=r"matrix without a name; if each row is an edge, set columns"):
+        read(text, "g.csv")
+    assert read(text, "g.csv", columns=["up", "down"]) == (NUMBERS, "")
+
+
+@pytest.mark.parametrize("gap", [" ", " -- "])
+@pytest.mark.parametrize(
+    ("edges", "is_doubtful"),
+    [
+        ("East West, West EAST", True),
+        ("East EAST, EAST West", False),  # an edge joins them
+        ("a b, b A", False),
+        ("up left, left UP, UP LEFT", False),  # each name has a twin
+    ],
+)
+def test_names_that_differ_only_in_case_are_doubted_unless_the_file_means_both(edges, is_doubtful, gap):
+    found, notice = read("\n".join(edge.replace(" ", gap) for edge in edges.split(", ")))
+    assert len(found) == edges.count(",") + 1
+    assert ('"East" and "EAST" differ only in letter case' in notice) if is_doubtful else not notice
+
+
+@pytest.mark.parametrize("gap", [",", " "])
+def test_a_line_of_too_many_cells_is_refused(gap):
+    with pytest.raises(ScenarioError, match="line 1: more than 262144 cells"):
+        read(f"1{gap}" * 300_000 + "\n1\n")

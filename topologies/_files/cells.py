@@ -149,6 +149,9 @@ def _split_at_separator(lines: Sequence[tuple[int, str]], separator: str) -> Row
         k = lines[min(reader.line_num, len(lines)) - 1][0]
         raise UnreadableFile(f"line {k}: {error}") from None
     # Drop leading empty columns, which appear if the table did not start in the spreadsheet's first column.
-    while rows and not any(cells[0] for _, cells in rows):
-        rows = [(k, cells[1:]) for k, cells in rows]
-    return rows
+    margin = (
+        0
+        if not rows or rows[0][1][0]
+        else min(next(n for n, cell in enumerate(cells) if cell) for _, cells in rows)
+    )
+    return [(k, cells[margin:]) for k, cells in rows] if margin else rows

@@ -43,11 +43,13 @@ _ENDPOINT_HEADERS = (
 )
 _CAPACITY = re.compile(r"""['"](?:capacity|bandwidth)['"]\s*:\s*(?:np\.\w+\()?['"]?([^,})'"]+)""")
 _FLOAT_ID = re.compile(r"(\d+)\.0")
-_COLUMNS_HINT = 'set columns = ["FROM", "TO"] to name the columns that hold the ends of an edge'
+COLUMNS_HINT = 'set columns = ["FROM", "TO"] to name the columns that hold the ends of an edge'
 # These words are unlikely to be node names, so a row that contains one is probably a header.
 _HEADER_WORDS = {"source", "target", "src", "dst", "destination", "frombus", "tobus", "fromnode", "tonode"}
 _CAPACITY_HEADER_PATTERN = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
 _WEIGHT_HEADER_PATTERN = re.compile(r"w|km|(weight|cost|length|dist|delay|latency|time|count|value).*")
+# Columns under these headings may switch edges off, or give them a direction.
+_STATE_HEADER_PATTERN = re.compile(r"(br)?status|state|active|enabled|closed|open|directed|direction|oneway")
 _IN_SERVICE = dict.fromkeys(("true", "yes", "1", "1.0", ""), True) | dict.fromkeys(
     ("false", "no", "0", "0.0"), False
 )
@@ -102,11 +104,11 @@ def detect_edge_columns(rows: Rows) -> EdgeListColumns:
         normalise_column_name(cell) for row in others for cell in row
     }:
         problem = f"a column {min(header_words)!r}, and none for the other end of an edge"
-        raise UnreadableFile(f"line {line}: {problem}; {_COLUMNS_HINT}")
+        raise UnreadableFile(f"line {line}: {problem}; {COLUMNS_HINT}")
     if not _is_header(cells, others):
         return EdgeListColumns()
     if _first_column_may_name_edges(headings, others):
-        raise UnreadableFile(f"line {line}: unknown header {format_name_list(cells)}; {_COLUMNS_HINT}")
+        raise UnreadableFile(f"line {line}: unknown header {format_name_list(cells)}; {COLUMNS_HINT}")
     # The headings are not recognised, but the table has two columns of nodes followed by numbers. Take those
     # two columns as the edges' endpoints.
     return _columns_from_header(first, headings, 0, 1)._replace(is_recognised=False)
@@ -231,6 +233,8 @@ def read_edges(rows: Rows, columns: EdgeListColumns) -> GraphData:
     lone_nodes: dict[str, int] = {}
     line_with_text = 0
     line_with_fourth_cell = 0
+    if columns.row >= 0 and (unread := list_unread_columns(rows[columns.row][1], columns)):
+        graph.capacity_notes.append(f"not read: {format_name_list(unread)}")
     for k, cells in _select_data_rows(rows, columns, graph.notes):
         a, b = (_cell_or_empty(cells, column) or "" for column in (columns.a, columns.b))
         if not a or not b:
@@ -277,17 +281,12 @@ def _add_lone_nodes(graph: GraphData, lines: dict[str, int]) -> None:
 
 def _select_data_rows(rows: Rows, columns: EdgeListColumns, notes: list[str]) -> Rows:
     """Return the data rows of an edge list, without titles, headers and totals. Add notices about skipped
-    rows and unused columns to ``notes``.
+    rows to ``notes``.
     """
     header = rows[columns.row][1] if columns.row >= 0 else []
     if columns.row > 0:
         notes.append(f"{format_count(columns.row, 'row')} above the header left out")
     service = find_in_service_column(header)
-    used = (columns.a, columns.b, columns.capacity, columns.kind, service)
-    if unused := [name for k, name in enumerate(header) if name and k not in used]:
-        notes.append(
-            f"edges join {header[columns.a]} and {header[columns.b]}; not read: {format_name_list(unused)}"
-        )
     kept, skipped = [], []
     body = rows[columns.row + 1 :]
     if _has_subheader(rows, columns.row, columns.a, columns.b):
@@ -304,6 +303,20 @@ def _select_data_rows(rows: Rows, columns: EdgeListColumns, notes: list[str]) ->
             f"{format_count(len(skipped), 'row')} without an edge left out, first in line {skipped[0]}"
         )
     return kept if service is None else _select_rows_in_service(kept, columns, service, notes)
+
+
+def list_unread_columns(header: Sequence[str], columns: EdgeListColumns) -> list[str]:
+    """Return the headings of the columns that are not read."""
+    used = (columns.a, columns.b, columns.capacity, columns.kind, find_in_service_column(header))
+    return [name for k, name in enumerate(header) if name and k not in used]
+
+
+def has_unread_edge_columns(unread: Sequence[str]) -> bool:
+    """Return whether these headings include another pair of ends, or the state of each edge."""
+    headings = set(map(normalise_column_name, unread))
+    return any(map(headings.issuperset, _ENDPOINT_HEADERS)) or any(
+        map(_STATE_HEADER_PATTERN.fullmatch, headings)
+    )
 
 
 def _holds_no_edge(cells: list[str], header: list[str], columns: EdgeListColumns) -> bool:

@@ -62,8 +62,9 @@ class GraphData:
         by_label: whether this format names nodes by their labels by default.
         both_named: whether edges are normally listed at both endpoints, as in adjacency lists.
         demands: name -> traffic demand.
-        notes: notices about data that was ignored or interpreted.
-        capacity_notes: further notices, relevant only if capacities are used.
+        notes: remarks on data that was ignored or interpreted.
+        capacity_notes: further remarks, relevant only if capacities are used.
+        doubt: the strongest sign that the file was misread, with a remedy.
         separator: the separator of a table's cells; empty for other formats.
         layout: the format and the columns that were used, in words.
         table: how the rows of a table were read; None for other formats.
@@ -80,6 +81,7 @@ class GraphData:
     separator: str = ""
     layout: str = ""
     table: TableReading | None = field(default=None, repr=False, compare=False)
+    doubt: str | None = None
 
     def add_node(self, node: str, label: str | None = None) -> None:
         """Add a node.

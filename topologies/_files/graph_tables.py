@@ -6,8 +6,9 @@ import re
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from vicinal.topologies._files.cells import SEPARATOR_NAMES, split_into_rows
+from vicinal.topologies._files.cells import split_into_rows
 from vicinal.topologies._files.edge_lists import (
+    COLUMNS_HINT,
     NUMBER_PATTERN,
     EdgeListColumns,
     detect_edge_columns,
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
 # Whether each edge symbol, as in "a -> b", denotes a directed edge. None means that the graph's default
 # applies.
 _ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}
+_NO_MATRIX_HINT = f"if each row is an edge, {COLUMNS_HINT}"
 
 
 def read_graph_table(
@@ -61,7 +63,10 @@ def read_graph_table(
         UnreadableFile: naming the line.
     """
     # Reject a file with too many edges now, because parsing it could take a minute.
-    if text.count("\n") > MAX_EDGES + MAX_NODES or (form != "edges" and not names and _is_too_dense(text)):
+    if text.count("\n") > MAX_EDGES + MAX_NODES:
+        raise UnreadableFile(f"more than {MAX_EDGES} edges")
+    _require_short_lines(text)
+    if form != "edges" and not names and _is_too_dense(text):
         raise UnreadableFile(f"more than {MAX_EDGES} edges")
     rows, separator = split_into_rows(text, blanks=blanks)
     if not rows:
@@ -87,9 +92,18 @@ def read_graph_table(
         graph = read_edges(rows, columns)
     graph.separator = separator
     graph.table = TableReading(text, rows, form or "edges", columns)
-    if separator not in (" ", "\t", ","):
-        graph.notes.append(f"its cells are separated by {SEPARATOR_NAMES.get(separator, separator)}")
     return graph
+
+
+def _require_short_lines(text: str) -> None:
+    """Refuse a line with more cells than a graph may have nodes, before anything examines each cell."""
+    limit = MAX_NODES + MAX_EXTRA_MATRIX_ROWS
+    for k, line in enumerate(text.split("\n"), 1):
+        is_long = len(line) > limit and not line.lstrip().startswith(("#", "%"))
+        if is_long and max(len(line.split(None, limit)), *map(line.count, "\t;|,")) > limit:
+            raise UnreadableFile(
+                f"line {k}: more than {MAX_NODES} cells; write each edge in a line of its own"
+            )
 
 
 def _is_too_dense(text: str) -> bool:
@@ -208,9 +222,13 @@ def _find_partial_matrix(rows: Rows) -> MatrixLayout:
     body = [(k, cells[0], cells[1:]) for k, cells in rows[header_row + 1 :]]
     names = [name for _, name, _ in body]
     if "" in names:
-        raise UnreadableFile(f"line {body[names.index('')][0]}: a row of a matrix without a name")
+        raise UnreadableFile(
+            f"line {body[names.index('')][0]}: a row of a matrix without a name; {_NO_MATRIX_HINT}"
+        )
     if unmatched := sorted(set(names) ^ set(columns)):
-        raise UnreadableFile(f"line {line}: {unmatched[0]!r} is not both a row and a column of the matrix")
+        raise UnreadableFile(
+            f"line {line}: {unmatched[0]!r} is not both a row and a column of the matrix; {_NO_MATRIX_HINT}"
+        )
     return MatrixLayout(columns, body)
 
 

@@ -10,7 +10,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.broker.topics import LEVEL
-from vicinal.topologies._files.graph_data import format_count
+from vicinal.topologies._files.graph_data import format_count, has_all_reverse_edges
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -117,7 +117,8 @@ def group_edges_by_pair(sheet: GraphData, directed: bool | None) -> tuple[Pairs,
     notes = []
     if parallel:
         notes.append(f"{format_count(parallel, 'parallel edge')} merged with the first one")
-    if bidirectional and not sheet.both_named and not sheet.directed:
+    # If all edges are given in both directions, the graph is the same whether it is directed or not.
+    if bidirectional and not (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
         notes.append(f"{format_count(bidirectional, 'edge')} given in both directions taken as one")
     if loops:
         notes.append(f"{format_count(loops, 'self-loop')} dropped")

@@ -1,4 +1,4 @@
-"""Say how the table of a graph was read, and name the signs that its author meant something else.
+"""Word the one notice about a graph's file: how it was read, what is doubtful, and a remedy.
 
 No function here changes the graph. ``key`` is the scenario table that names the file, such as ``topology``.
 """
@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import TYPE_CHECKING, Literal
 
-from vicinal.interface.errors import format_for_error
+from vicinal.interface.errors import format_for_error, format_name_list
+from vicinal.node.protocol._notice import Notice, name_of
 from vicinal.topologies._files.cells import SEPARATOR_NAMES
-from vicinal.topologies._files.edge_lists import is_number
+from vicinal.topologies._files.edge_lists import has_unread_edge_columns, is_number, list_unread_columns
 from vicinal.topologies._files.matrix_layouts import (
     FRACTION_PATTERN,
     MISSING_ENTRIES,
@@ -37,6 +38,7 @@ _MIN_EDGES_FOR_LOOSE_COUNT = 5  # in a shorter list, a first edge often fits a l
 _PLACEHOLDER_FACTOR = 10  # an entry so much larger than all others probably stands for infinity
 _PLAIN_NUMBER = re.compile(r"-?[0-9]+(\.[0-9]*)?([eE][-+]?[0-9]+)?")
 _CUT_WORD = re.compile(r"([^\s#]+)#\S*")
+_SECTION_COUNTS = re.compile(r"\s*[#%]?\s*([0-9]{1,9})[ \t,;|]+([0-9]{1,9})[ \t,;|]*\r?\n")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,87 +51,141 @@ class TableReading:
     columns: EdgeListColumns
 
 
-def list_table_notices(graph: GraphData, table: TableReading, key: str, *, is_stated: bool) -> list[str]:
-    """Return the notices about a table. ``is_stated`` says whether the user gave ``format`` or ``columns``,
-    or the file is named as an adjacency list.
+def describe_reading(file: str, graph: GraphData, left_out: Sequence[str]) -> str:
+    """Say how a file was read. The text is a ``Notice`` if something is doubtful or was left out.
 
-    That settles the layout. It does not make a name of a fragment, or an edge of a line of counts.
+    Args:
+        left_out: notes on what the caller has dropped or merged.
     """
-    if table.form == "matrix":
-        notice = _describe_full_matrix(graph, key, is_stated=is_stated)
-        return [notice] if notice else []
-    notices = [
-        _describe_counts(graph, table),
-        _describe_broken_name(graph),
-        _describe_cut_name(graph, table),
-        _describe_second_separator(graph, table),
-    ]
-    if not is_stated:
-        describe = _describe_ignored_cells if table.form == "edges" else _describe_odd_adjacency
-        notices.insert(0, _describe_matrix(graph, table, key) or describe(graph, table, key))
-    return [notice for notice in notices if notice]
+    text = "; ".join([f"{file} was read as {graph.layout}", *graph.notes, *left_out])
+    if graph.doubt:
+        return Notice(name_of(graph.doubt) or "doubtful-file", f"{text}. {graph.doubt}")
+    if graph.notes:
+        return Notice("doubtful-file", text)
+    return Notice("unused-input", text) if left_out else text
 
 
-def describe_layout(table: TableReading) -> str:
-    """Return the format and the columns that were used."""
+def describe_layout(table: TableReading, separator: str) -> str:
+    """Return the format, the columns and the separator that were used."""
     columns = table.columns
     if table.form == "matrix":
-        return 'format = "matrix"'
-    if table.form == "adjacency":
-        return 'format = "adjacency", with a node in column 1 and its neighbours in the others'
-    if columns.row < 0:
-        return f'format = "edges", with the ends in columns {columns.a + 1} and {columns.b + 1}'
-    header = table.rows[columns.row][1]
-    return f'format = "edges", with the ends in the columns {header[columns.a]!r} and {header[columns.b]!r}'
+        layout = 'format = "matrix"'
+    elif table.form == "adjacency":
+        layout = 'format = "adjacency", with a node in column 1 and its neighbours in the others'
+    elif columns.row < 0:
+        layout = f'format = "edges", with the ends in columns {columns.a + 1} and {columns.b + 1}'
+    else:
+        header = table.rows[columns.row][1]
+        layout = (
+            f'format = "edges", with the ends in the columns {header[columns.a]!r} and {header[columns.b]!r}'
+        )
+    return f"{layout}, split at {SEPARATOR_NAMES.get(separator, separator)}"
 
 
-def advise_skipping_first_line(table: TableReading, key: str) -> str:
-    """Return how to leave out a first line that was read as data, but is a header."""
-    line, cells = table.rows[0]
-    advice = f"Line {line} forms an island, so it may be a header: put # before it"
-    if table.form == "edges" and len(cells) > 1 and all(cells[:2]) and not any(map(is_number, cells[:2])):
-        ends = cells if len(cells) == 2 else ["FROM", "TO"]
-        advice += f", or name the columns of the ends, as in {key}.columns = {format_for_error(ends)}"
-    return advice
+def find_doubt(graph: GraphData, key: str, *, has_format: bool, has_columns: bool) -> str | None:
+    """Return the strongest sign that the author of a file meant another graph, with its remedy, or None.
+
+    A stated format, stated columns or a known header settle the layout. They do not settle the separator, and
+    make neither a name of a fragment nor an edge of a line of counts.
+    """
+    table = graph.table
+    if table is None:  # other formats declare their nodes, except for lines such as "a -> b"
+        return _describe_twin_names(graph) if graph.separator else None
+    if table.form == "matrix":
+        return _describe_full_matrix(graph, key, is_stated=has_format)
+    is_settled = has_format or table.columns.is_recognised
+    describe_cells = _describe_ignored_cells if table.form == "edges" else _describe_odd_adjacency
+    return (
+        _describe_sections(table)
+        or _describe_counts(graph, table)
+        or _describe_broken_name(graph)
+        or _describe_cut_name(graph, table)
+        or _describe_second_separator(graph, table)
+        or (None if is_settled else _describe_matrix(graph, table, key))
+        or _describe_header(table, key, has_columns=has_columns)
+        or (None if is_settled else describe_cells(graph, table, key))
+        or _describe_twin_names(graph)
+        or _describe_lone_first_line(table, key)
+    )
 
 
 def _quote_line(table: TableReading, line: int) -> str:
     text = table.text.split("\n", line)[line - 1]
-    return f"line {line}, {format_for_error(' '.join(text.split()))},"
+    return f"Line {line}, {format_for_error(' '.join(text.split()))},"
+
+
+def _advise_columns(key: str, ends: Sequence[str] = ("FROM", "TO")) -> str:
+    return f"name the columns of the ends, as in {key}.columns = {format_for_error(ends)}"
+
+
+def _describe_header(table: TableReading, key: str, *, has_columns: bool) -> str | None:
+    """Name a header that leaves open which columns matter, or a line of words that was read as data."""
+    columns = table.columns
+    if columns.row < 0:
+        cells = table.rows[0][1]
+        is_like_header = len(cells) > 2 and all(len(row) == len(cells) for _, row in table.rows)
+        has_words = not any(map(is_number, cells))
+        return _describe_lone_first_line(table, key) if is_like_header and has_words else None
+    unread = list_unread_columns(table.rows[columns.row][1], columns)
+    if has_columns or not unread or (columns.is_recognised and not has_unread_edge_columns(unread)):
+        return None
+    names = format_name_list(unread)
+    return f"Its other columns are not read: {names}. To settle the reading, {_advise_columns(key)}"
+
+
+def _describe_lone_first_line(table: TableReading, key: str) -> str | None:
+    """Name a first line that was read as data, but gave nodes that occur in no other line."""
+    (line, cells), *others = table.rows
+    width = None if table.form == "adjacency" else 2
+    names = set(filter(None, cells[:width]))
+    if table.columns.row >= 0 or not others or any(not names.isdisjoint(row[:width]) for _, row in others):
+        return None
+    if table.form == "edges" and len(names) == 2 and not any(map(is_number, names)):
+        remedy = _advise_columns(key, cells) if len(cells) == 2 else _advise_columns(key)
+    else:  # a line of counts often heads a section of nodes, which would pass for edges without it
+        remedy = "keep only the lines of edges"
+    return Notice("islands", f"Line {line} forms an island, so it may be a header: {remedy}")
 
 
 def _describe_ignored_cells(graph: GraphData, table: TableReading, key: str) -> str | None:
-    """Name the first line of an edge list that holds more than an edge with a weight or with attributes."""
-    if table.columns.is_recognised:
-        return None
+    """Name the first line of an edge list that holds more than an edge with weights or with attributes."""
     lengths = {len(cells) for _, cells in table.rows}
-    if max(lengths) < 3 or (
-        lengths == {3} and table.columns.row < 0 and all(all(row) for _, row in table.rows)
-    ):
+    if max(lengths) < 3 or (lengths == {3} and all(all(row) for _, row in table.rows)):
         return None  # the usual case, decided quickly
-    filled = {line: _list_filled_cells(cells) for line, cells in table.rows[table.columns.row + 1 :]}
-    widths = {len(cells) for cells in filled.values()} - {0, 1}
-    for link in graph.links:
-        further = filled[link.line][2:]
-        # Under an unknown header, a third column that only resembles numbers may hold the other end.
-        is_no_weight = table.columns.row >= 0 and not all(map(is_number, further))
-        if len(further) > 1 or (further and len(widths) > 1) or is_no_weight:
-            break
-    else:
+    filled = {line: _list_filled_cells(cells) for line, cells in table.rows}
+    is_uneven = len({len(cells) for cells in filled.values()} - {0, 1}) > 1
+    link = next((link for link in graph.links if len(filled[link.line]) > (2 if is_uneven else 3)), None)
+    has_only_weights = all(
+        _is_fractional(cell) == (k > 1) for row in filled.values() for k, cell in enumerate(row)
+    )
+    if link is None or (has_only_weights and not is_uneven):
         return None
-    remedies = [
-        f'{key}.format = "adjacency" if each line lists a node and its neighbours',
-        f'{key}.format = "matrix" if it is a matrix',
-        f'{key}.columns = ["FROM", "TO"] if a header line names other columns as the ends',
-    ]
-    notice = (
+    return (
         f"{_quote_line(table, link.line)} is read as the edge {link.a} -- {link.b}, and its other cells are "
         f'not read as nodes. If that is right, set {key}.format = "edges". '
-        f"Otherwise set {', or '.join(remedies)}"
+        + _advise_other_layout(table, list(filled.values()), key, is_uneven=is_uneven)
     )
-    if len(table.rows) == 2 and len(widths) == 1:
-        notice += ". If each column is an edge, transpose the table"
-    return notice
+
+
+def _advise_other_layout(table: TableReading, rows: Sequence[list[str]], key: str, *, is_uneven: bool) -> str:
+    """Return the remedy for the likeliest layout of a table that has more cells than a list of edges."""
+    is_square = is_square_of_entries(table.rows, len(rows)) or find_labelled_matrix(table.rows)
+    if is_square and not all(denotes_edge(cell) for _, cells in table.rows for cell in cells):
+        return f'If it is a matrix, set {key}.format = "matrix"'
+    if len(rows) == 2 and not is_uneven:
+        return "If each column is an edge, transpose the table"
+    cells = {cell for row in rows for cell in row}
+    are_names = len(set(map(is_number, cells))) == 1 and not any(map(_is_fractional, cells))
+    if are_names and (is_uneven or all(len(set(row)) == len(row) for row in rows)):
+        return f'If each line lists a node and its neighbours, set {key}.format = "adjacency"'
+    if is_uneven:
+        return "Otherwise keep only the lines of edges, and only their ends"
+    return f"Otherwise add a header line, and {_advise_columns(key)}"
+
+
+def _is_fractional(cell: str) -> bool:
+    """Is this a number that names no node, because it is not whole?"""
+    return bool(_PLAIN_NUMBER.fullmatch(cell)) and not float(cell).is_integer()
 
 
 def _describe_odd_adjacency(graph: GraphData, table: TableReading, key: str) -> str | None:
@@ -144,8 +200,8 @@ def _describe_odd_adjacency(graph: GraphData, table: TableReading, key: str) -> 
         return None
     return (
         f"{_quote_line(table, table.rows[0][0])} is read as the node {rows[0][0]} and its neighbours. "
-        f'If that is right, set {key}.format = "adjacency". If each line is one edge, name the columns of '
-        f'its ends in a header line, and set {key}.columns = ["FROM", "TO"]'
+        f'If that is right, set {key}.format = "adjacency". If each line is one edge, add a header line, '
+        f"and {_advise_columns(key)}"
     )
 
 
@@ -156,7 +212,7 @@ def _list_filled_cells(cells: Sequence[str]) -> list[str]:
 
 def _describe_matrix(graph: GraphData, table: TableReading, key: str) -> str | None:
     """Name a table that has the shape and the entries of an adjacency matrix."""
-    if table.columns.is_recognised or not graph.links or not _resembles_matrix(table.rows):
+    if not graph.links or not _resembles_matrix(table.rows):
         return None
     link = graph.links[0]
     has_truth_values = any(node.casefold() in TRUTH_VALUES for node in graph.nodes)
@@ -164,7 +220,7 @@ def _describe_matrix(graph: GraphData, table: TableReading, key: str) -> str | N
         f"{_quote_line(table, link.line)} is read as the edge {link.a} -- {link.b}"
         f"{' and others' if table.form == 'adjacency' else ''}, but the table is a square of "
         f"{'truth values' if has_truth_values else 'numbers'}. If it is a matrix, set {key}.format = "
-        f'"matrix". Otherwise set {key}.format = "edges" or "adjacency"'
+        f'"matrix", and otherwise "{table.form}"'
     )
 
 
@@ -200,7 +256,7 @@ def _describe_full_matrix(graph: GraphData, key: str, *, is_stated: bool) -> str
         return None
     is_negative = values[0] < 0 < values[1]
     notice = (
-        "the matrix links every two nodes, because none of its entries is 0 or empty. If "
+        "The matrix links every two nodes, because none of its entries is 0 or empty. If "
         f"{spellings[values[0 if is_negative else -1]]} means no edge, replace it with 0"
     )
     if is_negative or values[-1] >= _PLACEHOLDER_FACTOR * values[-2] > 0:
@@ -212,18 +268,45 @@ def _describe_full_matrix(graph: GraphData, key: str, *, is_stated: bool) -> str
 
 
 def _describe_second_separator(graph: GraphData, table: TableReading) -> str | None:
-    """Name a node with a blank, if the lines could be split at blanks into names that hold the separator."""
+    """Name a node that holds a blank or a comma, if most lines could as well be split there."""
     mark = graph.separator
-    node = next((node for node in graph.nodes if " " in node), None)
+    node = next((node for node in graph.nodes if " " in node or "," in node), None)
     if node is None or mark in ("", " ", "\t"):
         return None
     lines = table.text.split("\n")
-    for line, _ in table.rows[table.columns.row + 1 :]:
-        if '"' in lines[line - 1] or not all(mark in word[1:-1] for word in lines[line - 1].split()[:2]):
-            return None
+    body = table.rows[table.columns.row + 1 :]
+    header = table.rows[table.columns.row][1] if table.columns.is_recognised else []
+    doubted = [lines[k - 1] for k, cells in body if '"' not in lines[k - 1] and len(cells) != len(header)]
+    if mark == ",":  # names with blanks are usual between commas, unless the commas are inside the words
+        doubted = [line for line in doubted if all("," in word[1:-1] for word in line.split()[:2])]
+        doubted = doubted if len(doubted) == len(body) else [line for line in doubted if " " in line]
+    elif header:
+        return None
+    if 2 * len(doubted) <= len(body):
+        return None
     return (
-        f"its lines are split at {SEPARATOR_NAMES.get(mark, mark)}, which gives the name "
-        f"{format_for_error(node)}. If blanks separate the names instead, put each name in double quotes"
+        f"That gives the name {format_for_error(node)}. If {SEPARATOR_NAMES.get(mark, mark)} do not separate "
+        "the names, put each name in double quotes"
+    )
+
+
+def _describe_sections(table: TableReading) -> str | None:
+    """Name a first line, or comment, that counts a section of numbered nodes and a section of edges."""
+    counts = _SECTION_COUNTS.match(table.text)
+    if counts is None or table.columns.row >= 0:
+        return None
+    line = counts[0].count("\n")
+    nodes = int(counts[1])
+    rows = [cells for k, cells in table.rows if k > line]
+    if len(rows) != nodes + int(counts[2]) or not 1 < nodes < len(rows):
+        return None
+    names = {cells[0] for cells in rows[:nodes]}
+    is_numbered = any(names == set(map(str, range(start, start + nodes))) for start in (0, 1))
+    if not is_numbered or all(names.issuperset(cells[:2]) for cells in rows[:nodes]):
+        return None
+    return (
+        f"{_quote_line(table, line)} may count {nodes} lines of nodes and the lines of edges below them, but "
+        "all are read as edges. Keep only the lines of edges"
     )
 
 
@@ -253,7 +336,7 @@ def _describe_counts(graph: GraphData, table: TableReading) -> str | None:
         _is_count(n) and int(n) <= nodes for n in names
     )
     if nodes == len(names) or (nodes > len(names) and may_omit_nodes):
-        return f"{start} of the other lines. If it counts them, put # before it; otherwise move it down"
+        return f"{start} of the others. If it counts them, keep only the lines of edges; if not, move it down"
     return None
 
 
@@ -290,7 +373,25 @@ def _describe_cut_name(graph: GraphData, table: TableReading) -> str | None:
             word = text.split()[len(cells) - 1]
             if _CUT_WORD.fullmatch(word):
                 return (
-                    f"line {line}: {format_for_error(word)} is read as {format_for_error(cells[-1])}, "
+                    f"In line {line}, {format_for_error(word)} is read as {format_for_error(cells[-1])}, "
                     "because # begins a comment. Put the name in double quotes, or a blank before a comment"
                 )
     return None
+
+
+def _describe_twin_names(graph: GraphData) -> str | None:
+    """Name two nodes that differ only in letter case, as a slip in a typed file does.
+
+    A file means both if it joins them, if they are single letters, or if every name has such a twin.
+    """
+    first_spellings: dict[str, str] = {}
+    spellings = ((first_spellings.setdefault(node.casefold(), node), node) for node in graph.nodes)
+    twins = [(first, node) for first, node in spellings if first != node and len(node) > 1]
+    if not twins or len(twins) >= len(first_spellings):
+        return None
+    if any(link.a != link.b and link.a.casefold() == link.b.casefold() for link in graph.links):
+        return None
+    names = " and ".join(map(format_for_error, twins[0]))
+    return (
+        f"{names} differ only in letter case, and are read as two nodes. If they are one, spell it in one way"
+    )

@@ -10,6 +10,7 @@ from vicinal.interface.errors import ScenarioError, format_key_path
 _SEGMENT = re.compile(r"""\s*(?:"([^"]*)"|'([^']*)')((?:\[-?\d+\])*)\s*(?=\.|\Z)|([^.]*)""")
 _INDEXED = re.compile(r"(.+?)((?:\[-?\d{1,18}\])+)")
 _INDEX = re.compile(r"-?\d{1,18}")
+_MAX_SEGMENTS = 256  # validation refuses deeper tables anyway
 
 
 class Place(NamedTuple):
@@ -59,6 +60,10 @@ def find_place(data: dict[str, Any], segments: list[str], description: str) -> P
     Raises:
         ScenarioError: starting with ``description``, if the key crosses a value that has no such part.
     """
+    if len(segments) > _MAX_SEGMENTS:
+        raise ScenarioError(
+            f"{description:.60}...: a key of {len(segments):,} parts; expected at most {_MAX_SEGMENTS}"
+        )
     container: Any = data
     path: list[str | int] = []
     known = 0

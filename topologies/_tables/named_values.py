@@ -70,6 +70,8 @@ class NamedValues:
             raise invalid("utilities", f"{place}: unknown name {unknown[0]!r}", expected)
         if missing := [name for name in names if name not in row]:
             expected = f"a value for each of {format_name_list(names)}"
+            if place.startswith("line "):  # of a file
+                expected += ". If a column is not needed, list the others in utilities.columns"
             raise invalid("utilities", f"{place}: no value for {format_name_list(missing)}", expected)
         return [row[name] for name in names]
 

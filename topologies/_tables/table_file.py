@@ -101,7 +101,8 @@ def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tu
         )
     # Give columns without a header the names that pandas would give them.
     header = [name or f"Unnamed: {k}" for k, name in enumerate(header)]
-    check_distinct_columns(header, key)
+    advice = f". If {table.file} has no header, add one such as agent,value"
+    check_distinct_columns(header, key, advice if any(map(possible_decimal_marks, header)) else "")
     records = [
         (f"line {line}", {name: cell for name, cell in zip(header, cells, strict=False) if cell})
         for line, cells in body
@@ -109,10 +110,12 @@ def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tu
     return header, records, separator
 
 
-def check_distinct_columns(header: Sequence[str], key: str) -> None:
+def check_distinct_columns(header: Sequence[str], key: str, advice: str = "") -> None:
     """Raise Invalid if a column name is repeated."""
     if twice := [name for name, count in Counter(header).items() if count > 1]:
-        raise invalid(key, f"got the column {format_for_error(twice[0])} twice", "distinct column names")
+        raise invalid(
+            key, f"got the column {format_for_error(twice[0])} twice", f"distinct column names{advice}"
+        )
 
 
 def find_column(name: str, header: Sequence[str], key: str) -> str:

@@ -13,6 +13,7 @@ from vicinal.interface.direct import DirectMechanism
 from vicinal.interface.errors import Invalid
 from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api import from_python
+from vicinal.topologies._python_api.sources import has_sections
 from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.scenario import import_user_plugins
@@ -20,9 +21,7 @@ from vicinal.topologies.scenario import import_user_plugins
 
 def is_scenario(source: object) -> bool:
     """Return whether the ``source`` of a comparison is a scenario, and not a graph."""
-    if isinstance(source, Mapping):
-        return bool(from_python.SECTIONS & set(source))
-    return isinstance(source, str | Path | Scenario | LoadedScenario)
+    return has_sections(source) or isinstance(source, str | Path | Scenario | LoadedScenario)
 
 
 def find_direct_class(entry: object, source: object) -> type[DirectMechanism[Any]] | None:

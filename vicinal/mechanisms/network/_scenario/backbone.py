@@ -12,10 +12,12 @@ import networkx as nx
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
 from vicinal.mechanisms.network._scenario.sections import FlowSection
+from vicinal.node.protocol._notice import name_of
 from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.naming import assign_agent_ids, group_edges_by_pair, unique_node_names
 from vicinal.topologies._files.number_formats import detect_table_decimal_mark, parse_number
 from vicinal.topologies._files.reading import read_graph_file
+from vicinal.topologies._files.table_notices import describe_reading
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -105,10 +107,8 @@ def _read_backbone_file(section: BackboneSection, folder: Path) -> tuple[Backbon
         name: demand._replace(source=names[demand.source], target=names[demand.target])
         for name, demand in graph_data.demands.items()
     }
-    all_notes = tuple(
-        f"{section.file}: {note}" for note in (*graph_data.notes, *graph_data.capacity_notes, *notes)
-    )
-    return edges, {"notes": all_notes, "demands": demands}
+    reading = describe_reading(section.file, graph_data, [*graph_data.capacity_notes, *notes])
+    return edges, {"notes": (reading,) if name_of(reading) else (), "demands": demands}
 
 
 def _detect_decimal_mark(graph_data: GraphData, file: str) -> str:
