@@ -49,5 +49,5 @@ def test_a_variable_that_changes_no_result_leaves_the_replay_checked(user_module
     vicinal.run([("a", "b")], protocol=module.note, lockstep=True, out="run", plot=False)
     capsys.readouterr()
     assert main(["check", "run", "--json"]) == 0
-    checks = json.loads(capsys.readouterr().out)["laws"]
+    checks = json.loads(capsys.readouterr().out)["lines"]
     assert [check["verdict"] for check in checks if check["name"] == "replay"] == ["pass"]
