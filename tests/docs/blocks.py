@@ -138,10 +138,12 @@ class _Loader(yaml.SafeLoader):
 _Loader.add_multi_constructor("tag:yaml.org,2002:python/", lambda loader, suffix, node: suffix)
 
 
-def navigation() -> list[str]:
-    """Return the pages in the site's navigation, in order, as paths below ``docs/``."""
-    config = yaml.load((ROOT / "mkdocs.yml").read_text("utf-8"), _Loader)
-    return list(_leaves(config["nav"]))
+def navigation(tab: str | None = None) -> list[str]:
+    """Return the pages in the site's navigation, or in one tab, in order, as paths below ``docs/``."""
+    entries = yaml.load((ROOT / "mkdocs.yml").read_text("utf-8"), _Loader)["nav"]
+    if tab is not None:
+        (entries,) = (entry[tab] for entry in entries if tab in entry)
+    return list(_leaves(entries))
 
 
 def _leaves(entry):
