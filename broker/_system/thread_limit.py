@@ -20,20 +20,23 @@ def is_out_of_threads(error: BaseException) -> bool:
     return isinstance(error, RuntimeError) and str(error) == "can't start new thread"
 
 
-def count_spare_threads() -> int | None:
-    """Return how many more processes and threads Linux allows, or None if no limit is known."""
+def count_missing_threads(wanted: int) -> int:
+    """Return how many of these new processes and threads Linux would refuse. Other systems give 0."""
     if sys.platform != "linux":
-        return None
+        return 0
     import resource
 
-    spare = []
+    spare = wanted
     with contextlib.suppress(OSError, ValueError):  # there is no such limit, or it is "max"
         limit, used = (int(Path("/sys/fs/cgroup", f"pids.{name}").read_text()) for name in ("max", "current"))
-        spare.append(limit - used)
+        spare = min(spare, limit - used)
     limit, _ = resource.getrlimit(resource.RLIMIT_NPROC)
     if limit != resource.RLIM_INFINITY and os.getuid() != 0:
-        spare.append(limit - sum(map(_count_own_threads, Path("/proc").glob("[0-9]*"))))
-    return min(spare, default=None)
+        with contextlib.suppress(OSError, ValueError, IndexError):  # a sandbox may hide /proc
+            of_all_users = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
+            if limit - of_all_users < wanted:  # this spares most runs the search
+                spare = min(spare, limit - sum(map(_count_own_threads, Path("/proc").glob("[0-9]*"))))
+    return wanted - spare
 
 
 def _count_own_threads(process: Path) -> int:

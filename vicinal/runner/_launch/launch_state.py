@@ -135,9 +135,6 @@ class LaunchState:
                 # the same warning.
                 self._warned.add(message["kind"])
                 self.warn(Notice(message.get("name"), message["text"]))
-            case "skipped_handler" if message["type"] not in self._warned:
-                self._warned.add(message["type"])
-                self.warn(Notice("unfinished-work", message["text"]))
             case "bye":
                 self.mark_host_left(host)
 

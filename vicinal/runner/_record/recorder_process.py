@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import sys
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._system import children
+from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
@@ -135,6 +137,7 @@ class RecorderProcess:
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             limit=_LINE_LIMIT,
+            env=os.environ | ONE_THREAD_ENVIRONMENT,  # a thread for each processor may exceed a limit
             **children.SHIELD_FROM_CTRL_C,
         )
         assert self._process.stdin is not None
