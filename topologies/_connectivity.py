@@ -10,6 +10,7 @@ from typing import Any
 import networkx as nx
 
 from vicinal.interface.errors import format_name_list, invalid
+from vicinal.node.protocol._notice import Notice, name_of
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.topologies._files.array_files import names_users_function
 
@@ -37,24 +38,32 @@ def describe_missing_paths(graph: nx.DiGraph) -> list[str]:
     if is_strongly_connected(graph):
         return []
     if nx.is_empty(graph):
-        return [add_file_reading(f"{_NOT_CONNECTED}: it has no edges, so each agent runs alone", graph)]
+        return [
+            add_file_reading(
+                Notice("islands", f"{_NOT_CONNECTED}: it has no edges, so each agent runs alone"), graph
+            )
+        ]
     notices = []
     islands = list(nx.weakly_connected_components(graph))
     if len(islands) > 1:
         notice = f"{_NOT_CONNECTED}: no message passes between its {len(islands):,} islands "
-        notices.append(add_file_reading(notice + _format_groups(graph, islands), graph))
+        notices.append(add_file_reading(Notice("islands", notice + _format_groups(graph, islands)), graph))
     if leaders := _find_leaders(graph):
         notices.append(
-            "the graph is not strongly connected: the other agents' messages never reach "
-            f"{_format_groups(graph, leaders)}. An edge i -> j means that i listens to j"
+            Notice(
+                "leaders",
+                "the graph is not strongly connected: the other agents' messages never reach "
+                f"{_format_groups(graph, leaders)}. An edge i -> j means that i listens to j",
+            )
         )
     return notices
 
 
 def add_file_reading(notice: str, graph: nx.Graph) -> str:
     """Add to a notice on islands how the graph's file was read, if it has one. Leave other notices alone."""
-    is_on_islands = f"{_NOT_CONNECTED}: " in notice
-    return f"{notice}. {graph.graph[HOW_READ]}" if is_on_islands and HOW_READ in graph.graph else notice
+    if name_of(notice) == "islands" and HOW_READ in graph.graph:
+        return Notice("islands", f"{notice}. {graph.graph[HOW_READ]}")
+    return notice
 
 
 def _find_leaders(graph: nx.DiGraph) -> list[set[str]]:

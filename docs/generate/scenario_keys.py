@@ -27,6 +27,7 @@ from vicinal.interface._generic.async_agents import AsyncAgentsSection
 from vicinal.interface._generic.bare_protocol import ProtocolFunctionSection
 from vicinal.interface._generic.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
+from vicinal.node.protocol._notice import NOTICE_NAMES
 from vicinal.topologies._tables.column_types import AgentTableFile
 from vicinal.topologies._tables.series_options import SeriesOptions
 from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
@@ -163,6 +164,9 @@ def _table(table: Table) -> str:
             parts.append(
                 "| key | type | range | default | meaning |\n|---|---|---|---|---|\n" + "\n".join(rows) + "\n"
             )
+    if table.header == "[notices]":
+        names_table = "".join(f"| `{name}` | {meaning} |\n" for name, meaning in NOTICE_NAMES.items())
+        parts.append(f"| name of a notice | given if |\n|---|---|\n{names_table}")
     return "\n".join(parts)
 
 

@@ -19,6 +19,7 @@ from vicinal.runner._async_runs.scenario_search import (
     failure_to_dict,
     search_scenario,
 )
+from vicinal.runner._notices import skip_ignored
 from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner.errors import UserError
 from vicinal.topologies._authoring.toml_format import format_entry, format_key, format_value
@@ -86,7 +87,7 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
         sometimes=_split_names(arguments.sometimes),
         spare=_split_names(arguments.spare),
     )
-    warn = make_warning_printer(Console(stderr=True, emoji=False))
+    warn = skip_ignored(loaded, make_warning_printer(Console(stderr=True, emoji=False)))
     exploration, failure = explore_scenario(
         loaded, [source, *overrides], warn, request, progress=not arguments.quiet
     )
@@ -115,7 +116,11 @@ def _search(loaded: LoadedScenario, seeds: Sequence[int], arguments: argparse.Na
     error_console = Console(stderr=True, emoji=False)
     with ProgressCounter(error_console, "seeds", len(seeds), quiet=arguments.quiet) as counter:
         outcome = search_scenario(
-            loaded, [source, *overrides], seeds, counter.advance, make_warning_printer(error_console)
+            loaded,
+            [source, *overrides],
+            seeds,
+            counter.advance,
+            skip_ignored(loaded, make_warning_printer(error_console)),
         )
     if outcome.failure is None:
         heading = f"{len(seeds)} seeds, 0 failed, up to {loaded.spec.mechanism.duration:g} virtual s each"

@@ -14,6 +14,7 @@ from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
 from vicinal.runner import _load_scenario as given
 from vicinal.runner._load_scenario import parse_seed_range
+from vicinal.runner._notices import skip_ignored
 from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner._simulate.run_cases import SeedResult, SeedTally, simulate_seeds
 from vicinal.runner.errors import UserError
@@ -163,7 +164,7 @@ def _load_scenario(source: str, overrides: Sequence[str]) -> LoadedScenario:
         )
     if scenario.faults is not None:
         warn = make_warning_printer(Console(stderr=True, emoji=False))
-        scenario.faults.warn_of_ignored_timing("in `vicinal simulate`", warn)
+        scenario.faults.warn_of_ignored_timing("in `vicinal simulate`", skip_ignored(loaded, warn))
     if (
         scenario.faults is not None
         and scenario.faults.until is None

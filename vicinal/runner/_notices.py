@@ -7,7 +7,7 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._notice import Notice, append_name, name_of, reword
+from vicinal.node.protocol._notice import Notice, name_of, reword
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -23,7 +23,8 @@ FORBIDDEN_NOTICES = "forbidden_notices"
 def log_notice(text: str) -> None:
     """Give a notice as a warning of the logger ``vicinal``. Without a handler, that goes to the terminal."""
     logger = logging.getLogger("vicinal")
-    logger.warning("%s", text if logger.hasHandlers() else append_name(text))
+    name = None if logger.hasHandlers() else name_of(text)
+    logger.warning("%s" if name is None else f"%s [{name}]", text)
 
 
 def name_notices(name: str, warn: Callable[[str], None]) -> Callable[[str], None]:

@@ -11,6 +11,7 @@ import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.explorer import Explorer
 from vicinal.runner._agents.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
@@ -145,7 +146,8 @@ def _collect_notices() -> Iterator[list[str]]:
     notices: list[str] = []
 
     def divert(record: logging.LogRecord) -> bool:
-        notices.append(record.getMessage())
+        named = [argument for argument in record.args or () if isinstance(argument, Notice)]
+        notices.append(named[0] if named else record.getMessage())
         return False
 
     logger = logging.getLogger("vicinal")

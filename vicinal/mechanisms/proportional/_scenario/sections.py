@@ -198,7 +198,7 @@ class GossipSection(MarketMechanismSection):
     sums: Literal["gossip", "tree"] = Field(
         default="gossip",
         title="how totals are computed: by ratio consensus, to the tolerance, or exactly on a tree",
-        description='"gossip" or "tree"',
+        description='"gossip", or "tree", which usually takes far fewer rounds',
     )
 
 
