@@ -96,10 +96,11 @@ def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = Fals
     return True
 
 
-def open_with_checksums(path: Path) -> pq.ParquetFile:
+def open_with_checksums(path: Path, held: pa.NativeFile | None = None) -> pq.ParquetFile:
     """Open any Parquet file, so that reading a page whose checksum is wrong raises ``OSError``.
 
-    Files without checksums, as from earlier versions or pandas, are read as they are.
+    Files without checksums, as from earlier versions or pandas, are read as they are. ``held`` is the same
+    file, if it is open already; it then stays open.
 
     Raises:
         OSError, ValueError: if the file is unreadable or is not Parquet.
@@ -107,18 +108,20 @@ def open_with_checksums(path: Path) -> pq.ParquetFile:
     import pyarrow.parquet as pq
 
     try:
-        return pq.ParquetFile(to_arrow_file(path.absolute()), page_checksum_verification=True)
+        source = to_arrow_file(path.absolute()) if held is None else held
+        return pq.ParquetFile(source, page_checksum_verification=True)
     except NotImplementedError as error:  # no checksum covers the types of the columns
         raise ValueError(str(error)) from None
 
 
-def open_parquet_file(path: Path) -> pq.ParquetFile:
-    """Open a file of measurements as a ``pyarrow.parquet.ParquetFile``.
+def open_parquet_file(path: Path, held: Mapping[Path, pa.NativeFile] | None = None) -> pq.ParquetFile:
+    """Open a file of measurements as a ``pyarrow.parquet.ParquetFile``. If it is among the open files in
+    ``held``, it may have been removed since.
 
     Raises:
         OSError, ValueError: if the file is unreadable, is not Parquet or has other columns.
     """
-    file = open_with_checksums(path)
+    file = open_with_checksums(path, held.get(path) if held else None)
     if file.schema_arrow.names != list(SCHEMA):
         raise ValueError(f"{path}: expected the columns {', '.join(SCHEMA)}")
     return file
@@ -134,7 +137,6 @@ def read_row_group(file: pq.ParquetFile, group: int) -> Record:
     if not table.num_rows:
         return Record()
     table = table.unify_dictionaries().combine_chunks()
-    thinned_from = (table.schema.metadata or {}).get(_THINNED_FROM)
     agents, agent = sorted_codes(table.column("agent").chunk(0))
     names, name = sorted_codes(table.column("name").chunk(0))
     return Record(
@@ -147,8 +149,14 @@ def read_row_group(file: pq.ParquetFile, group: int) -> Record:
         time=column_to_numpy(table.column("time").chunk(0)),
         name=name,
         value=column_to_numpy(table.column("value").chunk(0)),
-        thinned_from=None if thinned_from is None else int(thinned_from),
+        thinned_from=read_thinned_from(table.schema),
     )
+
+
+def read_thinned_from(schema: pa.Schema) -> int | None:
+    """Return the ``Record.thinned_from`` that a file's schema states."""
+    text = (schema.metadata or {}).get(_THINNED_FROM)
+    return None if text is None else int(text)
 
 
 def column_to_numpy(column: pa.Array) -> NDArray[Any]:

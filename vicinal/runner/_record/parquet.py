@@ -1,6 +1,6 @@
 """Write and read a run's record: the Parquet table of the measurements that agents report in each round.
 
-During a run, measurements go to self-contained chunks named ``telemetry/part-NNNNN.parquet``.
+During a run, measurements go to self-contained files in the folder ``telemetry`` (see ``chunks``).
 ``merge_chunks`` combines them into ``telemetry.parquet``, and ``read_record`` accepts both forms. The table
 is in long format, with one row per agent, round and measurement. Merged records of the same scenario and seed
 are identical except for the columns ``run`` and ``time``.
@@ -8,6 +8,8 @@ are identical except for the columns ``run`` and ``time``.
 
 from __future__ import annotations
 
+import contextlib
+import os
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -15,15 +17,15 @@ from typing import TYPE_CHECKING
 
 from vicinal.runner._record import downsampling
 from vicinal.runner._record.arrow import SCHEMA, RecordError, atomic_record_file, to_arrow_file, write_pieces
+from vicinal.runner._record.chunks import ChunkJoiner, list_chunks, remove_replaced_chunks
 from vicinal.runner._record.columns import Integers, Record, Vector, record_from_batches
 from vicinal.runner._record.sorted_scan import SortedScan, count_rows, read_all_rows
 
 if TYPE_CHECKING:
-    import os
-
     import pyarrow as pa
 
     from vicinal.runner._record.batch import TelemetryBatch
+    from vicinal.runner._record.sorted_scan import HeldFiles
 
 __all__ = [
     "CHUNK_ROWS",
@@ -48,6 +50,8 @@ MERGE_ROWS = 300_000
 # If a run has more rows of measurements than this, only a sample is loaded for evaluation, figures and the
 # web page.
 _SAMPLE_ABOVE = 1_000_000
+# A reader keeps at most this many chunks open. Only earlier versions wrote more, and they joined none.
+_MAX_HELD_FILES = 100
 
 # A dictionary-encoded string column: the distinct strings, and each row's index into them.
 DictionaryColumn = tuple[Sequence[str], Integers]
@@ -55,7 +59,7 @@ DictionaryColumn = tuple[Sequence[str], Integers]
 
 class ChunkWriter:
     """Writer that buffers batches of measurements and saves them as numbered Parquet files (chunks) in
-    ``<directory>/telemetry``.
+    ``<directory>/telemetry``. It joins older files, so that they stay few.
 
     Call ``append`` and ``take`` from one thread. ``write`` may run in another, one call at a time.
 
@@ -63,12 +67,20 @@ class ChunkWriter:
         directory: the run directory, which must exist.
         run: the run id, stored in every row.
         limit: number of buffered rows at which ``append`` flushes. None leaves flushing to the caller.
+        joins_in_background: whether to join files in other threads. The caller must then call ``close``.
 
     Raises:
         RecordError: if the telemetry folder cannot be created.
     """
 
-    def __init__(self, directory: str | os.PathLike[str], run: str, limit: int | None = CHUNK_ROWS) -> None:
+    def __init__(
+        self,
+        directory: str | os.PathLike[str],
+        run: str,
+        limit: int | None = CHUNK_ROWS,
+        *,
+        joins_in_background: bool = False,
+    ) -> None:
         self.run = run
         self.limit = limit
         self.rows = 0  # buffered rows
@@ -78,10 +90,11 @@ class ChunkWriter:
         try:
             self._folder.mkdir(exist_ok=True)
             # A restarted recorder must not overwrite the earlier Parquet files, so continue their numbering.
-            numbers = [int(p.stem[5:]) for p in self._folder.glob("part-*.parquet") if p.stem[5:].isdigit()]
+            numbers = [chunk.last for chunk in list_chunks(self._folder)]
         except OSError as error:
             raise RecordError(f"cannot record in {self._folder}: {error.strerror or error}") from error
         self._next = max(numbers, default=-1) + 1
+        self._joiner = ChunkJoiner(self._folder, in_background=joins_in_background)
 
     def append(self, batch: TelemetryBatch) -> None:
         """Buffer a batch of measurements. Write the buffer to disk once it holds at least ``limit`` rows.
@@ -116,6 +129,7 @@ class ChunkWriter:
         write_pieces([record], path)
         self._next += 1
         self.parts += 1
+        self._joiner.join_if_due()
         return path
 
     def _write_merged(self, record: Record) -> None:
@@ -130,6 +144,10 @@ class ChunkWriter:
         """Write all buffered measurements to one new Parquet file."""
         return self.write(self.take())
 
+    def close(self) -> None:
+        """Stop joining files. This does not flush."""
+        self._joiner.close()
+
 
 def read_record(run_dir: str | os.PathLike[str]) -> Record:
     """Read the measurements of a finished or unfinished run, from ``telemetry.parquet`` and any chunk files
@@ -138,17 +156,18 @@ def read_record(run_dir: str | os.PathLike[str]) -> Record:
     Returns an empty record if there is none. Files that are not Parquet are skipped and named in
     ``Record.unreadable``.
     """
-    return read_record_files(list_record_files(Path(run_dir)))
+    return read_record_files(*_hold_record_files(Path(run_dir)))
 
 
-def read_record_files(files: Sequence[Path]) -> Record:
+def read_record_files(files: Sequence[Path], held: HeldFiles | None = None) -> Record:
     """Read measurements from the given Parquet files only, such as those that a running recorder has written
     since the last poll.
 
-    Invalid files are skipped as in ``read_record``. Without files, the record is empty.
+    Invalid files are skipped as in ``read_record``. Without files, the record is empty. ``held`` has those
+    of the files that are open already.
     """
     unreadable: list[str] = []
-    record = read_all_rows(list(map(Path, files)), unreadable)
+    record = read_all_rows(list(map(Path, files)), unreadable, held)
     return replace(record, unreadable=tuple(unreadable))
 
 
@@ -156,16 +175,31 @@ def read_downsampled_record(run_dir: Path) -> Record:
     """Read a run's measurements like ``read_record``, but downsample them if there are many. The files do not
     change.
     """
-    files = list_record_files(run_dir)
-    if count_rows(files) <= _SAMPLE_ABOVE:
-        return read_record_files(files)
-    scan = SortedScan(files, MERGE_ROWS)
+    files, held = _hold_record_files(run_dir)
+    if count_rows(files, held) <= _SAMPLE_ABOVE:
+        return read_record_files(files, held)
+    scan = SortedScan(files, MERGE_ROWS, held)
     try:
         sample = downsampling.downsample(scan)
     except FileNotFoundError:  # the run has just ended, and its chunks have been merged
         return read_downsampled_record(run_dir)
     pieces = None if sample.thinned_from is None else scan.__iter__
     return replace(sample, unreadable=tuple(scan.unreadable), _read_pieces=pieces)
+
+
+def _hold_record_files(directory: Path) -> tuple[list[Path], HeldFiles]:
+    """List a run's files, and open its chunks, which the recorder may join and remove at any moment."""
+    import pyarrow as pa
+
+    while True:
+        files = list_record_files(directory)
+        held = {}
+        for path in files[-_MAX_HELD_FILES:]:
+            if path.parent != directory:
+                with contextlib.suppress(OSError):  # reading will meet the same error, and name the file
+                    held[path] = pa.OSFile(os.fsencode(path.absolute()))
+        if files == list_record_files(directory):
+            return files, held
 
 
 def is_downsampled_or_short(record: Record) -> bool:
@@ -198,11 +232,14 @@ def merge_chunks(run_dir: str | os.PathLike[str], *, thin: bool = False) -> Path
     scan = SortedScan(list_record_files(directory), MERGE_ROWS)
     if not write_pieces([downsampling.downsample(scan)] if thin else scan, target):
         return None
-    for path in chunks:
+    folder = directory / "telemetry"
+    if not scan.unreadable:
+        remove_replaced_chunks(folder)
+    for path in [*chunks, *folder.glob(".*part-*.tmp")]:  # a killed recorder leaves temporary files
         if str(path) not in scan.unreadable:
             path.unlink()
-    if not any((directory / "telemetry").iterdir()):
-        (directory / "telemetry").rmdir()
+    if not any(folder.iterdir()):
+        folder.rmdir()
     return target
 
 
@@ -211,7 +248,8 @@ def list_record_files(directory: Path) -> list[Path]:
     chunks.
     """
     merged = directory / "telemetry.parquet"
-    return [*([merged] if merged.exists() else []), *sorted((directory / "telemetry").glob("part-*.parquet"))]
+    chunks = [chunk.path for chunk in list_chunks(directory / "telemetry")]
+    return [merged, *chunks] if merged.exists() else chunks
 
 
 def write_table(table: pa.Table, path: Path) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
@@ -19,10 +19,14 @@ from vicinal.runner._record.arrow import open_parquet_file, read_row_group
 from vicinal.runner._record.columns import Record, concatenate_records, select_rows, sort_rows
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
+    import pyarrow as pa
     from numpy.typing import NDArray
+
+    # Files that are open already, and so stay readable after the recorder has joined and removed them.
+    HeldFiles = Mapping[Path, pa.NativeFile]
 
 # A point in a run: (epoch, round).
 EpochRound = tuple[int, int]
@@ -30,21 +34,21 @@ EpochRound = tuple[int, int]
 _QUANTILES = 8
 
 
-def count_rows(files: Sequence[Path]) -> int:
+def count_rows(files: Sequence[Path], held: HeldFiles | None = None) -> int:
     """Return the number of rows in the valid files, from their metadata alone."""
     rows = 0
     for path in files:
-        with contextlib.suppress(OSError, ValueError), open_parquet_file(path) as file:
+        with contextlib.suppress(OSError, ValueError), open_parquet_file(path, held) as file:
             rows += file.metadata.num_rows
     return rows
 
 
-def read_all_rows(files: Sequence[Path], unreadable: list[str]) -> Record:
+def read_all_rows(files: Sequence[Path], unreadable: list[str], held: HeldFiles | None = None) -> Record:
     """Read all rows in file order. Skip invalid files and append their paths to ``unreadable``."""
     groups: list[Record] = []
     for path in files:
         try:
-            with open_parquet_file(path) as file:
+            with open_parquet_file(path, held) as file:
                 groups += [read_row_group(file, k) for k in range(file.num_row_groups)]
         except (OSError, ValueError):
             unreadable.append(str(path))
@@ -70,28 +74,30 @@ class SortedScan:
     Args:
         files: the record's files, oldest first. Of duplicate rows, the newest is kept.
         rows: the approximate number of rows in a piece.
+        held: those of the files that are open already.
     Attributes:
         unreadable: the paths of invalid files, which are skipped.
     """
 
-    def __init__(self, files: Sequence[Path], rows: int) -> None:
+    def __init__(self, files: Sequence[Path], rows: int, held: HeldFiles | None = None) -> None:
         self.unreadable: list[str] = []
         self._rows = rows
+        self._held = held
         self._groups: list[_RowGroup] = []
         self._whole: Record | None = None
-        if count_rows(files) <= 2 * rows:
-            self._whole = sort_rows(read_all_rows(files, self.unreadable))
+        if count_rows(files, held) <= 2 * rows:
+            self._whole = sort_rows(read_all_rows(files, self.unreadable, held))
             return
         for path in files:
             try:
-                self._groups += list(_describe_groups(path))
+                self._groups += list(_describe_groups(path, held))
             except (OSError, ValueError):
                 self.unreadable.append(str(path))
 
     def __iter__(self) -> Iterator[Record]:
         if self._whole is not None:
             yield from filter(len, [self._whole])
-        open_cached = lru_cache(1)(open_parquet_file)
+        open_cached = lru_cache(1)(partial(open_parquet_file, held=self._held))
         # A row group that reaches into the next piece is usually the first that this piece needs.
         read_cached = lru_cache(1)(read_row_group)
         for start, stop in pairwise(self._piece_boundaries()):
@@ -125,8 +131,8 @@ class SortedScan:
         return [*bounds, (epoch, round_ + 1)]
 
 
-def _describe_groups(path: Path) -> Iterator[_RowGroup]:
-    with open_parquet_file(path) as file:
+def _describe_groups(path: Path, held: HeldFiles | None) -> Iterator[_RowGroup]:
+    with open_parquet_file(path, held) as file:
         for number in range(file.num_row_groups):
             # Decode all columns, so that a damaged file is detected before any of its rows is used.
             if rows := len(group := read_row_group(file, number)):

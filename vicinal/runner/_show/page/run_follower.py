@@ -26,6 +26,7 @@ from vicinal.node._process.connection import ReconnectingConnection
 from vicinal.runner._record import events as journal
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.batch import decode_batch
+from vicinal.runner._record.chunks import list_chunks
 from vicinal.runner._record.columns import align_final_epochs
 from vicinal.runner._record.costs import count_sent_messages
 from vicinal.runner._record.damage import describe_missing_costs, describe_missing_record
@@ -101,7 +102,7 @@ class RunFollower:
         self.connected = False
         self.rejected: Counter[str] = Counter()
         self._index_of = {agent: k for k, agent in enumerate(scene.agents)}
-        self._files_read: set[Path] = set()
+        self._last_chunk_read = -1
         self._read_at = -math.inf
         self._estimate_targets: EstimateTargets | None = None
         self._run_id = str(scene.meta["run"])
@@ -165,7 +166,7 @@ class RunFollower:
 
     def _read_all(self) -> None:
         run_dir = self.scene.run_dir
-        self._files_read = set((run_dir / "telemetry").glob("part-*.parquet"))
+        self._last_chunk_read = max((chunk.last for chunk in list_chunks(run_dir / "telemetry")), default=-1)
         run_record = record.read_downsampled_record(run_dir)
         if run_record.unreadable and not self.live:
             raise UserError(
@@ -222,11 +223,14 @@ class RunFollower:
         if self._listening is None and "observer" in live:
             self._estimate_targets = read_estimate_targets(run_dir)
             self._listening = asyncio.create_task(self._receive_from_broker(live), name="page-broker")
-        new = set((run_dir / "telemetry").glob("part-*.parquet")) - self._files_read
+        new = [chunk for chunk in list_chunks(run_dir / "telemetry") if chunk.last > self._last_chunk_read]
         if new and self._is_file_read_due():
             self._read_at = time.monotonic()
-            self._files_read |= new
-            self.frames.load(await asyncio.to_thread(record.read_record_files, sorted(new)))
+            rows = await asyncio.to_thread(record.read_record_files, [chunk.path for chunk in new])
+            # If a file has just been joined with others, the next poll finds its rows there.
+            if all(chunk.path.exists() for chunk in new):
+                self._last_chunk_read = new[-1].last
+                self.frames.load(rows)
         events = self._indexed_events()
         if len(events) != len(self.events):
             self.events = events
