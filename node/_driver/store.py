@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 VERSION = 3
 # The version of a snapshot file that also holds ``StoredState.sent``.
 _VERSION_WITH_SENT = 4
+# The version of a snapshot file that also gives the length and the CRC-32 of its part of the file ``costs``.
+_VERSION_WITH_COSTS = 5
 _LOG_VERSION = 2
 # Each file entry begins with its length and its CRC-32.
 _ENTRY_HEADER = struct.Struct("<II")
@@ -55,6 +57,8 @@ class StoredState:
         log: the payloads received since the snapshot, one tuple per round. In asynchronous mode, one tuple
             per tick with the payloads that were new at that tick.
         sent: for a user's protocol, what it had sent until the snapshot (``SendLog.save``), or None.
+        costs: the ``SendLog.spans`` that belong to ``sent``. They are not copied, and may grow later. Those
+            of the next snapshot are empty or begin with these, so a store need only write the rest.
     """
 
     epoch: int = 0
@@ -66,6 +70,7 @@ class StoredState:
     absent: tuple[str, ...] = ()
     log: list[tuple[bytes, ...]] = field(default_factory=list)
     sent: bytes | None = None
+    costs: bytes | bytearray = b""
 
 
 class Store(Protocol):
@@ -127,7 +132,7 @@ class DiscardingStore(MemoryStore):
 
 
 class DiskStore:
-    """An agent's crash-recovery storage, kept in three small files. It survives a process crash and, if
+    """An agent's crash-recovery storage, kept in up to four files. It survives a process crash and, if
     ``sync`` is set, a machine crash.
 
     Args:
@@ -144,6 +149,7 @@ class DiskStore:
         self.identity = identity
         self.sync = sync
         self._log = -1
+        self._saved_costs = (0, 0)  # the length and the CRC-32 of the costs that the snapshot counts on
 
     def load(self) -> tuple[int, StoredState | None]:
         """Read the agent's last incarnation (restart) number and its saved state from disk.
@@ -177,9 +183,11 @@ class DiskStore:
         # The header of the message log names the snapshot that the log continues. If a crash leaves the old
         # log beside the new snapshot, the old log is therefore ignored.
         position, packed = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
+        costs = self._append_costs(saved.costs) if saved.costs else None
         self._write_snapshot_file(
-            (*position, *packed, saved.telemetry, saved.newest, saved.absent, saved.sent, self._inputs)
+            (*position, *packed, saved.telemetry, saved.newest, saved.absent, saved.sent, costs, self._inputs)
         )
+        self._saved_costs = costs or (0, 0)
         self._open_log(saved, fresh=True)
 
     def append(self, heard: Sequence[bytes]) -> None:
@@ -228,15 +236,37 @@ class DiskStore:
                 tuple() as newest,
                 tuple() as absent,
                 (bytes() | None) as sent,
+                ((int(), int()) | None) as saved_costs,
                 (str() | None) as inputs,
             ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
                 if None not in (inputs, self._inputs) and inputs != self._inputs:
                     # The saved state is unusable because the agent's inputs have changed. Replaying it would
                     # not reproduce the messages that the neighbours received.
                     return None
-                return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent, sent=sent)
+                saved = StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent, sent=sent)
+                if saved_costs is not None:
+                    length, checksum = saved_costs
+                    path = self.directory / "costs"
+                    saved.costs = path.read_bytes()[:length] if path.exists() else b""
+                    if (len(saved.costs), zlib.crc32(saved.costs)) != (length, checksum):
+                        return None
+                    self._saved_costs = (length, checksum)
+                return saved
             case _:
                 return None
+
+    def _append_costs(self, costs: bytes | bytearray) -> tuple[int, int]:
+        """Write the costs that are new since the last snapshot, and return the length and CRC-32 of all."""
+        length, checksum = self._saved_costs
+        if new := bytes(costs[length:]):
+            fd = os.open(self.directory / "costs", os.O_WRONLY | os.O_CREAT | O_BINARY, 0o600)
+            try:
+                os.lseek(fd, length, os.SEEK_SET)  # a crash may have left more, which no snapshot counts on
+                _write_all(fd, new)
+                _datasync(fd)
+            finally:
+                os.close(fd)
+        return len(costs), zlib.crc32(new, checksum)
 
     def _read_record_file(self, name: str) -> tuple[object, ...] | None:
         """Read a file that holds one checksummed record, and return the record's content. Return None if the
@@ -250,25 +280,30 @@ class DiskStore:
         if len(entries) != 1 or len(entries[0]) != 3:
             return None
         version, identity, content = entries[0]
-        if version not in (2, VERSION, _VERSION_WITH_SENT) or identity != self.identity:
+        if version not in (2, VERSION, _VERSION_WITH_SENT, _VERSION_WITH_COSTS) or identity != self.identity:
             raise StoreMismatch(
                 f"{self.directory / name} holds version {version!r} of {identity!r}, "
                 f"expected version {VERSION} of {self.identity!r}; the store was not used or changed"
             )
         if type(content) is not tuple:
             return None
-        if name != "snapshot" or version == _VERSION_WITH_SENT:
+        if name != "snapshot" or version == _VERSION_WITH_COSTS:
             return content
-        # Give the snapshots of earlier versions the last two fields, `sent` and the hash of the inputs.
-        return (*content, None, None) if version == 2 else (*content[:-1], None, *content[-1:])
+        # Give the snapshots of earlier versions the last fields: `sent`, the costs and the hash of the inputs.
+        if version == 2:
+            return (*content, None, None, None)
+        missing = (None,) if version == _VERSION_WITH_SENT else (None, None)
+        return (*content[:-1], *missing, *content[-1:])
 
     def _write_snapshot_file(self, content: tuple[object, ...]) -> None:
         """Write the snapshot in the oldest version that can hold it."""
-        *state, sent, inputs = content
-        if sent is None:
-            self._write_record_file("snapshot", (*state, inputs))
+        *state, sent, costs, inputs = content
+        if costs is not None:
+            self._write_record_file("snapshot", content, _VERSION_WITH_COSTS)
+        elif sent is not None:
+            self._write_record_file("snapshot", (*state, sent, inputs), _VERSION_WITH_SENT)
         else:
-            self._write_record_file("snapshot", content, _VERSION_WITH_SENT)
+            self._write_record_file("snapshot", (*state, inputs))
 
     def _write_record_file(self, name: str, content: tuple[object, ...], version: int = VERSION) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""

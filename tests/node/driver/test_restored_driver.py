@@ -3,6 +3,7 @@
 from contextlib import closing
 from dataclasses import replace
 
+import numpy as np
 import pytest
 
 from tests.node.driver.scripted import ASYNCHRONOUS, CONFIG, ScriptedAgent
@@ -176,3 +177,57 @@ def test_a_synchronous_store_flushes_each_entry_of_its_log(tmp_path, monkeypatch
         disk.reset(StoredState())
         disk.append([b"x"])
     assert flushed == [[], [(b"x",)]]
+
+
+def varying_protocol(config, resume):
+    for k in range(resume or 0, 999):
+        yield Say("x" * (k % 3), kind="count", snapshot=k)
+
+
+def play_on_disk(folder, rounds):
+    """Start or restart an agent whose messages vary in length, and return its costs after more rounds."""
+    config = replace(CONFIG, _is_user_protocol=True)
+    with closing(DiskStore(folder, "b", sync=False)) as disk:
+        agent = ScriptedAgent(config, protocol=varying_protocol, store=disk, snapshot_every=10)
+        return agent.start().play(rounds).driver.protocol_instance.send_log.list_costs().tolist()
+
+
+def list_varying_costs(rounds):
+    return [[k, 2, 2 * (1 + k % 3)] for k in range(rounds + 1)]  # a string has a header of one byte
+
+
+def test_the_bytes_written_for_a_round_do_not_grow(tmp_path, monkeypatch):
+    sizes = []
+    monkeypatch.setattr("vicinal.node._driver.store._write_all", lambda fd, data: sizes.append(len(data)))
+    play_on_disk(tmp_path / "short", 30)
+    short = sum(sizes)
+    sizes.clear()
+    play_on_disk(tmp_path / "long", 120)
+    assert sum(sizes) < 4 * short
+
+
+def test_the_costs_survive_restarts_and_a_crash_before_their_snapshot(tmp_path):
+    play_on_disk(tmp_path, 25)
+    with (tmp_path / "costs").open("ab") as file:
+        file.write(b"the start of more costs")
+    assert play_on_disk(tmp_path, 20) == list_varying_costs(45)
+    assert play_on_disk(tmp_path, 0) == list_varying_costs(45)
+
+
+def test_a_snapshot_that_holds_its_own_costs_resumes(tmp_path):
+    spans = np.array(list_varying_costs(10), "<i8").tobytes()
+    with closing(DiskStore(tmp_path, "b", sync=False)) as disk:
+        disk.begin(0)
+        disk.reset(StoredState(0, 10, codec.pack(10), sent=codec.pack((11, spans, None))))  # as 0.9.0 wrote
+    assert play_on_disk(tmp_path, 15) == list_varying_costs(25)
+    assert play_on_disk(tmp_path, 0) == list_varying_costs(25)
+
+
+def test_a_new_epoch_replaces_the_costs_and_damaged_ones_void_the_state(tmp_path):
+    with closing(DiskStore(tmp_path, "b", sync=False)) as disk:
+        disk.begin(0)
+        for epoch, costs in enumerate([b"first epoch", b"", b"third"]):
+            disk.reset(StoredState(epoch, sent=b"sent", costs=costs))
+            assert DiskStore(tmp_path, "b", sync=False).load()[1].costs == costs
+        (tmp_path / "costs").write_bytes(b"thirb")
+        assert disk.load() == (0, None)
