@@ -14,6 +14,7 @@ import time
 # The module and arguments of each part. Each gets a process of its own, so that none inherits warm caches.
 PARTS = {
     "exchange": "peers.table",
+    "start": "peers.whole_jobs",
     "runs": "whole_runs",
     "launchers": "launchers",
     "own": "own_protocol",

@@ -22,13 +22,15 @@ def average(config: Any) -> Generator[Say, Any, dict[str, Any]]:
     weights = {str(j): w for j, w in work.compute_weights(me, job["agents"]).items()}
     own_weight = 1 - sum(weights.values())
     x = work.initial_vector(me)
+    total = 0.0
     meter = work.Meter(job) if me == 0 else None
     for round_ in range(work.count_all_rounds(job)):
         if meter is not None:
             meter.note_round(round_)
         heard = yield Say(x)
         x = sum((weights[j] * theirs for j, theirs in heard.messages.items()), own_weight * x)
-    return {"agent": me, "x": x.tolist(), "figures": meter and meter.figures}
+        total += x.item(0)
+    return {"agent": me, "x": x.tolist(), "total": total, "figures": meter and meter.figures}
 
 
 async def average_async(node: Any) -> None:

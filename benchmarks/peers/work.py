@@ -115,6 +115,7 @@ class Node:
         self.neighbours = list(self._weights)
         self._own_weight = 1 - sum(self._weights.values())
         self._x = initial_vector(me)
+        self._total = 0.0
         self._round = 0
         self._rounds = count_all_rounds(job)
         self._heard: dict[int, dict[int, np.ndarray]] = {}
@@ -145,6 +146,7 @@ class Node:
         while len(self._heard.get(self._round, ())) == len(self.neighbours):
             heard = self._heard.pop(self._round)
             self._x = sum((w * heard[j] for j, w in self._weights.items()), self._own_weight * self._x)
+            self._total += self._x.item(0)
             self._round += 1
             if self._meter is not None:
                 self._meter.note_round(self._round)
@@ -153,15 +155,19 @@ class Node:
         return outgoing
 
     def result(self) -> dict[str, Any]:
-        """Return the agent's final vector and measurements as plain data for ``print_figures``."""
-        return {"agent": self.me, "x": self._x.tolist(), "figures": self._meter and self._meter.figures}
+        """Return the agent's results and measurements as plain data for ``print_figures``."""
+        figures = self._meter and self._meter.figures
+        return {"agent": self.me, "x": self._x.tolist(), "total": self._total, "figures": figures}
 
 
 def print_figures(job: Job, results: Sequence[dict[str, Any]]) -> None:
     """Print the measurements as a line of JSON.
 
+    The final vectors have converged, and would be the same after fewer rounds. Each agent therefore also
+    reports the ``total`` of its vector's first number over all rounds.
+
     Raises:
-        AssertionError: if the final vectors differ from those that a power of the weight matrix gives.
+        AssertionError: if the final vectors or the totals differ from those that the weight matrix gives.
     """
     agents = job["agents"]
     results = sorted(results, key=lambda result: result["agent"])
@@ -169,8 +175,16 @@ def print_figures(job: Job, results: Sequence[dict[str, Any]]) -> None:
     for i in range(agents):
         weights = compute_weights(i, agents)
         matrix[i, [i, *weights]] = [1 - sum(weights.values()), *weights.values()]
-    expected = np.linalg.matrix_power(matrix, count_all_rounds(job)) @ [*map(initial_vector, range(agents))]
-    assert np.allclose([result["x"] for result in results], expected, atol=1e-9)
+    initial = np.array([initial_vector(i) for i in range(agents)])
+    expected = np.linalg.matrix_power(matrix, count_all_rounds(job)) @ initial
+    assert np.allclose([result["x"] for result in results], expected, atol=1e-9), "wrong final vectors"
+    rows, columns = np.nonzero(matrix)
+    first, totals = initial[:, 0], np.zeros(agents)
+    for _ in range(count_all_rounds(job)):
+        first = np.bincount(rows, matrix[rows, columns] * first[columns])
+        totals += first
+    found = [result["total"] for result in results]
+    assert np.allclose(found, totals, rtol=1e-9, atol=1e-9), "wrong totals over the rounds"
     print(json.dumps(results[0]["figures"]))
 
 
