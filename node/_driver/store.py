@@ -289,7 +289,7 @@ class DiskStore:
             return None
         if name != "snapshot" or version == _VERSION_WITH_COSTS:
             return content
-        # Give the snapshots of earlier versions the last fields: `sent`, the costs and the hash of the inputs.
+        # Give snapshots of earlier versions the last fields: `sent`, the costs and the hash of the inputs.
         if version == 2:
             return (*content, None, None, None)
         missing = (None,) if version == _VERSION_WITH_SENT else (None, None)

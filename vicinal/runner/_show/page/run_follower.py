@@ -39,8 +39,6 @@ from vicinal.runner._show.page.frames import FrameBuffer
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from vicinal.runner._judge.result import Result
     from vicinal.runner._show.page.scene import RunScene
 
