@@ -183,6 +183,14 @@ def judge_grant(run: str) -> Grant:
     return Grant("judge", new_password(), (), (topics.all_reports(run), topics.all_status(run)))
 
 
+def allow_acknowledgements(grant: Grant, run: str, agents: Iterable[str], *, as_writer: bool) -> Grant:
+    """Extend a grant, so that its user may write, or else read, the acknowledgements for these agents."""
+    added = tuple(topics.recorded(run, agent) for agent in agents)
+    if as_writer:
+        return replace(grant, publish=(*grant.publish, *added))
+    return replace(grant, subscribe=(*grant.subscribe, *added))
+
+
 def new_password() -> str:
     """Return a password of 144 random bits, written in letters, digits, ``-`` and ``_``."""
     return secrets.token_urlsafe(18)

@@ -308,7 +308,11 @@ def find_server(server: Server) -> str:
         remedy = "install the mosquitto package"
     else:
         raise BrokerError(f"embedded broker: expected 'nats' or 'mosquitto', got {server!r}")
-    binary = shutil.which(name, path=os.pathsep.join(folders)) or shutil.which(name)
+    found = [shutil.which(name, path=os.pathsep.join(folders)), shutil.which(name)]
+    if server == "mosquitto":
+        # Let users replace the system's Mosquitto, which AppArmor may keep from reading a configuration.
+        found.reverse()
+    binary = found[0] or found[1]
     if binary is None:
         raise BrokerError(f"no {name} binary in {', '.join(folders)} or on PATH: {remedy}")
     return binary

@@ -37,6 +37,7 @@ DISCONNECT_HINT = (
     "; a broker hangs up like this if the port does not speak TLS or if it wants a client certificate (cert "
     "and key) and received none"
 )
+OUT_OF_DATE = "cannot be used today"
 _CERTIFICATE = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
 _SEQUENCE = 0x30  # the DER tag of a sequence
 _UTC_TIME = 0x17  # the DER tag of a time with a two-digit year
@@ -115,7 +116,9 @@ def _explain_verification_error(error: ssl.SSLCertVerificationError, address: Ad
     if "mismatch" in message.lower():
         return f"the broker's certificate is for another name ({message}); expected one for {address.host!r}"
     if "expired" in message or "not yet valid" in message:
-        return f"the broker's certificate, or that of its authority, cannot be used today: {message}"
+        now = f"{datetime.datetime.now(datetime.UTC):%Y-%m-%d %H:%M} UTC"
+        problem = f"the broker's certificate, or that of its authority, {OUT_OF_DATE}: {message}"
+        return f"{problem}; this machine's time is {now}"
     return f"the broker's certificate is refused: {message}; expected one signed by {authority}"
 
 

@@ -5,8 +5,9 @@
     <run>/<src>/status         the retained status, and the last will
     <run>/<src>/telemetry      batches of measurements for the recorder
     <run>/<src>/report         progress and the retained result, in runs without a runner
+    <lab>/<agent>/recorded     the recorder's acknowledgements for an agent of ``vicinal start``
 
-Every topic names its publisher. The broker lets an agent publish only under its own id
+Every other topic names its publisher. The broker lets an agent publish only under its own id
 (``vicinal.broker.access``), so a receiver can trust the topic, although it cannot trust the payload.
 """
 
@@ -24,7 +25,8 @@ TO = "to"
 STATUS = "status"
 TELEMETRY = "telemetry"
 REPORT = "report"
-_CHANNELS_WITHOUT_RECEIVER = (SAY, STATUS, TELEMETRY, REPORT)
+RECORDED = "recorded"
+_CHANNELS_WITHOUT_RECEIVER = (SAY, STATUS, TELEMETRY, REPORT, RECORDED)
 
 
 class BadTopic(ValueError):
@@ -38,7 +40,7 @@ class Topic:
     Attributes:
         run: the run's id.
         src: the agent that publishes here.
-        channel: ``say``, ``to``, ``status``, ``telemetry`` or ``report``.
+        channel: ``say``, ``to``, ``status``, ``telemetry``, ``report`` or ``recorded``.
         dst: the only reader of a ``to`` topic; None on every other channel.
     """
 
@@ -56,7 +58,7 @@ class Topic:
         """Parse a topic string into its parts.
 
         Raises:
-            BadTopic: if ``text`` is not one of the five forms above.
+            BadTopic: if ``text`` is not one of the forms above.
         """
         levels = text.split("/")
         is_direct = len(levels) == 4 and levels[2] == TO
@@ -89,6 +91,11 @@ def telemetry(run: str, src: str) -> str:
 def report(run: str, src: str) -> str:
     """Return the topic for the progress and the retained result of ``src``."""
     return f"{run}/{src}/{REPORT}"
+
+
+def recorded(lab: str, agent: str) -> str:
+    """Return the topic on which the recorder acknowledges the measurements of ``agent``."""
+    return f"{lab}/{agent}/{RECORDED}"
 
 
 def everything_of(run: str) -> str:

@@ -13,7 +13,7 @@ from vicinal.broker import codec, topics
 from vicinal.broker.codec import Malformed, decode_all
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Sequence
 
     from vicinal.node._process.driver_interface import Driver
     from vicinal.node.protocol.agent_config import AgentId
@@ -44,12 +44,17 @@ class Dispatcher:
         self._agents = tuple(agents)
         self._message_routes: dict[str, _Route] = {}
         self._status_routes: dict[str, _Route] = {}
+        self._listeners: dict[str, Callable[[str, bytes], None]] = {}
         self.set_blocked_links(())
         self._topics = (*self._status_routes, *self._message_routes)
 
     def subscribed_topics(self) -> tuple[str, ...]:
         """Return the distinct topics that the local agents subscribe to, including those of blocked links."""
-        return self._topics
+        return (*self._topics, *self._listeners)
+
+    def listen(self, topic: str, listener: Callable[[str, bytes], None]) -> None:
+        """Pass the messages of a further topic to ``listener``, which may raise ``Malformed``."""
+        self._listeners[topic] = listener
 
     def set_blocked_links(self, links: Collection[tuple[AgentId, AgentId]]) -> None:
         """Block incoming messages on these links in both directions, and unblock all other links."""
@@ -97,6 +102,11 @@ class Dispatcher:
         if route is not None:  # otherwise the link is blocked, or no local agent subscribes to the topic
             for agent in route.receivers:
                 agent.receive_status(route.sender, payload)
+        elif payload and topic in self._listeners:
+            try:
+                self._listeners[topic](topic, payload)
+            except Malformed as error:
+                self._agents[0].count_dropped_message(error.kind)
 
     def _explain_wrong_origin(self, messages: Sequence[codec.Message]) -> Malformed:
         if any(message.run != self.run for message in messages):

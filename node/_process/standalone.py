@@ -45,7 +45,7 @@ from vicinal.node.protocol._user_traceback import advise_on_breakpoint, format_u
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Coroutine, Sequence
 
     from vicinal.node._process.report_types import ReplayReport
     from vicinal.node._process.start_message import StartMessage
@@ -79,7 +79,7 @@ def main(arguments: Sequence[str]) -> int:
     try:
         start = read_start_message(options.part)
         if options.part == _STDIN:
-            threading.Thread(target=_exit_with_parent, daemon=True).start()
+            threading.Thread(target=exit_with_parent, daemon=True).start()
         if options.lives is not None:
             start["life"] = increment_start_count(options.lives)
             start["began_file"] = f"{options.lives}-began"
@@ -188,6 +188,8 @@ class StandaloneHost:
         self._prints_results = prints_results and not quiet
         self._known_losses = 0
         self._may_exit_at = 0.0
+        self._reports_due_at = 0.0
+        self._wait_advice = ""
         self._results: dict[str, bytes] = {}
         self._new_result = asyncio.Event()
         self._stopped = asyncio.Event()
@@ -223,8 +225,11 @@ class StandaloneHost:
             others.append(asyncio.create_task(_touch_periodically(self._alive), name="alive"))
         if not self._quiet:
             broker = Address.at(self._start["broker"], None, None)
-            notices = WaitNotices(self._host.outlets, self._start["run"], broker, self._print_notice)
+            notices = WaitNotices(
+                self._host.outlets, self._start["run"], broker, self._print_notice, self._wait_advice
+            )
             others.append(asyncio.create_task(notices.watch(), name="notices"))
+        others += map(asyncio.create_task, self._list_watchers())
         if self._cuts is not None:
             others.append(asyncio.create_task(self._poll_blocked_links(self._cuts), name="cuts"))
         try:
@@ -248,6 +253,22 @@ class StandaloneHost:
         if missing:
             return _print_error(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)
         return 0
+
+    def _list_watchers(self) -> list[Coroutine[Any, Any, None]]:
+        """Return what a subclass runs beside the agents. The agents stop if one of these ends."""
+        return []
+
+    def _extend_report(self, *, is_final: bool) -> dict[str, object]:
+        """Return what a subclass adds to each agent's reports."""
+        return {}
+
+    def _may_exit(self) -> bool:
+        """Return whether the process may exit once its results are published."""
+        return not self._stay
+
+    def _report_now(self) -> None:
+        self._reports_due_at = 0.0
+        self._new_result.set()
 
     def _print_notice(self, text: str) -> None:
         first, *others = self._host.outlets
@@ -297,7 +318,9 @@ class StandaloneHost:
             for batch in telemetry.take_due_payloads(time.monotonic(), last=True):
                 connection.publish(telemetry.topic, batch)
         rules = self._start["agents"][0]["part"]["contract"]
-        self._results[agent] = report_format.encode_final_report(message, rules)
+        self._results[agent] = report_format.encode_final_report(
+            message | self._extend_report(is_final=True), rules
+        )
         self._new_result.set()
         if self._prints_results:
             sys.stdout.write(json.dumps(message) + "\n")
@@ -319,37 +342,35 @@ class StandaloneHost:
         published, allow the process to exit, unless ``--stay`` was given.
         """
         run = self._start["run"]
-        published = set[str]()
-        due = 0.0
+        published: dict[str, bytes] = {}
         interval = min(
             SLOW_REPORT_INTERVAL, REPORT_INTERVAL * timeout_stretch_factor(len(self._host.outlets))
         )
         while True:
             self._new_result.clear()
-            if is_due := time.monotonic() >= due:
+            if is_due := time.monotonic() >= self._reports_due_at:
                 has_large_result = any(len(result) > codec.SIZE_LIMIT for result in self._results.values())
-                due = time.monotonic() + (SLOW_REPORT_INTERVAL if has_large_result else interval)
+                self._reports_due_at = time.monotonic() + (
+                    SLOW_REPORT_INTERVAL if has_large_result else interval
+                )
             for agent, (hosted, connection) in self._host.outlets.items():
                 result, topic = self._results.get(agent), topics.report(run, agent)
                 if not connection.is_open:
                     continue
-                if result is not None and (is_due or agent not in published):
+                if result is not None and (is_due or published.get(agent) is not result):
                     connection.publish(topic, result, retain=not self._start.get("watched"))
-                    published.add(agent)
+                    published[agent] = result
                 elif result is None and is_due:
-                    connection.publish(
-                        topic,
-                        report_format.encode_report(report_format.PROGRESS, hosted.progress_report(agent)),
-                    )
+                    progress = {**hosted.progress_report(agent), **self._extend_report(is_final=False)}
+                    connection.publish(topic, report_format.encode_report(report_format.PROGRESS, progress))
             has_settled = self._have_connections_settled()
-            if not self._stay and len(published) == len(self._host.outlets) and has_settled:
+            if self._may_exit() and len(published) == len(self._host.outlets) and has_settled:
                 self._repeat_all_reports()
-                # Do not wait for telemetry acknowledgements, since the recorder has no permission to publish
-                # them.
+                # A recorder of containers sends no acknowledgements, and a subclass has awaited its own.
                 self._host.recorded = False
                 self._host.allow_exit()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(due - time.monotonic()):
+                async with asyncio.timeout(self._reports_due_at - time.monotonic()):
                     await self._new_result.wait()
 
     def _have_connections_settled(self) -> bool:
@@ -396,7 +417,8 @@ class StandaloneHost:
         await transport.close()
 
 
-def _exit_with_parent() -> None:
+def exit_with_parent() -> None:
+    """End this process once standard input closes, which means that the parent has died."""
     # Read unbuffered, because a daemon thread must not hold a buffer's lock at interpreter shutdown.
     while os.read(sys.stdin.fileno(), 1024):
         pass

@@ -26,6 +26,7 @@ class WaitNotices:
         run: the run's id, which shows if two machines were given different runs.
         broker: the broker's address.
         notify: prints a notice.
+        advice: what to append to a notice about neighbours.
     """
 
     def __init__(
@@ -34,7 +35,9 @@ class WaitNotices:
         run: str,
         broker: Address,
         notify: Callable[[str], None],
+        advice: str = "",
     ) -> None:
+        self._advice = advice
         self._outlets = outlets
         self._run = run
         self._broker = broker
@@ -85,4 +88,5 @@ class WaitNotices:
         if not names:
             return ""
         more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
-        return f"waiting for neighbour {', '.join(names[:_MAX_NAMES])}{more} in the run {self._run}"
+        listed = ", ".join(names[:_MAX_NAMES])
+        return f"waiting for neighbour {listed}{more} in the run {self._run}{self._advice}"

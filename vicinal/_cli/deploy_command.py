@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 import shlex
 import sys
+from collections import Counter
 from typing import TYPE_CHECKING
 
 from vicinal._cli.compose_command import add_deployment_arguments, print_warning, warn_of_unused_url
+from vicinal.runner._load_scenario import load_user_scenario, parse_seed_range
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -21,7 +24,8 @@ again for the same directory generates new passwords, keys and a new run id.
 
 machines: a folder for each agent (or host), for the recorder and for Mosquitto,
 with TLS and permissions derived from the graph. Copy each folder to a machine
-that has vicinal, and run it there with `vicinal start`.
+that has vicinal, and run it there with `vicinal start`. With --seeds, that one
+command plays a run for each seed.
 
 kubernetes: a directory for `kubectl apply -k`, with an Indexed Job of agents (or
 hosts), the same Mosquitto, a recorder that stores the run on a volume, and
@@ -29,6 +33,7 @@ network policies that let agents reach only the broker."""
 EXAMPLES = """examples:
   vicinal deploy machines transformer-8 --out street --at 192.168.1.20       # Mosquitto will run there
   vicinal deploy machines transformer-8 --out street --at lab.local --hosts 2
+  vicinal deploy machines transformer-8 --out street --at lab.local --seeds 0-19 --keep-secrets
   vicinal deploy machines transformer-8 --out street --at mqtt://lab.local   # a broker that is running
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --hosts 4 --images registry.example.org/team/vicinal
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --nats --namespace lab
@@ -42,6 +47,8 @@ Without one:
 NAME is that of --images, and `vicinal --version` prints VERSION.
 """
 _MAX_LISTED_FOLDERS = 16
+# Each seed is loaded, and adds a file to every folder.
+MAX_SEEDS = 1000
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -54,6 +61,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="ADDRESS",
         help="for machines: HOST[:PORT] at which to run Mosquitto, or the URL of a broker that is running "
         "(default: the scenario's broker.url)",
+    )
+    parser.add_argument(
+        "--seeds",
+        metavar="A-B",
+        help=f"for machines: play a run with each of these seeds in turn, at most {MAX_SEEDS:,}",
+    )
+    parser.add_argument(
+        "--keep-secrets",
+        action="store_true",
+        help="for machines: keep the passwords and certificates of the folders in --out, so that the broker "
+        "can stay up; the graph, --at and --hosts must be the same",
     )
     add_deployment_arguments(parser, "pods", hosts="machines or pods")
     parser.add_argument("--namespace", metavar="NS", help="use this existing namespace (default: create one)")
@@ -98,6 +116,9 @@ def refuse_options_of_other_engine(arguments: argparse.Namespace) -> None:
     if arguments.engine == "kubernetes":
         if arguments.at is not None:
             raise UserError("--at is an option of `vicinal deploy machines`; a cluster gets its own broker")
+        for option in ("seeds", "keep_secrets"):
+            if getattr(arguments, option, None):
+                raise UserError(f"--{option.replace('_', '-')} is an option of `vicinal deploy machines`")
         return
     is_given = {
         "--images": arguments.images != "vicinal",
@@ -115,13 +136,30 @@ def write_machine_folders(loaded: LoadedScenario, arguments: argparse.Namespace)
     """Write a folder for each machine, and print how to start them."""
     from vicinal.runner._deploy.machines.project import MachinesOptions, write_folders
 
-    options = MachinesOptions(arguments.out, arguments.at, arguments.hosts, arguments.days)
-    deployment = write_folders(loaded, options, print_warning)
+    keep_secrets = getattr(arguments, "keep_secrets", False)
+    options = MachinesOptions(arguments.out, arguments.at, arguments.hosts, arguments.days, keep_secrets)
+    series = _load_series(arguments)
+    warn_once = functools.cache(print_warning)
+    deployment = write_folders(series[0] if series else loaded, options, warn_once, series)
     if deployment.has_broker_folder:
         warn_of_unused_url(loaded, "--at names a machine for a new broker; omit it to use yours")
-    lines = [*_describe_folders(loaded, deployment), "", *_list_steps(deployment)]
+    lines = [*_describe_folders(loaded, deployment), "", *_list_steps(loaded, deployment)]
+    if series:
+        lines.insert(1, f"Each folder plays the seeds {arguments.seeds} in turn.")
     sys.stdout.write("\n".join(lines) + "\n")
     return 0
+
+
+def _load_series(arguments: argparse.Namespace) -> list[LoadedScenario]:
+    """Return the scenario with each seed of ``--seeds``, or nothing without that option."""
+    if getattr(arguments, "seeds", None) is None:
+        return []
+    if arguments.seed is not None:
+        raise UserError("--seed and --seeds exclude each other; omit one")
+    seeds = parse_seed_range(arguments.seeds)
+    if len(seeds) > MAX_SEEDS:
+        raise UserError(f"--seeds {arguments.seeds}: expected at most {MAX_SEEDS:,} seeds")
+    return [load_user_scenario(arguments.scenario, arguments.overrides, seed) for seed in seeds]
 
 
 def _describe_folders(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[str]:
@@ -142,22 +180,34 @@ def _describe_folders(loaded: LoadedScenario, deployment: MachinesDeployment) ->
     return lines
 
 
-def _list_steps(deployment: MachinesDeployment) -> list[str]:
+def _list_steps(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[str]:
     from vicinal.runner._launch.launch_state import abbreviate_agents
 
     steps = [("recorder", "on any machine; wait until it asks for the agents")]
-    if deployment.has_broker_folder:
+    if deployment.has_broker_folder and not deployment.has_kept_secrets:
         steps.insert(0, ("broker", f"on {deployment.broker.host}, which needs Mosquitto 2"))
     hosts = deployment.plan.seats
-    for host in hosts[:_MAX_LISTED_FOLDERS]:
-        is_named_after_agent = host.service == f"agent-{host.agents[0]}"
-        steps.append((host.service, "" if is_named_after_agent else abbreviate_agents(list(host.agents))))
+    labels = loaded.labels
+    spellings = Counter(host.service.lower() for host in hosts)
+    unlisted = 0
+    for k, host in enumerate(hosts):
+        names = [labels.get(agent, agent) for agent in host.agents]
+        remark = "" if host.service == f"agent-{names[0]}" else abbreviate_agents(names)
+        if spellings[host.service.lower()] > 1:
+            remark = f"{names[0]}; another folder differs only in case, which macOS and Windows ignore"
+        # A folder holds a private input, so always say whose it is if its name does not.
+        if k < _MAX_LISTED_FOLDERS or (remark and len(names) == 1):
+            steps.append((host.service, remark))
+        else:
+            unlisted += 1
     width = max(len(folder) for folder, _ in steps)
     lines = ["Copy each folder to its machine, and start it there. The agents come last, in any order:"]
     for folder, remark in steps:
         lines.append(
             f"    vicinal start {folder:<{width}}  # {remark}" if remark else f"    vicinal start {folder}"
         )
-    if len(hosts) > _MAX_LISTED_FOLDERS:
-        lines.append(f"    and likewise for the other {len(hosts) - _MAX_LISTED_FOLDERS} folders")
+    if unlisted:
+        lines.append(f"    and likewise for the other {unlisted} folders")
+    if deployment.has_kept_secrets:
+        lines.append("The broker's folder is unchanged, so leave the broker running.")
     return [*lines, "For another run, add the same --run NAME to each command. The broker can stay up."]

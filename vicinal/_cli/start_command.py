@@ -2,28 +2,34 @@
 
 from __future__ import annotations
 
+import argparse
 import asyncio
+import json
 import os
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal._cli.exit_handling import await_until_signal
+from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, await_until_signal, print_error
 from vicinal._cli.run_command import make_warning_printer, print_run_result
 from vicinal.runner._deploy.machines import folders
 from vicinal.runner._deploy.project_writer import is_generated_file
 from vicinal.runner._load_scenario import load_user_scenario
-from vicinal.runner.errors import UserError
+from vicinal.runner.errors import Interrupted, RunFailed, UserError
 
 if TYPE_CHECKING:
-    import argparse
+    from vicinal.runner._judge.result import Result
 
 DESCRIPTION = """\
 Run one of the folders that `vicinal deploy machines` wrote: the broker, the
 recorder, an agent or a host of several agents. Start the broker first, then the
 recorder, and then the agents in any order. The agents exit when they have
-finished. The recorder prints the outcome and exits like `vicinal run`. The
-broker serves every run, until Ctrl-C."""
+finished and the recorder has their measurements, or after 20 s without a recorder.
+The recorder prints the outcome and exits like `vicinal run`. The broker serves
+every run, until Ctrl-C. After a crash, repeat the command.
+
+Folders that were written with --seeds play a run for each seed, and the recorder
+ends with a table of the runs. Its exit code is 1 if any of them has failed."""
 EXAMPLES = """examples, each on the machine that has the folder:
   vicinal start broker
   vicinal start recorder
@@ -44,6 +50,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the run to take part in: a new name starts afresh, and the same name rejoins "
         f"(default: {folders.DEFAULT_RUN_NAME})",
     )
+    # The process that plays a series starts one with this option for each run.
+    parser.add_argument("--turn", type=int, help=argparse.SUPPRESS)
     recorder = parser.add_argument_group("for the recorder")
     recorder.add_argument(
         "--patience",
@@ -79,13 +87,18 @@ def main(arguments: argparse.Namespace) -> int:
     except PermissionError:
         raise UserError(f"{folder}: only its owner can read it; copy it as the user who starts it") from None
     if kinds == [folders.AGENTS_FILE]:
-        from vicinal.runner._deploy.machines.agents import run_agents
+        from vicinal.runner._deploy.machines.agents import run_agents, run_turn_of_series
 
+        if getattr(arguments, "turn", None) is not None:
+            return run_turn_of_series(folder, arguments.run, arguments.turn, _print_line)
         return run_agents(folder, arguments.run, _print_line)
     # A Compose or Kubernetes project has the files of both the recorder and the broker.
     if kinds == [folders.RECORDER_FILE] and not has_broker:
         with folders.occupy_folder(folder):
-            return _record(folder, arguments)
+            turns = folders.list_turns(folder, folders.RECORDER_FILE, arguments.run)
+            if turns[0].seeds:
+                return _record_series(folder, turns, arguments)
+            return print_run_result(_record(folder, turns[0], arguments), arguments)
     if has_broker and not kinds:
         from vicinal.runner._deploy.machines.broker import become_broker
 
@@ -102,23 +115,67 @@ def _print_line(line: str) -> None:
     sys.stderr.write(f"{line}\n")
 
 
-def _record(folder: Path, arguments: argparse.Namespace) -> int:
+def _record_series(folder: Path, turns: list[folders.Turn], arguments: argparse.Namespace) -> int:
+    """Record the runs that have not ended yet, and print the outcomes of all."""
+    from rich.console import Console
+
+    from vicinal.runner._deploy.machines.recorder import announce_end_of_series, read_outcome
+    from vicinal.runner._show.series_table import tabulate_series
+
+    outcomes: dict[int, Result | str] = {}
+    for seed, turn in zip(turns[0].seeds, turns, strict=True):
+        if (outcome := read_outcome(folder, turn)) is None:
+            try:
+                outcome = _record(folder, turn, arguments)
+            except RunFailed as error:
+                if not turn.finished_file(folder).exists():
+                    raise  # the run has stalled, and can be continued
+                print_error(error, EXIT_FAILED)
+                outcome = str(error)
+            if read_outcome(folder, turn) is None:
+                raise UserError(f"the run {turn.name} could not be stored; free some space, and start again")
+        outcomes[seed] = outcome
+    asyncio.run(announce_end_of_series(folder, arguments.run, turns[-1]))
+    passed = sum(not isinstance(outcome, str) and outcome.has_passed() for outcome in outcomes.values())
+    if arguments.json:
+        runs = [
+            {"seed": seed, **({"failed": outcome} if isinstance(outcome, str) else outcome.as_dict())}
+            for seed, outcome in outcomes.items()
+        ]
+        sys.stdout.write(json.dumps({"series": turns[0].series, "runs": runs}, allow_nan=False) + "\n")
+    else:
+        sys.stdout.write(f"{turns[0].series}: {passed} of {len(turns)} runs passed\n")
+        Console(emoji=False).print(tabulate_series(outcomes))
+        sys.stdout.write(
+            f"The runs are in {folder / folders.RUNS_FOLDER}, which `vicinal plot` draws together.\n"
+        )
+    return EXIT_OK if passed == len(turns) else EXIT_FAILED
+
+
+def _record(folder: Path, turn: folders.Turn, arguments: argparse.Namespace) -> Result:
     from rich.console import Console
 
     from vicinal.runner._deploy.machines.recorder import MachinesRecorder, read_access
     from vicinal.runner._launch.platform_support import require_client_support
     from vicinal.runner._show.progress import LINE_EVERY, RunProgressDisplay
 
-    access = read_access(folder, arguments.run)
+    access = read_access(folder, turn.name)
     require_client_support(access.client)
-    loaded = load_user_scenario(folder / folders.SCENARIO_FILE)
+    loaded = load_user_scenario(folder / folders.name_for_seed(folders.SCENARIO_FILE, turn.seed))
     console = Console(stderr=True, emoji=False, soft_wrap=True)
 
     def announce(line: str) -> None:
         console.print(line, markup=False, highlight=False)
 
     with RunProgressDisplay(console, loaded.agents, every=LINE_EVERY, tick=loaded._tick_seconds) as progress:
-        recorder = MachinesRecorder(loaded, arguments.run, progress, announce, make_warning_printer(console))
+        recorder = MachinesRecorder(
+            loaded, turn.name, progress, announce, make_warning_printer(console), turn
+        )
         recording = recorder.record(access, folder / folders.RUNS_FOLDER, arguments.patience)
-        result = asyncio.run(await_until_signal(recording))
-    return print_run_result(result, arguments)
+        try:
+            return asyncio.run(await_until_signal(recording))
+        except Interrupted as interruption:
+            cause = str(interruption).partition(";")[0]
+            raise Interrupted(
+                f"{cause}; only the recorder has stopped, not the agents; repeat the command to continue"
+            ) from None

@@ -13,6 +13,9 @@ from vicinal.node.protocol.errors import AgentError
 if TYPE_CHECKING:
     from vicinal.node._process.start_message import StartMessage
 
+# ``LabClock`` saves a time this far ahead, so that it need not write at every reading.
+_SAVED_AHEAD_SECONDS = 1.0
+
 
 class RunClock:
     """A monotonic clock whose zero is the start of the run.
@@ -35,6 +38,9 @@ class RunClock:
         self._origin = math.inf
         self._launch = launch
         self._file = Path(start["began_file"]) if "began_file" in start else None
+        self._restore(start)
+
+    def _restore(self, start: StartMessage) -> None:
         if (began := start.get("began") or self._read_file()) is not None:
             self._set_origin(began)
 
@@ -51,10 +57,17 @@ class RunClock:
         if self.began is not None and began >= self.began:
             return
         self._set_origin(began)
+        self._save(began)
+
+    def describe(self) -> str:
+        """Return what the agent's status says about the clock, or "" before the run."""
+        return "" if self.began is None else repr(self.began)
+
+    def _save(self, value: float) -> None:
         if self._file is not None:
             temporary = self._file.with_suffix(".new")
             try:
-                temporary.write_text(json.dumps({self._launch: began}), "ascii")
+                temporary.write_text(json.dumps({self._launch: value}), "ascii")
                 temporary.replace(self._file)
             except OSError as error:
                 raise AgentError(f"{self._file}: the start time cannot be saved: {error.strerror}") from None
@@ -70,3 +83,39 @@ class RunClock:
             return float(json.loads(self._file.read_bytes())[self._launch]) if self._file else None
         except (FileNotFoundError, KeyError, TypeError, ValueError):
             return None  # the neighbours' statuses supply the start time
+
+
+class LabClock(RunClock):
+    """The clock of agents on machines whose own clocks may show anything, and something else after a reboot.
+
+    Its file and the agent's status hold the seconds of the run instead of a Unix time. After a restart, it
+    goes on from its file or from a neighbour's seconds, whichever is later.
+    """
+
+    _saved = 0.0
+
+    def _restore(self, start: StartMessage) -> None:
+        if (seconds := self._read_file()) is not None:
+            self.advance_to(seconds)
+
+    def __call__(self) -> float:
+        """Return the seconds since the run began. No restart will return fewer."""
+        seconds = super().__call__()
+        if self.began is not None and seconds >= self._saved:
+            self._saved = seconds + _SAVED_AHEAD_SECONDS
+            self._save(self._saved)
+        return seconds
+
+    def begin_at(self, began: float) -> None:
+        """Start the clock now, unless it runs already."""
+        self.advance_to(0.0)
+
+    def advance_to(self, seconds: float) -> None:
+        """Set the clock, unless it is further already."""
+        self._origin = min(self._origin, time.monotonic() - seconds)
+        if self.began is None:
+            self.began = time.time() - seconds
+
+    def describe(self) -> str:
+        """Return the present seconds of the run, or "" before the run."""
+        return "" if self.began is None else repr(self())

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
 from vicinal.node._driver import status
+from vicinal.node._process.async_agents.clock import LabClock
 
 if TYPE_CHECKING:
     from vicinal.node._driver.agent import Publish
@@ -19,12 +20,15 @@ if TYPE_CHECKING:
 GREETING_SECONDS = 5.0
 # A status can be lost like any other message, so it is repeated at this interval during those seconds.
 REPEAT_SECONDS = 0.25
+# With a ``LabClock``, a restarted agent gives its neighbours this many seconds to tell it the time.
+_ANSWER_SECONDS = 1.0
 
 
 class Greeting:
     """One agent's status, and what it has learned from those of its neighbours.
 
-    The field ``nonce`` of the status holds the earliest start of the run that the agent knows of.
+    The field ``nonce`` of the status holds the earliest start of the run that the agent knows of or, with a
+    ``LabClock``, the seconds since then.
 
     With ``hops``, agents may be started minutes apart, on machines whose clocks differ. Each then waits until
     all have subscribed, and counts the time from its own start. It learns this from its neighbours alone: a
@@ -57,6 +61,7 @@ class Greeting:
         self._neighbours_reach = dict.fromkeys(sorted({*config.hears, *config.heard_by}), 0)
         self._announced_reach = 0
         self._has_neighbour_begun = False
+        self._incarnations: dict[AgentId, int] = {}
 
     @property
     def connected(self) -> bool:
@@ -69,6 +74,8 @@ class Greeting:
             return self.connected and self._clock.began is not None
         if self._hops is not None:
             has_begun = self._has_neighbour_begun or self._clock.began is not None
+            if self._incarnation and now < self._until - GREETING_SECONDS + _ANSWER_SECONDS:
+                return False
             return self.connected and (has_begun or self._reach > self._hops)
         # A restarted agent that has lost the start time waits for a neighbour to supply it.
         informed = not self._incarnation or self._clock.began is not None
@@ -95,7 +102,7 @@ class Greeting:
 
     def pack(self, state: str) -> bytes:
         """Encode the agent's status."""
-        began = "" if self._clock.began is None else repr(self._clock.began)
+        began = self._clock.describe()
         return status.AgentStatus(state, self._incarnation, 0, self._digest, began, words=self._reach).pack()
 
     def announce(self, state: str | None = None) -> None:
@@ -127,14 +134,18 @@ class Greeting:
             return
         self._awaited.discard(src)
         self._neighbours_reach[src] = neighbour_status.words
+        if self._hops is not None and neighbour_status.incarnation > self._incarnations.get(src, 0):
+            self._incarnations[src] = neighbour_status.incarnation
+            self.announce()  # the retained status has an old time
         if neighbour_status.nonce:
             try:
                 began = float(neighbour_status.nonce)
             except ValueError:
                 began = math.nan
-            if not 0 < began < math.inf:
+            if not (0 < began < math.inf or (began == 0 and self._hops is not None)):
                 raise Malformed("status", f"{src}: {neighbour_status.nonce!r:.40} is not a time")
             self._has_neighbour_begun = True
-            has_lost_start = self._incarnation and self._clock.began is None
-            if self._hops is None or has_lost_start:
+            if not isinstance(self._clock, LabClock):
                 self._clock.begin_at(began)
+            elif self._incarnation:
+                self._clock.advance_to(began)

@@ -44,6 +44,7 @@ from vicinal.runner._judge.shared_capacity import (
     measure_shared_capacity,
 )
 from vicinal.runner._judge.split_runs import add_checks_of_whole_network, check_each_component
+from vicinal.runner._record.machines import describe_edited_code
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -59,6 +60,7 @@ PROBE_CHECK = "probe"
 # The name of the check that fails if an agent has no result. `vicinal check` prints this check only if it
 # fails.
 _MISSING_RESULTS_CHECK = "missing-results"
+_CODE_CHECK = "code"  # likewise printed only if it fails
 _NO_CODE = "this needs the run's code, and --no-code was given"
 # The names of the checks, in the order in which they are printed. Mechanism-specific checks are printed just
 # before the stop-round check.
@@ -179,6 +181,8 @@ def run_all_checks(evidence: RecordedRun) -> list[Line]:
                 _MISSING_RESULTS_CHECK, float(len(stranded)), 0.0, "agents that ended without a result", flaw
             )
         )
+    if edited := describe_edited_code(evidence.directory):
+        checks.append(measured(_CODE_CHECK, 1.0, 0.0, "the record must hold the code that ran", edited))
     # The replay is the slowest check. Skip it if the run has failed already, or if the mechanism made one.
     if any(check.verdict == "fail" or check.name == REPLAY_CHECK for check in checks):
         return checks

@@ -14,8 +14,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import tls, topics
+from vicinal.broker.codec import Malformed
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.node._build import describe_build_mismatch
+from vicinal.node._driver import status
 from vicinal.node._driver.telemetry import RETRANSMIT_DELAY_RANGE
 from vicinal.node._process.connection import ReconnectingConnection
 from vicinal.runner import api
@@ -33,6 +35,7 @@ from vicinal.runner.errors import RunFailed, UserError
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
 
+    from vicinal.runner._deploy.machines.session import RecordingSession
     from vicinal.runner._judge.result import Result
     from vicinal.topologies import LoadedScenario
 
@@ -113,6 +116,8 @@ class ObserveOptions:
         on_ready: called with the run directory once all subscriptions are active.
         retransmission_wait: the seconds to wait, after the last result, for measurements that were missed.
         times_from_last_join: whether the run's duration leaves out the wait for the last agent to start.
+            The duration is then None if the recorder has missed that start.
+        session: for ``vicinal start``, what chooses the directory and acknowledges the measurements.
     """
 
     out: Path | None = None
@@ -129,6 +134,7 @@ class ObserveOptions:
     on_ready: Callable[[Path], None] = lambda run_dir: None
     retransmission_wait: float = sum(RETRANSMIT_DELAY_RANGE)
     times_from_last_join: bool = False
+    session: RecordingSession | None = None
 
 
 async def record_external_run(
@@ -147,16 +153,24 @@ async def record_external_run(
     except BrokerError as error:
         raise UserError(str(error)) from None
     precheck_result = precheck.require_solvable(loaded, options.warn)
-    out = options.out if options.out is not None else _unused_run_directory(options.runs, access.run)
-    run_dir = directory.create_run_directory(out, access.run)
-    try:
+    session = options.session
+    if session is not None:
+        run_dir = session.open_directory(loaded, options.mode)
+    else:
+        out = options.out if options.out is not None else _unused_run_directory(options.runs, access.run)
+        run_dir = directory.create_run_directory(out, access.run)
         directory.write_scenario_and_metadata(run_dir, loaded, access.run, {options.mode: True})
+    try:
         observer_settings = {"client": access.client, "broker": access.place, "observer": access.observer}
         directory.mark_run_live(run_dir, **(observer_settings if access.observer is not None else {}))
-        with directory.record_failure_on_error(run_dir, options.warn):
+        with directory.record_failure_on_error(
+            run_dir, options.warn, lambda: session is not None and session.has_data()
+        ):
             if options.prepare is not None:
                 await options.prepare()
             collector, seconds = await _collect_final_reports(loaded, access, address, run_dir, options)
+        if session is not None:
+            session.note_machines(collector.reports, options.warn, is_recorded=bool(loaded.recorded))
         reports = RunReports(
             access.run, options.mode, collector.reports, seconds, None, str(run_dir), collector.roll
         )
@@ -172,7 +186,7 @@ async def record_external_run(
 
 async def _collect_final_reports(
     loaded: LoadedScenario, access: RecorderAccess, address: Address, run_dir: Path, options: ObserveOptions
-) -> tuple[ReportCollector, float]:
+) -> tuple[ReportCollector, float | None]:
     """Wait for every agent's final report to arrive through the broker. Return their collector and the run's
     duration in seconds.
 
@@ -180,19 +194,28 @@ async def _collect_final_reports(
     of the last agent, until the last report.
     """
     ended, all_recorded = asyncio.Event(), asyncio.Event()
-    collector = ReportCollector(
-        loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts
-    )
+    session = options.session
+    ended_at = 0.0
+
+    def end() -> None:
+        nonlocal ended_at
+        ended_at = ended_at or time.monotonic()
+        ended.set()
+
+    collector = ReportCollector(loaded.parts(access.run), options.watch, options.warn, end, access.hosts)
     unseen_statuses = {
         topics.status(access.run, name) for name in access.hosts or (*loaded.agents, *loaded._worlds)
     }
-    last_join = 0.0
+    last_join: float | None = None
 
     def receive(topic: str, payload: bytes) -> None:
         nonlocal last_join
+        if session is not None and session.receive(topic, payload):
+            return
         if options.times_from_last_join and topic in unseen_statuses:
             unseen_statuses.remove(topic)
-            last_join = time.monotonic()
+            if not unseen_statuses and _is_first_status(payload, loaded):
+                last_join = time.monotonic()
         collector.receive(topic, payload)
 
     async with AsyncExitStack() as stack:
@@ -206,8 +229,12 @@ async def _collect_final_reports(
                 "agents": sorted(loaded._recorded_with_world),
                 "patient": access.patient,
             }
+            callbacks: dict[str, Any] = {"over": all_recorded.set}
+            if session is not None:
+                config["ledger"] = str(session.ledger)
+                callbacks |= {"recorded": session.note_news, "again": session.note_subscription}
             recorder = RecorderProcess(
-                config, options.warn, restart=loaded.spec.recovery.restart, over=all_recorded.set
+                config, options.warn, restart=loaded.spec.recovery.restart, **callbacks
             )
             stack.push_async_callback(recorder.stop)
         else:
@@ -218,6 +245,8 @@ async def _collect_final_reports(
         stack.push_async_callback(connection.close)
         opened = asyncio.Event()
         subscriptions = [topics.all_reports(access.run), topics.all_status(access.run)]
+        if session is not None:
+            subscriptions.append(session.greetings)
         interruptions = collector.interruptions
         interruptions.broker = address
         interruptions.client = access.client
@@ -262,35 +291,56 @@ async def _collect_final_reports(
                 raise UserError(f"ready file {options.ready}: {error.strerror}") from None
         started = collector.moved = time.monotonic()
         background_task = None
-        if options.beside is not None:
+        if session is not None:
+            background_task = asyncio.create_task(session.acknowledge(connection, collector), name="receipts")
+        elif options.beside is not None:
             background_task = asyncio.create_task(options.beside(run_dir), name="beside")
+        if background_task is not None:
             stack.push_async_callback(_cancel_and_wait, background_task)
         try:
             await _wait_for_run_end(
                 ended, required_tasks, background_task, collector, stall_timeout, options.watch_disconnected
             )
         except asyncio.CancelledError:
-            if description := collector.describe_disconnected():
+            if session is None and (description := collector.describe_disconnected()):
                 # The run was cancelled, possibly because an agent disconnected without a result. Raise an
                 # error that names the agent.
                 raise RunFailed(description) from None
             raise
         finally:
             interruptions.warn_of_outages(loaded)
+        if session is not None and background_task is not None:
+            await _cancel_and_wait(background_task)
+            session.send_receipts(connection, collector)
+            session.has_ended = True
         if collector.failure is not None:
             raise collector.failure
-        seconds = time.monotonic() - max(started, last_join)
+        seconds: float | None = time.monotonic() - started
+        if options.times_from_last_join:
+            seconds = None if last_join is None else ended_at - last_join
         if recorder is not None and (connection.losses or access.patient):
-            # The recorder may have missed telemetry if it reconnected later than the agents. It cannot
-            # request that data, so wait for the agents to retransmit it on their own. The recorder warns of
-            # any remaining gaps when it stops.
+            # The recorder may have missed telemetry if it connected later than the agents, so wait for them
+            # to retransmit it. The recorder warns of any remaining gaps when it stops.
             with suppress(TimeoutError):
                 async with asyncio.timeout(options.retransmission_wait):
-                    await all_recorded.wait()
+                    if session is None:
+                        await all_recorded.wait()
+                    else:
+                        await session.wait_for_last_rows(connection, collector, loaded._recorded_with_world)
     if collector.rejected:
         dropped = ", ".join(f"{count} {kind}" for kind, count in sorted(collector.rejected.items()))
         options.warn(f"the judge dropped messages: {dropped}")
     return collector, seconds
+
+
+def _is_first_status(payload: bytes, loaded: LoadedScenario) -> bool:
+    """Return whether a status is that of an agent which has not begun its run yet."""
+    try:
+        decoded = status.decode_status(payload)
+    except Malformed:
+        return False  # the collector counts it
+    is_joining = not decoded.nonce if loaded._has_async_agents else decoded.state == status.JOIN
+    return is_joining and not decoded.incarnation
 
 
 async def _start_fault_injection(

@@ -34,7 +34,7 @@ class RunReports:
         mode: ``processes``, ``virtual``, ``lockstep`` or ``observed``.
         reports: each agent's final report (see ``vicinal.node._process.agent_reports.build_final_report``).
             Departed agents are included if they had a result.
-        seconds: the wall time or virtual time.
+        seconds: the wall time or virtual time, if it is known.
         launched_at: the monotonic time of the launch; None in virtual time.
         run_dir: the run's directory.
         roll: the agents that left, died or joined late.
@@ -43,7 +43,7 @@ class RunReports:
     run: str
     mode: str
     reports: Mapping[str, Mapping[str, Any]]
-    seconds: float
+    seconds: float | None
     launched_at: float | None = None
     run_dir: str | None = None
     roll: MembershipLog = field(default_factory=MembershipLog)
@@ -72,7 +72,8 @@ class RunStatistics:
             ones; and their payload size, which is 0 in lockstep.
         published: the messages published: one per agent and round (or tick) on undirected graphs.
         retransmissions: the additional copies published.
-        seconds: the time from the launch to the last result; virtual seconds in a virtual run.
+        seconds: the time from the launch to the last result; virtual seconds in a virtual run. Under
+            ``vicinal start``, it counts from the last agent's start, and is None if the recorder missed that.
         first_round_seconds: the wall time from the launch until every agent had completed its first round.
         dropped: the number of messages that agents dropped, by reason.
         restarts: the number of agent restarts. Counters cover all incarnations, except for the last 0.2 s of
@@ -92,7 +93,7 @@ class RunStatistics:
     bytes: int
     published: int
     retransmissions: int
-    seconds: float
+    seconds: float | Any  # Any stands for None, which programs for local runs need not rule out
     first_round_seconds: float | None
     dropped: dict[str, int]
     restarts: int = 0

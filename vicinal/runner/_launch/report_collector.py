@@ -60,6 +60,7 @@ class ReportCollector:
         rejected: counts of dropped messages by kind.
         roll: the async agents that were down at the end of the run.
         interruptions: the agents' replays and outages.
+        starts: under ``vicinal start``, the id of the state from which each agent runs.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class ReportCollector:
         self._storms = RestartStormDetector(warn)
         self._snapshot_notices = SnapshotNotices(warn)
         self._hosts = hosts
+        self.starts: dict[str, str] = {}
         self.interruptions = InterruptionLog(warn)
 
     @property
@@ -175,6 +177,8 @@ class ReportCollector:
             seconds = content.get("round", content.get("rounds", 1) - 1) * self._async_rules["tick"]
             self._began = min(self._began, time.monotonic() - seconds)
         self._snapshot_notices.give_new(content.get("snapshot_notices", {}))
+        if "machine" in content:
+            self.starts[agent] = str(content["machine"].get("start"))
         match kind:
             case report_format.FAILED if "recent" in content and self.failure is None:
                 failure = AsyncRunFailed(content["error"], merge_deliveries([content]))

@@ -8,10 +8,10 @@ agent retransmits all unacknowledged rows, so the batch is accepted once the gap
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from vicinal.runner._record.batch import TelemetryBatch
 
@@ -35,12 +35,14 @@ class AcknowledgedRows:
 
     Attributes:
         missing: agents whose final batch has not arrived.
+        ended: agent -> the last epoch whose final batch has arrived.
         lost: agent -> number of rows that it discarded before they were received.
         repeated, gaps: numbers of batches rejected as duplicates, and for following a gap.
     """
 
     def __init__(self, agents: Iterable[str], marks: Iterable[TelemetryAcknowledgement] = ()) -> None:
         self.missing = set(agents)
+        self.ended: dict[str, int] = {}
         self.lost: Counter[str] = Counter()
         self.repeated = self.gaps = 0
         self._rows: dict[str, dict[tuple[int, int], int]] = {agent: {} for agent in self.missing}
@@ -73,9 +75,26 @@ class AcknowledgedRows:
         rows_by_stream[batch.stream_id] = batch.next_sequence_number
         if len(rows_by_stream) > MAX_STREAMS:
             del rows_by_stream[min(rows_by_stream)]
+        epoch, _ = batch.stream_id
         if batch.last:
             self.missing.discard(batch.agent)
+            self.ended[batch.agent] = epoch
+        elif epoch > self.ended.get(batch.agent, epoch):
+            self.missing.add(batch.agent)  # the agents have started over
         return batch.drop_rows_before(row)
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return a copy of the counts as JSON data, for ``restore``."""
+        streams = {i: [(*stream, n) for stream, n in rows.items()] for i, rows in self._rows.items()}
+        return {"streams": streams, "ended": dict(self.ended), "lost": dict(self.lost)}
+
+    def restore(self, saved: Mapping[str, Any]) -> None:
+        """Continue from the counts of an earlier recorder."""
+        for agent, streams in saved["streams"].items():
+            self._rows[agent] = {(epoch, origin): rows for epoch, origin, rows in streams}
+        self.ended = dict(saved["ended"])
+        self.missing -= self.ended.keys()
+        self.lost = Counter(saved["lost"])
 
     def take_acknowledgements(self) -> list[TelemetryAcknowledgement]:
         """Return acknowledgements for the telemetry that has arrived since the last call.

@@ -179,18 +179,21 @@ def mark_run_live(directory: Path, **content: object) -> None:
 
 
 @contextlib.contextmanager
-def record_failure_on_error(directory: Path, warn: Callable[[str], None]) -> Iterator[None]:
+def record_failure_on_error(
+    directory: Path, warn: Callable[[str], None], has_data: Callable[[], bool] = lambda: False
+) -> Iterator[None]:
     """If the ``with`` block raises an exception, write its message to ``failed.json`` in the run directory
     and re-raise it.
 
-    A ``UserError`` removes the run directory instead.
+    A ``UserError`` removes the run directory instead, unless it ``has_data``.
     """
     try:
         yield
     except UserError:
         # Nothing has run yet. Remove the directory, so that the user can reuse its path after correcting the
         # command.
-        shutil.rmtree(directory)
+        if not has_data():
+            shutil.rmtree(directory)
         raise
     except BaseException as error:
         reason = str(error) or type(error).__name__

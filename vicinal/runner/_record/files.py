@@ -9,7 +9,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._system.portability import replace_file
+from vicinal.broker._system.portability import replace_file, sync_directory
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -52,6 +52,24 @@ def write_file_atomically(path: Path, content: bytes) -> None:
             file.write(content)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from error
+
+
+def write_file_durably(path: Path, content: bytes) -> None:
+    """Replace a file so that a power cut leaves the old or the new content. It raises ``OSError``."""
+    with replace_atomically(path) as temporary, temporary.open("wb") as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+    sync_directory(path.parent)
+
+
+def sync_files(folder: Path) -> None:
+    """Make the files directly in a folder survive a power cut. It raises ``OSError``."""
+    for path in folder.iterdir():
+        if path.is_file():
+            with path.open("r+b") as file:  # Windows syncs only a file that is open for writing
+                os.fsync(file.fileno())
+    sync_directory(folder)
 
 
 def _is_replaceable(path: Path) -> bool:

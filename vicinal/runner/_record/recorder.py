@@ -5,8 +5,7 @@ protocol never waits for it. It is configured by one JSON line on stdin:
 
     {"run", "directory", "client", "client_id", "user", "password", "place", "agents"}
 
-The keys "marks" and "patient" are optional (see ``RecorderConfig``). It reports events as JSON lines on
-stdout:
+Further keys are optional (see ``RecorderConfig``). It reports events as JSON lines on stdout:
 
     {"event": "ready"}                           subscribed, initially or after reconnecting
     {"event": "away", "reason"}                  connection lost; reconnecting
@@ -39,6 +38,7 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, dataclass, fields
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
@@ -52,6 +52,7 @@ from vicinal.node._process.connection import ReconnectingConnection
 from vicinal.runner._record.acknowledgements import AcknowledgedRows, TelemetryAcknowledgement
 from vicinal.runner._record.batch import TelemetryBatch, decode_batch
 from vicinal.runner._record.estimate_targets import read_estimate_targets
+from vicinal.runner._record.files import sync_files, write_file_durably
 from vicinal.runner._record.parquet import CHUNK_ROWS, ChunkWriter, RecordError
 
 if TYPE_CHECKING:
@@ -95,6 +96,8 @@ class RecorderConfig:
         agents: ids of the agents to record.
         marks: acknowledgements issued by an earlier recorder of this run.
         patient: whether to keep retrying if the broker is unreachable at the start.
+        ledger: a file that counts the stored rows across power cuts. With it, rows are acknowledged only
+            once they are on the disk, and the recorder stays until it is stopped.
     """
 
     run: str
@@ -107,6 +110,7 @@ class RecorderConfig:
     agents: tuple[str, ...]
     marks: tuple[TelemetryAcknowledgement, ...] = ()
     patient: bool = False
+    ledger: str | None = None
 
     @classmethod
     def from_json(cls, line: bytes | str) -> RecorderConfig:
@@ -194,6 +198,10 @@ class _RecorderSession:
         self.wake = asyncio.Event()
         self.recorder = TelemetryRecorder(config, self.writer, self.wake.set)
         self.report = report
+        self._chunk_folder = Path(config.directory) / "telemetry"
+        self._ledger_file = None if config.ledger is None else Path(config.ledger)
+        if self._ledger_file is not None and self._ledger_file.exists():
+            self.recorder.ledger.restore(json.loads(self._ledger_file.read_bytes()))
         self.ending: str | None = None  # exit reason: complete, stop, terminated or failed
         self.error: str | None = None
         self.filter, self.patient = topics.all_telemetry(config.run), config.patient
@@ -258,9 +266,10 @@ class _RecorderSession:
                 async with asyncio.timeout(REPORT_EVERY):
                     await self.wake.wait()
             self.wake.clear()
-            if not self.recorder.ledger.missing:
+            is_complete = not self.recorder.ledger.missing
+            if is_complete and self._ledger_file is None:
                 self.request_shutdown("complete")
-            if self.recorder.is_write_due or clock() - flushed >= FLUSH_EVERY:
+            if is_complete or self.recorder.is_write_due or clock() - flushed >= FLUSH_EVERY:
                 flushed = clock()
                 await self._write()
             counts = (self.recorder.rows, self.recorder.rejected.total())
@@ -273,12 +282,23 @@ class _RecorderSession:
 
     async def _write(self) -> None:
         batches, acknowledgements = self.recorder.take_unwritten()
+        counts = self.recorder.ledger.as_dict() if self._ledger_file and acknowledgements else None
         # Compress and write in a thread, so that messages are still received meanwhile.
         await asyncio.to_thread(self.writer.write, batches)
+        if counts is not None:
+            await asyncio.to_thread(self._save_ledger, counts)
         for start in range(0, len(acknowledgements), ACKNOWLEDGEMENTS_PER_LINE):
             self.report(
                 {"event": "recorded", "marks": acknowledgements[start : start + ACKNOWLEDGEMENTS_PER_LINE]}
             )
+
+    def _save_ledger(self, counts: Mapping[str, Any]) -> None:
+        assert self._ledger_file is not None
+        try:
+            sync_files(self._chunk_folder)
+            write_file_durably(self._ledger_file, json.dumps(counts).encode())
+        except OSError as error:
+            raise RecordError(f"cannot write {self._ledger_file}: {error.strerror}") from error
 
 
 async def record_telemetry(

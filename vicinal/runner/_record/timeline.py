@@ -9,9 +9,11 @@ import numpy as np
 
 from vicinal.runner._record.columns import select_rows
 from vicinal.runner._record.directory import read_json_object, write_json
+from vicinal.runner._record.machines import list_unsteady_clocks, read_meta_entry
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from pathlib import Path
 
     from vicinal.runner._record.columns import Integers, Record, Vector
@@ -59,15 +61,20 @@ class RecordClock:
         kind: whether its seconds are virtual or real.
         start: the Unix time of second 0.
         tick: for async agents, the seconds between two samples, which the record numbers like rounds.
+        own_starts: if the agents ran on several machines, the Unix time of second 0 on each agent's clock.
     """
 
     kind: ClockKind
     start: float = 0.0
     tick: float | None = None
+    own_starts: Mapping[str, float] | None = None
 
     def date_rows(self, record: Record) -> Vector:
         """Return the second of each row of a record. Initial values, in round -1, are at 0."""
-        seconds = record.round * self.tick if self.tick else record.time - self.start
+        start: float | Vector = self.start
+        if self.own_starts is not None:
+            start = np.array([self.own_starts[agent] for agent in record.agents])[record.agent]
+        seconds = record.round * self.tick if self.tick else record.time - start
         return np.where(record.round < 0, 0.0, seconds.round(_DECIMALS))
 
     def date_rounds(self, record: Record) -> tuple[Integers, Vector]:
@@ -97,6 +104,7 @@ def find_record_clock(
     """Return a run's clock. Lockstep has none, and nor has a virtual run in rounds of version 0.5 or earlier.
 
     Real seconds of a protocol count from the first measurement, which leaves out the start of the processes.
+    Under ``vicinal start``, each agent counts from its own. There is no clock if one of theirs has jumped.
 
     Args:
         directory: where the record lies.
@@ -110,6 +118,12 @@ def find_record_clock(
         return None
     if tick:
         return RecordClock("virtual" if mode == "virtual" else "real", tick=tick)
+    if mode == "observed" and read_meta_entry(directory, "machines") is not None:
+        if list_unsteady_clocks(directory):
+            return None
+        starts = np.full(len(record.agents), np.inf)
+        np.minimum.at(starts, record.agent, record.time)
+        return RecordClock("real", own_starts=dict(zip(record.agents, starts.tolist(), strict=True)))
     if mode != "virtual":
         return RecordClock("real", float(record.time.min()) if len(record) else 0.0)
     start = None if directory is None else read_virtual_start(directory)

@@ -296,7 +296,7 @@ def _communication_rows(result: Result) -> list[ResultRow]:
         rounds_remark = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
     is_asynchronous = result.synchrony == "free"
     unit = "tick" if is_asynchronous else "round"
-    rounds_per_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
+    rounds_per_second = result.rounds / result.seconds if result.seconds else 0.0
     mean_size = result.bytes / max(1, result.messages)
     # Omit the mean message size if it is smaller than a header. In that case most messages stayed within one
     # process and were never encoded.
@@ -316,7 +316,7 @@ def _communication_rows(result: Result) -> list[ResultRow]:
         if result.stopped_unsatisfied
         else f"all {stop_text}"
     )
-    return [
+    rows = [
         ResultRow("agents", f"{result.agents}", f"diameter {result.diameter}"),
         *_membership_rows(result),
         ResultRow(f"{unit}s", f"{result.rounds}", rounds_remark),
@@ -335,14 +335,14 @@ def _communication_rows(result: Result) -> list[ResultRow]:
             format_bytes(result.bytes),
             sizes,
         ),
-        ResultRow(
-            "virtual time" if virtual else "wall time",
-            format_duration(result.seconds),
-            pace
-            if virtual or first_round_seconds is None
-            else f"first round complete after {format_duration(first_round_seconds)}",
-        ),
     ]
+    if not virtual and first_round_seconds is not None:
+        pace = f"first round complete after {format_duration(first_round_seconds)}"
+    if result.seconds is not None:
+        rows.append(
+            ResultRow("virtual time" if virtual else "wall time", format_duration(result.seconds), pace)
+        )
+    return rows
 
 
 def _describe_messages(result: Result, unit: str) -> str:

@@ -20,8 +20,16 @@ if TYPE_CHECKING:
     from cryptography import x509
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 
-# Certificates are backdated by this much to tolerate clock skew between machines.
-_CLOCK_SKEW = datetime.timedelta(hours=1)
+# A machine without a battery or a time server believes that it is 1970.
+_VALID_FROM = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
+
+
+def has_expired(certificate: bytes) -> bool:
+    """Return whether a certificate in PEM format is past its end, by this machine's clock."""
+    from cryptography import x509
+
+    end: datetime.datetime = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
+    return end < datetime.datetime.now(datetime.UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +46,8 @@ class CertificateAuthority:
     Args:
         name: the authority's common name.
         days: the validity period of its own certificate and of those it issues.
-        now: the start of the validity period, for tests. Defaults to the current time.
+        now: the start of the validity period, for tests. By default it starts in 1970, and the days count
+            from now.
     Attributes:
         certificate: the CA certificate that clients must trust, in PEM format.
     Raises:
@@ -60,7 +69,7 @@ class CertificateAuthority:
         self._serialization = serialization
         self._ec = ec
         start = now if now is not None else datetime.datetime.now(datetime.UTC)
-        self._from = start - _CLOCK_SKEW
+        self._from = _VALID_FROM if now is None else now
         self._until = start + datetime.timedelta(days=days)
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = self._subject_name(name)

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
+import threading
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
@@ -18,11 +21,11 @@ if TYPE_CHECKING:
 
     from vicinal.node._process.start_message import StartMessage
 
-_FINISHED_FILE = "finished"
+_FAILED_FILE = "failed"
 
 
 def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
-    """Run a folder's agents in the run ``name``, or let them rejoin it, and return the exit code.
+    """Run a folder's agents in the run or series ``name``, or let them rejoin it, and return the exit code.
 
     Raises:
         UserError: if the folder cannot be used, or the broker does not accept it.
@@ -30,39 +33,102 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
     """
     if not is_posix():
         raise UserError(f"an agent without a runner {NEEDS_POSIX}, because signals control it")
+    turns = folders.list_turns(folder, folders.AGENTS_FILE, name)
+    with folders.occupy_folder(folder):
+        if turns[0].seeds:
+            return _play_series(folder, turns, name, announce)
+        return _play_run(folder, turns[0], announce)
+
+
+def run_turn_of_series(folder: Path, name: str, position: int, announce: Callable[[str], None]) -> int:
+    """Play one run of a series as a child of ``run_agents``, and return the exit code."""
+    # As in ``_play_run``, this must precede the import of NumPy.
+    os.environ.update(ONE_THREAD_ENVIRONMENT)
+    from vicinal.node._process.standalone import exit_with_parent
+
+    threading.Thread(target=exit_with_parent, daemon=True).start()
+    return _play_run(folder, folders.list_turns(folder, folders.AGENTS_FILE, name)[position], announce)
+
+
+def _play_series(folder: Path, turns: list[folders.Turn], name: str, announce: Callable[[str], None]) -> int:
+    """Play the runs after the last finished one. Each gets a new process, as a local run does, so that the
+    variables of the user's modules begin afresh.
+    """
+    finished = [turn.position for turn in turns if turn.finished_file(folder).exists()]
+    first = max(finished, default=-1) + 1
+    if first == len(turns):
+        raise UserError(f"{folder}: has finished the series {name}; name a new one with --run")
+    failed = []
+    for turn in turns[first:]:
+        failed_file = turn.finished_file(folder).with_name(_FAILED_FILE)
+        failed_file.unlink(missing_ok=True)
+        options = [f"--run={name}", f"--turn={turn.position}", "--", str(folder)]
+        command = [sys.executable, "-P", "-m", "vicinal", "start", *options]
+        with subprocess.Popen(command, stdin=subprocess.PIPE) as process:
+            try:
+                code = process.wait()
+            finally:
+                process.terminate()
+                process.wait()
+        if failed_file.exists():
+            failed.append(str(turn.seed))
+        elif code < 0:
+            raise RunFailed(f"{folder}: signal {-code} killed the run {turn.name}; repeat the command")
+        elif code:
+            return code
+    if failed:
+        raise RunFailed(f"{folder}: has played the series {name}, and failed with seed {', '.join(failed)}")
+    announce(f"{folder}: has finished the series {name}")
+    return 0
+
+
+def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None]) -> int:
     # NumPy reads these variables when it is imported. With more threads, it would round sums differently.
     os.environ.update(ONE_THREAD_ENVIRONMENT)
     from vicinal.node._process import control_socket, ending, standalone
-    from vicinal.node.protocol.errors import AgentError
+    from vicinal.node.protocol.errors import AgentError, DuplicateAgent
+    from vicinal.runner._deploy.machines.host import MachineHost, MustNotRun, NoRecorder, RunClosed
+    from vicinal.runner._deploy.machines.machine_log import MachineLog
 
     ending.prepare_process()
-    start = folders.read_settings(folder, folders.AGENTS_FILE, name)
-    state = folder.absolute() / folders.STATE_FOLDER / start["run"]
+    name, finished_file = turn.name, turn.finished_file(folder.absolute())
+    state = finished_file.parent
+    start = folders.read_settings(folder, folders.name_for_seed(folders.AGENTS_FILE, turn.seed), name)
     _place_agents(start, folder.absolute(), state)
-    with folders.occupy_folder(folder):
-        # With a store, the agents only publish their results again. Without one, they would begin anew and
-        # wait for neighbours that have left.
-        had_finished = (state / _FINISHED_FILE).exists()
-        if had_finished and not start["stores"]:
-            raise UserError(f"{folder}: has finished the run {name}; name a new run with --run")
-        try:
-            state.mkdir(exist_ok=True)
-            start["life"] = standalone.increment_start_count(state / "starts")
-            announce(f"{folder}: {'rejoins' if start['life'] else 'joins'} the run {name}")
-            host = standalone.StandaloneHost(
-                cast("StartMessage", start), None, stay=False, quiet=False, prints_results=False
-            )
-            code = control_socket.run_event_loop(host.run_agents())
-        except (BadCertificate, BrokerRefused) as error:
-            raise UserError(f"{error}; {folders.STALE_COPY_ADVICE}") from None
-        except standalone.InvalidStartFile as error:
-            raise UserError(f"{folder}: {error}") from None
-        except (AgentError, BrokerError) as error:
-            raise RunFailed(str(error)) from None
-        if code == 0:
-            (state / _FINISHED_FILE).touch()
-            repeated = " earlier, and has only sent its result again; name a new run with --run"
-            announce(f"{folder}: has finished the run {name}{repeated if had_finished else ''}")
+    # With a store, the agents only publish their results again. Without one, they would begin anew and
+    # wait for neighbours that have left.
+    had_finished = finished_file.exists()
+    if had_finished and not start["stores"]:
+        raise UserError(f"{folder}: has finished the run {name}; name a new run with --run")
+    try:
+        state.mkdir(exist_ok=True)
+        start["life"] = standalone.increment_start_count(state / "starts")
+        announce(f"{folder}: {'rejoins' if start['life'] else 'joins'} the run {name}")
+        machine = MachineLog(
+            state / "machine.json",
+            folder / SECRETS_FOLDER,
+            start["lab"]["code"],
+            lambda text: announce(f"warning: {text}"),
+        )
+        host = MachineHost(cast("StartMessage", start), turn, machine, waits_for_recorder=not had_finished)
+        code = control_socket.run_event_loop(host.run_agents())
+        if turn.seeds:
+            return 1  # a signal has ended it before the recorder moved on
+    except RunClosed:
+        code = 0
+    except (BadCertificate, BrokerRefused) as error:
+        raise UserError(folders.explain_refusal(error)) from None
+    except (standalone.InvalidStartFile, MustNotRun, DuplicateAgent) as error:
+        raise UserError(f"{folder}: {error}") from None
+    except (NoRecorder, BrokerError) as error:
+        raise RunFailed(str(error)) from None
+    except AgentError as error:
+        (state / _FAILED_FILE).touch()
+        raise RunFailed(str(error)) from None
+    if code == 0:
+        finished_file.touch()
+        repeated = " earlier, and has only sent its result again; name a new run with --run"
+        announce(f"{folder}: has finished the run {name}{repeated if had_finished else ''}")
     return code
 
 

@@ -2,7 +2,8 @@
 
 Only ``secrets/`` and the broker's configuration are generated. Paths in them are relative, and their run id
 lacks the run's name, so that a folder works at any path and for any number of runs. An agent keeps what it
-needs after a restart in ``state/<run id>``, and the recorder writes to ``runs/<run id>``.
+needs after a restart in ``state/<run id>``, and the recorder writes to ``runs/<run id>``. A series has
+the agents' settings and the scenario once more for each seed.
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ from __future__ import annotations
 import re
 import secrets
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker import tls, topics
 from vicinal.broker._system.portability import lock_file
 from vicinal.node._build import build_id
 from vicinal.runner._deploy.secrets_folder import SECRETS_FOLDER
@@ -32,9 +35,73 @@ CERTIFICATE_KEYS = ("ca", "cert", "key")  # the fields of an ``Address`` that ar
 DEFAULT_RUN_NAME = "first"
 # Each generation has new passwords and certificates, which is the usual reason for a refused connection.
 STALE_COPY_ADVICE = "if you have repeated `vicinal deploy`, copy all folders, and restart the broker"
+OUTDATED_FOLDER = "this folder is older than that of another machine; copy it again from `vicinal deploy`"
 # A run id is one level of a topic, which has at most 64 characters. These two lengths leave 8 for the rest.
 _MAX_SCENARIO_CHARACTERS = 24
 _RUN_NAME = re.compile(r"[A-Za-z0-9_-]{1,32}")
+
+
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """A single run, or one run of a series.
+
+    Attributes:
+        lab: the id of the passwords and certificates, which ``--keep-secrets`` keeps.
+        generation: how often the folders have been generated again with these secrets.
+        series: the deployment's id and the value of ``--run``.
+        name: the value of ``--run`` and, in a series, the seed.
+        run: the run's id.
+        seeds: those of the series, or none for a single run.
+        position: the run's index in the series.
+    """
+
+    lab: str
+    generation: int
+    series: str
+    name: str
+    run: str
+    seeds: tuple[int, ...]
+    position: int
+
+    @property
+    def seed(self) -> int | None:
+        """The run's seed, if it belongs to a series."""
+        return self.seeds[self.position] if self.seeds else None
+
+    @property
+    def is_last(self) -> bool:
+        """Whether no run follows."""
+        return self.position + 1 >= len(self.seeds)
+
+    def finished_file(self, folder: Path) -> Path:
+        """Return the file that exists once a folder is done with this run."""
+        return folder / STATE_FOLDER / self.run / "finished"
+
+
+def list_turns(folder: Path, file: str, name: str) -> list[Turn]:
+    """Return the runs that a folder plays under ``--run name``. It raises like ``read_settings``."""
+    settings = read_settings(folder, file, name)
+    lab, series = settings["lab"], settings["run"]
+    seeds = tuple(lab["seeds"])
+    suffixes = [f"-seed{seed}" for seed in seeds] or [""]
+    if not topics.LEVEL.match(series + suffixes[-1]):
+        raise UserError(f"--run {name}: the id {series}{suffixes[-1]} is too long; choose a shorter name")
+    return [
+        Turn(lab["id"], lab["generation"], series, name + suffix, series + suffix, seeds, position)
+        for position, suffix in enumerate(suffixes)
+    ]
+
+
+def name_for_seed(file: str, seed: int | None) -> str:
+    """Return the name of ``AGENTS_FILE`` or ``SCENARIO_FILE`` for a seed of a series."""
+    return file if seed is None else f"{file.removesuffix('.json')}.seed{seed}.json"
+
+
+def explain_refusal(error: BaseException) -> str:
+    """Return the message for a connection that the broker or this machine has refused."""
+    if tls.OUT_OF_DATE in str(error):
+        return f"{error}; set the clock if that is wrong, or else renew the folders with `vicinal deploy`"
+    return f"{error}; {STALE_COPY_ADVICE}"
 
 
 def new_deployment_id(scenario: str) -> str:

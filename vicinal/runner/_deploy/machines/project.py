@@ -24,6 +24,7 @@ from vicinal.runner._deploy.compose.plan import (
 )
 from vicinal.runner._deploy.compose.project import DEFAULT_IMAGE_PREFIX, validate_for_containers
 from vicinal.runner._deploy.machines import broker_site, folders
+from vicinal.runner._deploy.machines.kept_secrets import list_passwords, read_kept_secrets
 from vicinal.runner._deploy.project_writer import ProjectFiles, foreign_file_error
 from vicinal.runner._deploy.secrets_folder import (
     INDEX_FILE,
@@ -33,9 +34,10 @@ from vicinal.runner._deploy.secrets_folder import (
 )
 from vicinal.runner._masked_runs import refuse_masked_sums
 from vicinal.runner.errors import UserError
+from vicinal.topologies._user_code.bundle import digest_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from vicinal.broker.transport import Address
     from vicinal.topologies import LoadedScenario
@@ -61,12 +63,14 @@ class MachinesOptions:
         at: the value of ``--at``, or None for the scenario's ``broker.url``.
         hosts: the number of folders for agents, or None for one per agent.
         days: the validity period of the certificates.
+        keep_secrets: whether the broker that serves the existing folders must also serve the new ones.
     """
 
     out: Path
     at: str | None = None
     hosts: int | None = None
     days: int = 365
+    keep_secrets: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,19 +82,26 @@ class MachinesDeployment:
         plan: the agents' processes, whose names are those of their folders.
         broker: where the broker is.
         has_broker_folder: whether vicinal has configured the broker, which then enforces the graph.
+        has_kept_secrets: whether the broker's folder is as it was.
     """
 
     out: Path
     plan: DeploymentPlan
     broker: Address
     has_broker_folder: bool
+    has_kept_secrets: bool = False
 
 
 def write_folders(
-    loaded: LoadedScenario, options: MachinesOptions, warn: Callable[[str], None]
+    loaded: LoadedScenario,
+    options: MachinesOptions,
+    warn: Callable[[str], None],
+    series: Sequence[LoadedScenario] = (),
 ) -> MachinesDeployment:
-    """Write the folders, or regenerate them with new secrets. Recorded runs stay.
+    """Write the folders, or regenerate them. Recorded runs stay.
 
+    Args:
+        series: for folders that play several seeds, the scenario with each. The first is ``loaded``.
     Raises:
         UserError: if they cannot be written. If that would replace a file of the user's, nothing is written.
     """
@@ -100,23 +111,47 @@ def write_folders(
     else:
         address = broker_site.parse_host_and_port(str(options.at))
     _validate_scenario(loaded, options, warn)
-    plan = replace(plan_deployment(loaded, options.hosts, None, page=True), unordered=True)
+    for other in series[1:]:
+        _require_same_graph(loaded, other)
+        _validate_scenario(other, options, warn)
+    plan = _plan(loaded, options)
     deployment_id = folders.new_deployment_id(str(loaded.spec.name))
+    if options.keep_secrets and is_existing:
+        raise UserError("--keep-secrets: a broker of your own keeps its login anyway; omit the option")
+    kept = read_kept_secrets(options.out, plan, address) if options.keep_secrets else None
 
     broker_keys: Secrets = {}
     if is_existing:
         certificates = _read_certificates(address)
+    elif kept is not None:
+        certificates, broker_keys = {"ca.pem": kept.authority}, kept.broker_files
     else:
         certificates, broker_keys = _issue_certificates(address, deployment_id, options.days)
     paths = {key: f"{SECRETS_FOLDER}/{key}.pem" for key in folders.CERTIFICATE_KEYS}
     paths = {key: path for key, path in paths.items() if f"{key}.pem" in certificates}
     located = replace(address, ca=paths.get("ca"), cert=paths.get("cert"), key=paths.get("key"))
     site = Site(located, SECRETS_FOLDER, folders.STATE_FOLDER, any_run=True, has_existing_broker=is_existing)
-    texts = generate_secret_files(loaded, plan, deployment_id, site)
-    files = {name: text.encode(errors="surrogateescape") for name, text in texts.items()}
-    files |= {name: file.read_bytes() for name, file in loaded._array_files.items()}
+    lab: dict[str, object] = {
+        "id": deployment_id,
+        "generation": 0,
+        "seeds": [run.spec.seed for run in series],
+    }
+    if kept is not None:
+        kept_files = _generate_files(loaded, plan, deployment_id, site)
+        kept.require_same_broker(kept_files["broker-acl"], _mosquitto_conf(address, plan))
+        site = replace(site, passwords=kept.passwords)
+        lab |= {"id": kept.lab, "generation": kept.generation + 1}
+    files = _generate_files(loaded, plan, deployment_id, site)
+    secrets = {name: own | certificates for name, own in _share_out_files(loaded, plan, files, lab).items()}
 
-    secrets = {name: own | certificates for name, own in _share_out_files(loaded, plan, files).items()}
+    settings = ["recorder.json", *(f"{host.service}.json" for host in plan.seats)]
+    site = replace(site, passwords=list_passwords(json.loads(files[name]) for name in settings))
+    for run in series:
+        run_plan = _plan(run, options)  # the agents' arrays may depend on the seed
+        run_files = _generate_files(run, run_plan, deployment_id, site)
+        for name, own in _share_out_files(run, run_plan, run_files, lab, run.spec.seed).items():
+            secrets[name] = own | secrets[name]
+
     public = {"": ProjectFiles(_COMMAND, {}, [f"/*/{name}/" for name in _PRIVATE_FOLDERS])}
     if not is_existing:
         secrets[BROKER] = _select(files, "broker-acl", "broker-passwords") | broker_keys
@@ -126,7 +161,26 @@ def write_folders(
         _write(options.out, secrets, public)
     except OSError as error:
         raise UserError(f"{error.filename or options.out}: {error.strerror}") from None
-    return MachinesDeployment(options.out, plan, address, has_broker_folder=not is_existing)
+    return MachinesDeployment(options.out, plan, address, not is_existing, has_kept_secrets=kept is not None)
+
+
+def _plan(loaded: LoadedScenario, options: MachinesOptions) -> DeploymentPlan:
+    return replace(plan_deployment(loaded, options.hosts, None, page=True), unordered=True)
+
+
+def _generate_files(loaded: LoadedScenario, plan: DeploymentPlan, deployment_id: str, site: Site) -> Secrets:
+    texts = generate_secret_files(loaded, plan, deployment_id, site)
+    files = {name: text.encode(errors="surrogateescape") for name, text in texts.items()}
+    return files | {name: file.read_bytes() for name, file in loaded._array_files.items()}
+
+
+def _require_same_graph(first: LoadedScenario, other: LoadedScenario) -> None:
+    if first.agents != other.agents or set(first.graph.edges) != set(other.graph.edges):
+        generator = getattr(first.spec.topology, "generator", None)
+        raise UserError(
+            f"--seeds: the graph{f' {generator}' if generator else ''} differs between the seeds "
+            f"{first.spec.seed} and {other.spec.seed}, but the broker enforces one graph; set topology.seed"
+        )
 
 
 def _validate_scenario(loaded: LoadedScenario, options: MachinesOptions, warn: Callable[[str], None]) -> None:
@@ -161,14 +215,37 @@ def _select(files: Secrets, *names: str) -> Secrets:
     return {name: files[name] for name in names}
 
 
-def _share_out_files(loaded: LoadedScenario, plan: DeploymentPlan, files: Secrets) -> dict[str, Secrets]:
-    """Return the files of the recorder and of each process of agents, by folder."""
-    shares = {RECORDER: _select(files, "recorder.json", "scenario.json", *plan.modules, *plan.arrays)}
+def _share_out_files(
+    loaded: LoadedScenario,
+    plan: DeploymentPlan,
+    files: Secrets,
+    lab: Mapping[str, object],
+    seed: int | None = None,
+) -> dict[str, Secrets]:
+    """Return the files of the recorder and of each process of agents, by folder.
+
+    Args:
+        lab: what all settings say about the lab; see ``folders.Turn``.
+        seed: for a run of a series, the seed after which its files are named.
+    """
+
+    def extend(file: str, **entries: object) -> bytes:
+        return json.dumps(json.loads(files[file]) | entries, indent=1).encode()
+
+    listeners = sorted(loaded._recorded_with_world.union(host.agents[0] for host in plan.seats))
+    shares = {
+        RECORDER: {
+            "recorder.json": extend("recorder.json", lab={**lab, "listeners": listeners}),
+            folders.name_for_seed("scenario.json", seed): files["scenario.json"],
+            **_select(files, *plan.modules, *plan.arrays),
+        }
+    }
+    code = digest_files(_select(files, *plan.modules))
     extra = {"start_hops": _bound_diameter(loaded)} if loaded._has_async_agents else {}
+    name = folders.name_for_seed(Path(folders.AGENTS_FILE).name, seed)
     for host in plan.seats:
-        start = json.loads(files[f"{host.service}.json"]) | extra
-        settings = {Path(folders.AGENTS_FILE).name: json.dumps(start, indent=1).encode()}
-        shares[host.service] = settings | _select(files, *plan.modules, *host.arrays)
+        start = extend(f"{host.service}.json", lab={**lab, "code": code}, **extra)
+        shares[host.service] = {name: start} | _select(files, *plan.modules, *host.arrays)
     return shares
 
 

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._limits import LOCKSTEP_MIN_AGENTS
+from vicinal.runner._record.machines import list_unsteady_clocks
 from vicinal.runner._show.figures.canvas import is_narrow
 from vicinal.runner.errors import UserError
 
@@ -100,6 +101,10 @@ def _place_by_costs(run: PlottedRun, x: str) -> PlottedRun:
 
 def _place_in_time(run: PlottedRun) -> PlottedRun:
     clock = run.clock
+    if clock is None and (agents := list_unsteady_clocks(run.directory)):
+        raise MissingAxis(
+            f"{run.label}: no seconds, because {agents[0]} restarted or its clock was set; use --x rounds"
+        )
     if clock is None:
         raise MissingAxis(
             f"{run.label}: no seconds, because its record does not hold virtual time; a run records that "

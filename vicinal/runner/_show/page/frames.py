@@ -74,6 +74,7 @@ class FrameBuffer:
         began: start of the run in Unix seconds, or None if unknown.
         tick: for async agents, the seconds per round. Times then count from the agents' time zero.
         hides_initial: whether to leave out the values of ``mechanism.record_initial``.
+        has_own_clocks: whether the agents' clocks differ, so that each one's times count from its first row.
 
     Attributes:
         names: the series, in display order.
@@ -95,7 +96,9 @@ class FrameBuffer:
         tick: float | None = None,
         *,
         hides_initial: bool = False,
+        has_own_clocks: bool = False,
     ) -> None:
+        self._clock_offsets: dict[int, float] | None = {} if has_own_clocks else None
         self._hides_initial = hides_initial
         self.agents = tuple(agents)
         aim = aim if aim is not None else ConvergenceTarget("allocation", {})
@@ -261,6 +264,10 @@ class FrameBuffer:
             self.began = float(times[0] - rounds[0] * self._tick)
         if self.began is None:
             self.began = float(np.floor(times[0]))
+        if self._clock_offsets is not None and self._tick:
+            times = self.began + rounds * self._tick
+        elif self._clock_offsets is not None:
+            times = times + self._clock_offsets.setdefault(agent, self.began - times[0])
         if self._target_name in columns or f"{self._target_name}.0" in columns:
             columns = {**self._error(agent, columns), **columns}
             if ERROR in columns:

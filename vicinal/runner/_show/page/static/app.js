@@ -414,7 +414,7 @@ class Page {
       if (differs && sent !== null) shown.push(["sent by the function", count(sent)]);
       if (outcome.restarts) shown.push(["restarts", count(outcome.restarts)]);
       const time = outcome.mode === "virtual" ? "virtual time" : "wall time";
-      if (outcome.seconds !== undefined && !data.tick) shown.push([time, `${number(outcome.seconds, 3)} s`]);
+      if (outcome.seconds != null && !data.tick) shown.push([time, `${number(outcome.seconds, 3)} s`]);
       const loads = Object.entries(outcome.used ?? {});
       if (loads.length) {
         const [link, load] = loads.reduce((most, each) => (each[1] > most[1] ? each : most));

@@ -67,7 +67,7 @@ class Runs {
     const state = element("td", STATES[run.state]);
     state.className = `text ${{ kept: "good", partial: "", unchecked: "", live: "" }[run.state] ?? "bad"}`;
     state.title = run.text;
-    const time = run.seconds === undefined ? "–" : `${number(run.seconds, 3)} s${run.mode === "virtual" ? " virtual" : ""}`;
+    const time = run.seconds == null ? "–" : `${number(run.seconds, 3)} s${run.mode === "virtual" ? " virtual" : ""}`;
     const began = run.started ? new Date(run.started.replace(/(\d\d)(\d\d)$/, "$1:$2")).toLocaleString() : "–";
     const counts = [run.agents, run.rounds, run.messages].map((count) => element("td", count === undefined ? "–" : count.toLocaleString("en")));
     if (run.mechanism === "protocol") counts[2].title = "including empty messages";
