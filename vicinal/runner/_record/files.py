@@ -66,8 +66,9 @@ def write_file_durably(path: Path, content: bytes) -> None:
 def sync_files(folder: Path) -> None:
     """Make the files directly in a folder survive a power cut. It raises ``OSError``."""
     for path in folder.iterdir():
-        if path.is_file():
-            with path.open("r+b") as file:  # Windows syncs only a file that is open for writing
+        if path.is_file() and path.suffix != ".tmp":
+            # Another thread may just have removed it. Windows syncs only a file that is open for writing.
+            with contextlib.suppress(FileNotFoundError), path.open("r+b") as file:
                 os.fsync(file.fileno())
     sync_directory(folder)
 

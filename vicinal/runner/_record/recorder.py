@@ -194,7 +194,7 @@ class _RecorderSession:
     """The state shared by the concurrent tasks of ``record_telemetry``."""
 
     def __init__(self, config: RecorderConfig, report: Report, make_transport: MakeTransport) -> None:
-        self.writer = ChunkWriter(config.directory, config.run, limit=None)
+        self.writer = ChunkWriter(config.directory, config.run, limit=None, joins_in_background=True)
         self.wake = asyncio.Event()
         self.recorder = TelemetryRecorder(config, self.writer, self.wake.set)
         self.report = report
@@ -342,6 +342,7 @@ async def record_telemetry(
     finally:
         with contextlib.suppress(NotImplementedError):
             loop.remove_signal_handler(signal.SIGTERM)
+        session.writer.close()
         await session.connection.close()
     if session.error is not None:
         report({"event": "failed", "error": session.error})

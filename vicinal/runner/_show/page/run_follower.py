@@ -160,6 +160,7 @@ class RunFollower:
             scenes.run_start_time(self.scene.meta),
             self.scene.loaded._tick_seconds,
             hides_initial=records_initial_values(self.scene.loaded.spec),
+            has_own_clocks="machines" in self.scene.meta,
         )
 
     def _read_all(self) -> None:
@@ -304,7 +305,7 @@ class RunFollower:
         recorded no measurements.
         """
         rounds = np.array([max(result.rounds - 1, 0)], np.int64)
-        times = np.array([(scenes.run_start_time(self.scene.meta) or 0.0) + result.seconds])
+        times = np.array([(scenes.run_start_time(self.scene.meta) or 0.0) + (result.seconds or 0.0)])
         for agent, row in _final_values(result).items():
             frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
 
