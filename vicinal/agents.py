@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.hold_handle import HeldMessage as HeldMessage
     from vicinal.runner._agents.hold_handle import Hold as Hold
     from vicinal.runner._agents.interception.mqtt_server import mqtt_broker as mqtt_broker
+    from vicinal.runner._agents.programs.running import run_program as run_program
     from vicinal.runner._agents.simulation import Simulation as Simulation
     from vicinal.runner._agents.simulation import search as search
     from vicinal.runner._async_runs.launching import launch as launch
@@ -65,6 +66,7 @@ _MODULES = {
     "launch": "vicinal.runner._async_runs.launching",
     "linearizable": "vicinal.node._async.linearizability",
     "mqtt_broker": "vicinal.runner._agents.interception.mqtt_server",
+    "run_program": "vicinal.runner._agents.programs.running",
     "search": "vicinal.runner._agents.simulation",
 }
 __all__ = [
@@ -86,6 +88,7 @@ __all__ = [
     "launch",
     "linearizable",
     "mqtt_broker",
+    "run_program",
     "search",
 ]
 

@@ -192,15 +192,6 @@ def read_from_guide(name):
     return names[name]
 
 
-def test_the_guides_patch_shortens_the_default_keep_alive():
-    async def program():
-        async with aiomqtt.Client("broker"):
-            await asyncio.Event().wait()
-
-    with read_from_guide("short_keep_alive"):
-        assert "keep-alive 2 s" in fail(program, duration=1).diagram
-
-
 @pytest.mark.extended("a search takes seconds")
 @pytest.mark.parametrize("mistake", ["no will", "will not retained", None])
 def test_the_guides_final_crashes_show_mistakes_with_wills(mistake):
@@ -210,12 +201,13 @@ def test_the_guides_final_crashes_show_mistakes_with_wills(mistake):
     async def agent(node):
         if node.id == device:
             await stay_dead(node)
-        await mqtt_programs.agent(node)
+        await (mqtt_broker(node, show=True) if node.id == "broker" else mqtt_programs.agent(node))
 
     def dead_is_offline(net):
-        return not (net.states["monitor"].get(device) and "dead" in net.states[device])
+        is_online = net.states["broker"]["retained"].get(f"status/{device}") == "online"
+        return not (is_online and "dead" in net.states[device])
 
     options = {"intercept": True, "duration": 30, "steps": 3000, "shrink": False}
-    graph = {"broker": [device, "monitor"]}
+    graph = {"broker": [device]}
     with pytest.raises(Failure, match="dead_is_offline") if mistake else contextlib.nullcontext():
         explore(graph, agent, rules={"mistake": mistake}, eventually=[dead_is_offline], **options)

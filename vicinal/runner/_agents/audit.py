@@ -21,6 +21,7 @@ from vicinal.runner._agents.call_sites import (
     read_argument,
 )
 from vicinal.runner._agents.loop import OutsideSimulation
+from vicinal.runner._agents.running_thread import RUNNING
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,6 +48,7 @@ _GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
 # Log records carry the wall time, and a module may read it while it is imported. Neither affects the agent.
 # `tempfile` seeds its names once in a process, so only the first run that asks for one would be refused.
 _EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib", "tempfile")
+_DATES = (".now", ".utcnow", ".today", "time.time", "time.time_ns")  # simulated in a program
 _CONDITIONS = condition_checker.__name__
 
 
@@ -84,6 +86,8 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 def _is_exempt(description: str, loop: VirtualLoop) -> bool:
     """Return whether the caller may make this call. Under ``intercept``, conditions keep the real sockets."""
     if description == "a socket" and loop.agent_sources is not None and _CONDITIONS in list_calling_modules():
+        return True
+    if RUNNING.thread is not None and description.endswith(_DATES):
         return True
     return is_called_through(_EXEMPT_PACKAGES)
 

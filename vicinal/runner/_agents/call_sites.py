@@ -39,8 +39,14 @@ def locate_agent_code() -> str:
 
     If that frame has called an installed package, the package's line follows.
     """
-    package = format_package_location((frame, frame.f_lineno) for frame in _agent_frames())
-    for frame in _agent_frames():
+    return locate_frame(sys._getframe())
+
+
+def locate_frame(innermost: FrameType | None) -> str:
+    """Do as ``locate_agent_code`` for a frame and its callers, such as those of a thread that waits."""
+    frames = [] if innermost is None else list(_agent_frames(innermost))
+    package = format_package_location((frame, frame.f_lineno) for frame in frames)
+    for frame in frames:
         if is_user_file(frame.f_code.co_filename):
             return format_location(frame.f_code.co_filename, frame.f_lineno) + package
     return package
@@ -57,14 +63,20 @@ def list_calling_modules() -> list[str]:
     return [module for module in modules if module != __name__]
 
 
+def list_imports_in_progress() -> list[tuple[str, str]]:
+    """Return the name and file of each module that the running agent is importing."""
+    frames = (frame for frame in _agent_frames() if frame.f_code.co_name == "<module>")
+    return [(f.f_globals["__name__"], f.f_code.co_filename) for f in frames if f.f_globals.get("__spec__")]
+
+
 def read_argument(frame: FrameType, name: str) -> object:
     """Return an argument of the call that has just entered ``frame``."""
     return frame.f_locals[name]
 
 
-def _agent_frames() -> Iterator[FrameType]:
-    """Yield the current frame and its callers, up to the loop that runs the agent."""
-    frame: FrameType | None = sys._getframe(1)
+def _agent_frames(innermost: FrameType | None = None) -> Iterator[FrameType]:
+    """Yield a frame, by default the current one, and its callers, up to the loop that runs the agent."""
+    frame: FrameType | None = innermost or sys._getframe(1)
     while frame is not None and frame.f_code.co_qualname != "VirtualLoop.run_ready":
         yield frame
         frame = frame.f_back

@@ -16,6 +16,7 @@ from vicinal.runner._agents.loop import Spinning, VirtualLoop
 
 if TYPE_CHECKING:
     import asyncio
+    import contextlib
     from collections.abc import Mapping
 
     from vicinal.broker import codec
@@ -42,12 +43,19 @@ class Surroundings(Protocol):
     snapshot: Snapshot
     tcp: TcpNetwork
     collector: SeededCollector
+    cleanups: contextlib.ExitStack
 
     def transmit(self, sender: AgentId, receiver: AgentId, payload: bytes) -> None:
         """Put a message on a link."""
 
     def run_agent(self, incarnation: Incarnation) -> None:
         """Run the callbacks that are ready in an agent's loop."""
+
+    def wake(self, name: AgentId) -> None:
+        """Run an agent if it is up and has something to do."""
+
+    def note(self, kind: str, agent: AgentId | None, text: str = "", remark: str = "") -> None:
+        """Trace an event that is not a message."""
 
     def report_flood(self, sender: AgentId, receiver: AgentId) -> None:
         """Report that an inbox has overflowed."""

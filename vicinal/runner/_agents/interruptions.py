@@ -11,9 +11,9 @@ import signal
 import threading
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from vicinal.node._async.asyncio_internals import get_running_loop_or_none
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.loop import VirtualLoop
+from vicinal.runner._agents.running_thread import RUNNING, find_running_loop
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -35,8 +35,11 @@ _TIMERS = (
 
 
 @contextlib.contextmanager
-def pass_on_interruptions(clock: VirtualClock) -> Iterator[None]:
-    """If one of the program's signal handlers raises an exception, stop the run and raise it from here."""
+def pass_on_interruptions(clock: VirtualClock, *, only_ctrl_c: bool = False) -> Iterator[None]:
+    """If one of the program's signal handlers raises an exception, stop the run and raise it from here.
+
+    With ``only_ctrl_c``, do so for Python's own handler instead, since scripts catch ``KeyboardInterrupt``.
+    """
     if threading.current_thread() is not threading.main_thread():  # handlers run only there
         yield
         return
@@ -52,14 +55,15 @@ def pass_on_interruptions(clock: VirtualClock) -> Iterator[None]:
             except BaseException as error:
                 interruptions.append(error)
                 clock.call_first_at(clock.now, raise_interruption)
-                loop: object = get_running_loop_or_none()
+                loop = find_running_loop()
                 if isinstance(loop, VirtualLoop):
                     loop.error = error
-                raise
+                if not RUNNING.is_switching:
+                    raise
 
         return on_signal
 
-    handlers = _list_own_handlers()
+    handlers = _list_ctrl_c_handler() if only_ctrl_c else _list_own_handlers()
     watchers = {number: watch(handler) for number, handler in handlers.items()}
     try:
         for number, watcher in watchers.items():
@@ -71,6 +75,11 @@ def pass_on_interruptions(clock: VirtualClock) -> Iterator[None]:
                 signal.signal(number, handlers[number])
         if interruptions:
             raise_interruption()
+
+
+def _list_ctrl_c_handler() -> dict[int, Any]:
+    handler = signal.getsignal(signal.SIGINT)
+    return {signal.SIGINT: handler} if handler is signal.default_int_handler else {}
 
 
 def _list_own_handlers() -> dict[int, Any]:

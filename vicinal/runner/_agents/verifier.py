@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol._evidence import Evidence
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._agents.member import Member
+    from vicinal.runner._agents.programs.program import Program
     from vicinal.runner._agents.world import World
 
 __tracebackhide__ = is_verdict
@@ -124,6 +125,11 @@ class Verifier:
         error = first_exception(error)
         if isinstance(error, KeyboardInterrupt):
             raise error
+        if (program := self._find_programs().get(agent)) is not None:
+            remark += program.advise(error)
+            if isinstance(error, OutsideSimulation):
+                text = f"the program of agent {agent} uses {error}, which is not simulated; {remark}"
+                raise Nondeterministic(text) from None
         if isinstance(error, OutsideSimulation):
             raise Nondeterministic(
                 f"agent {agent} uses {error}; a simulated agent takes time from node.time() and "
@@ -133,12 +139,11 @@ class Verifier:
         if isinstance(error, Spinning):
             reason = f"agent {agent} {error} without letting time pass"
             if isinstance(error, StepTooLong):
-                self._fail(
-                    "spin", f"{reason}; step_timeout sets how long a step may take", error, _NOT_SHRUNK
-                )
+                reason += "; step_timeout sets how long a step may take"
+                self._fail("spin", reason, error, remark + _NOT_SHRUNK)
             if error.culprit is not None:
                 reason += f"; most often it ran {error.culprit}"
-            self._fail("spin", reason, error)
+            self._fail("spin", reason, error, remark)
         reason = f"agent {agent}{where} raised {describe_exception(error)}"
         self._fail(type(error).__name__, reason, error, remark)
 
@@ -196,13 +201,22 @@ class Verifier:
 
     def _describe_waits(self) -> str:
         waits = {name: member.locate_wait() for name, member in self._world.members.items()}
-        return "".join(f"\n{sentence}" for sentence in describe_waits(waits))
+        programs = self._find_programs()
+        sentences = describe_waits({name: wait for name, wait in waits.items() if name not in programs})
+        text = "".join(f"\n{sentence}" for sentence in sentences)
+        return text + "".join(program.describe_threads() for program in programs.values())
+
+    def _find_programs(self) -> dict[AgentId, Program]:
+        """Return the latest program of each agent that is up and has called ``run_program``."""
+        loops = {name: one.incarnation.loop for name, one in self._world.members.items() if one.incarnation}
+        return {name: program for name, loop in loops.items() if (program := getattr(loop, "program", None))}
 
     def _fail(
         self, check: str, reason: str, cause: BaseException | None = None, remark: str = "", waits: str = ""
     ) -> NoReturn:
         world = self._world
         diagram = draw_diagram(world.summarise(), list(world.members))
+        remark += world.tcp.describe_late_handshake()
         headline = f"{check} at {world.clock.now:.3f} s: {reason}{remark}{waits}"
         world.failure = Failure(
             f"{headline}\n\n{self._describe_replay()}\n\n{diagram}",

@@ -7,17 +7,18 @@ import signal
 import threading
 from typing import TYPE_CHECKING
 
-from vicinal.node._async.asyncio_internals import get_running_loop_or_none
 from vicinal.node._async.limits import MAX_STEP_CPU_SECONDS
 from vicinal.node._async.step_timer import postpone_if_warning
-from vicinal.runner._agents.call_sites import locate_agent_code
+from vicinal.runner._agents.call_sites import is_called_through, locate_agent_code
 from vicinal.runner._agents.loop import Spinning, VirtualLoop
+from vicinal.runner._agents.running_thread import RUNNING, find_running_loop
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FrameType
 
-_TICKS = 10  # the number of times that the watchdog must see the same step
+TICKS = 10  # the number of times that the watchdog must see the same step
+_DEBUGGERS = ("bdb", "_pydevd_bundle")
 
 
 class StepTooLong(Spinning):
@@ -44,18 +45,22 @@ def watch_for_endless_steps(step_timeout: float | None = None) -> Iterator[None]
 
     def on_tick(number: int, frame: FrameType | None) -> None:
         nonlocal last_step, repeats
-        loop: object = get_running_loop_or_none()
-        if not isinstance(loop, VirtualLoop):
+        loop = find_running_loop()
+        if not isinstance(loop, VirtualLoop) or RUNNING.is_switching:
             return
         step = (loop, loop.callbacks_run)
         last_step, repeats = step, repeats + 1 if step == last_step else 0
-        if repeats >= _TICKS and not postpone_if_warning(frame):
-            where = locate_agent_code()
+        if repeats < TICKS or postpone_if_warning(frame):
+            return
+        where = locate_agent_code()
+        if RUNNING.thread is None:
             loop.interrupt(StepTooLong(f"computed for {limit:g} CPU seconds{where}"))
+        if not is_called_through(_DEBUGGERS):
+            loop.interrupt(StepTooLong(f"computed or waited for {limit:g} real seconds{where}"))
 
     try:
         signal.signal(signal.SIGVTALRM, on_tick)
-        signal.setitimer(signal.ITIMER_VIRTUAL, limit / _TICKS, limit / _TICKS)
+        signal.setitimer(signal.ITIMER_VIRTUAL, limit / TICKS, limit / TICKS)
         yield
     finally:
         try:
@@ -63,6 +68,13 @@ def watch_for_endless_steps(step_timeout: float | None = None) -> Iterator[None]
         except BaseException:  # Ctrl-C or a time limit has struck halfway
             _stop_watching()
             raise
+
+
+def is_watching() -> bool:
+    """Return whether the watchdog guards this thread, and so handles its signal."""
+    if not hasattr(signal, "SIGVTALRM") or threading.current_thread() is not threading.main_thread():
+        return False
+    return getattr(signal.getsignal(signal.SIGVTALRM), "__module__", None) == __name__
 
 
 def _stop_watching() -> None:

@@ -73,6 +73,7 @@ class World:
         first_losses: the time, sender and receiver of the first messages that links lost.
         stalled_until: the time by which the stalls so far end.
         changed_by_hand: set by callers that inject faults beyond the table, which a replay would lack.
+        cleanups: what to undo whenever the simulation returns to its caller.
         failure: the ``Failure`` that ended the run, if any.
     """
 
@@ -105,6 +106,7 @@ class World:
         self.stalled_until = 0.0
         self.changed_by_hand = False
         self.closed = False
+        self.cleanups = contextlib.ExitStack()
         self.failure: Failure | None = None
         self._audit = audit
         self._on_note = on_note
@@ -228,6 +230,7 @@ class World:
             virtual_loops(),
             watch_for_endless_steps(self.setup.step_timeout),
             replace_clocks_and_randomness() if self.setup.intercept else contextlib.nullcontext(),
+            self.cleanups,
         ):
             yield
 

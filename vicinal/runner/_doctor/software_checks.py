@@ -33,6 +33,7 @@ EXTRAS = {
     "privacy": "encrypted links and masked sums",
     "xlsx": "xlsx workbooks",
     "ocpp": "chargers over OCPP",
+    "programs": "run_program",
     "fast": "a faster event loop",
 }
 # The extras whose purpose Windows cannot serve.

@@ -55,6 +55,11 @@ class Resolver:
         config = self._config
         return host == config.agent or (host in config.out_neighbours and host in config.in_neighbours)
 
+    def is_this_machine(self, host: str | bytes) -> bool:
+        """Return whether a host is a name such as "localhost", or the address of a neighbour called so."""
+        text = _to_text(host)
+        return self._ids.get(text, text).replace("_", ".") in _LOCAL_HOSTS
+
     def to_id(self, address: Address) -> Address:
         """Return an address with an agent's id in place of its IP address, or of a name for this machine."""
         host = self._to_name(address[0])

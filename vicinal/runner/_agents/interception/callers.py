@@ -7,6 +7,7 @@ import threading
 from vicinal.node._async.asyncio_internals import get_running_loop_or_none
 from vicinal.runner._agents.call_sites import list_calling_modules
 from vicinal.runner._agents.interception.socket_loop import SocketLoop
+from vicinal.runner._agents.running_thread import RUNNING
 
 # These get the real functions even when an agent calls them. What a module makes while it is imported, such
 # as a key, outlasts the run, and so do the names of temporary files.
@@ -37,6 +38,8 @@ def find_responsible_agent(*, during_imports: bool = False) -> SocketLoop | None
 
 
 def _check_caller(loop: object, during_imports: bool) -> SocketLoop | None:
+    if (thread := RUNNING.thread) is not None:
+        return thread.loop if during_imports or not thread.program.process.is_in_outside_code() else None
     if not isinstance(loop, SocketLoop):
         return None
     exempt = _TOOL_PACKAGES if during_imports else REAL_PACKAGES

@@ -7,27 +7,39 @@ import math
 from typing import TYPE_CHECKING, cast
 
 from vicinal.broker._faults.packets import MalformedPacketStream, PacketSplitter
+from vicinal.runner._agents.interception.mqtt_watch import BrokerRecord
 from vicinal.runner._agents.interception.socket_loop import SocketLoop
 from vicinal.runner._agents.mqtt.broker import Broker
 from vicinal.runner._agents.mqtt.connection import Connection
-from vicinal.runner._agents.mqtt.packets import Connect, parse_packet
-from vicinal.runner._agents.mqtt.wire import MAX_BODY_BYTES, Malformed, Reason
+from vicinal.runner._agents.mqtt.packets import Connect, Message, UnknownLevel, parse_packet
+from vicinal.runner._agents.mqtt.topic_filters import require_topic
+from vicinal.runner._agents.mqtt.wire import MAX_BODY_BYTES, Kind, Malformed, Reason, encode_packet
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from vicinal.node._async.node import Node
 
 _CONNECT_SECONDS = 60  # how long a connection may wait with its CONNECT; a plain choice
 _SILENT_KEEP_ALIVES = 1.5  # the standard's limit on a client's silence
 _GRACE_SECONDS = 1  # a client that looks at its clock once a second pings up to that late
+_UNACCEPTABLE_LEVEL = 1  # a return code of CONNACK
 # The first bytes of other protocols. No packet of MQTT begins like this.
 _OTHER_PROTOCOLS = {b"\x16\x03\x01": "TLS", b"GET /": "WebSockets"}
 _OPENING_BYTES = max(map(len, _OTHER_PROTOCOLS))
 
 
-async def mqtt_broker(node: Node, port: int = 1883, *, persistent: bool = True) -> None:
+async def mqtt_broker(
+    node: Node,
+    port: int = 1883,
+    *,
+    persistent: bool = True,
+    show: bool = False,
+    publish: Iterable[tuple[float, str, str | bytes]] = (),
+) -> None:
     """Serve MQTT 3.1.1 and 5 for ever, as an agent of a simulation with ``intercept``.
 
-    Its neighbours connect to it with an ordinary client, such as aiomqtt or gmqtt. It has all three levels
+    Its neighbours connect to it with an ordinary client, such as paho or aiomqtt. It has all three levels
     of QoS, sessions, retained messages, wills and keep-alive, and it accepts any login. vicinal has its own
     broker for this because amqtt 0.12.1 neither redelivers at QoS 1 nor honours keep-alive.
 
@@ -35,6 +47,10 @@ async def mqtt_broker(node: Node, port: int = 1883, *, persistent: bool = True) 
         node: the agent, whose id is the broker's host name.
         port: the TCP port at which it listens.
         persistent: whether sessions, retained messages and wills survive its crash, in ``node.store``.
+        show: whether ``node.state`` has the dicts ``"last"`` and ``"retained"``, from topics to payloads as
+            text. ``"last"`` has each topic's latest message of the whole run, also from before a crash.
+        publish: messages that it sends itself, each as ``(time, topic, payload)``, at QoS 1 and not retained.
+            If it is down at that time, it sends the message when it is back.
 
     Raises:
         NotImplementedError: if a client uses TLS, WebSockets, MQTT 3.1 or enhanced authentication.
@@ -64,8 +80,28 @@ async def mqtt_broker(node: Node, port: int = 1883, *, persistent: bool = True) 
         raise ValueError(f"port: got {port!r:.100}; expected a whole number from 1 to 65535")
     if not isinstance(persistent, bool):
         raise ValueError(f"persistent: got {persistent!r:.100}; expected True or False")
-    loop.sockets.tcp.mqtt.broker_ports.add(port)
-    await _Server(node, loop, port, persistent=persistent).serve()
+    if not isinstance(show, bool):
+        raise ValueError(f"show: got {show!r:.100}; expected True or False")
+    messages = sorted(map(_read_publication, publish), key=lambda timed: timed[0])
+    watch = loop.sockets.tcp.mqtt
+    watch.broker_ports.add(port)
+    record = watch.records.setdefault((node.id, port), BrokerRecord())
+    server = _Server(node, loop, port, persistent=persistent)
+    if show:
+        node.state.update(server.broker.show(record.last))
+    server.publish_in_turn(messages, record)
+    await server.serve()
+
+
+def _read_publication(entry: object) -> tuple[float, Message]:
+    match entry:
+        case (int() | float() as time, str() as topic, str() | bytes() as payload) if 0 <= time < math.inf:
+            try:
+                require_topic(topic)
+            except Malformed as error:
+                raise ValueError(f"publish: got {error}") from None
+            return time, Message(topic, payload.encode() if isinstance(payload, str) else payload, 1, False)
+    raise ValueError(f"publish: got {entry!r:.100}; expected a list of entries such as (5, 'lamp/set', 'ON')")
 
 
 class _Server:
@@ -113,6 +149,18 @@ class _Server:
             self._timer.cancel()
         self._timer = None if deadline == math.inf else self.loop.call_at(deadline, self._expire)
 
+    def publish_in_turn(self, messages: list[tuple[float, Message]], record: BrokerRecord) -> None:
+        """Send each message at its time, except those that an earlier incarnation has sent."""
+
+        def send_next() -> None:
+            self.broker.route(messages[record.published][1], None)
+            self.commit()
+            record.published += 1
+            self.publish_in_turn(messages, record)
+
+        if record.published < len(messages):
+            self.loop.call_at(messages[record.published][0], send_next)
+
     def _expire(self) -> None:
         self.broker.expire()
         self.commit()
@@ -158,6 +206,8 @@ class _Client(asyncio.Protocol):
                 if not self._transport.is_closing():
                     self._receive(packet)
         except (Malformed, MalformedPacketStream) as error:
+            if isinstance(error, UnknownLevel) and self._connection is None:
+                self.write(encode_packet(Kind.CONNACK, bytes([False, _UNACCEPTABLE_LEVEL])))
             self._server.notice(f"closes a connection of {self._name_peer()}, which has sent {error}")
             self._end(Reason.MALFORMED_PACKET)
         self._server.commit()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.runner._agents.mqtt.narration import Caption, Narrator, begins_mqtt
@@ -12,17 +13,27 @@ if TYPE_CHECKING:
 _FIRST_WRITE = 2  # the number of a client's segment that follows "connect" and "connected"
 
 
+@dataclass
+class BrokerRecord:
+    """The last payload of each topic, and the number of messages of ``publish`` that a broker has sent."""
+
+    last: dict[str, str] = field(default_factory=dict)
+    published: int = 0
+
+
 class MqttWatch:
     """The MQTT connections of one run, on any port and to any broker.
 
     Attributes:
         keep_alives: an agent -> the longest keep-alive that it has asked for, in seconds.
         broker_ports: the ports at which ``mqtt_broker`` has listened.
+        records: a broker's agent and port -> what the test knows of it, which its crashes do not erase.
     """
 
     def __init__(self) -> None:
         self.keep_alives: dict[str, int] = {}
         self.broker_ports: set[int] = set()
+        self.records: dict[tuple[str, int], BrokerRecord] = {}
         self._narrators: dict[int, Narrator] = {}  # by connection
         # A connection -> the sender and number of a segment that has not arrived -> its caption
         self._captions: dict[int, dict[tuple[str, int], Caption]] = {}

@@ -15,6 +15,7 @@ from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.interception.selector_internals import LoopWithoutSelector
 from vicinal.runner._agents.interception.socket_table import SocketTable
 from vicinal.runner._agents.loop import CallbackHandle, OutsideSimulation, VirtualLoop
+from vicinal.runner._agents.running_thread import RUNNING
 from vicinal.runner._agents.setup import notice_once
 from vicinal.runner._agents.spins import name_callback
 
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.incarnation import Surroundings
     from vicinal.runner._agents.interception.addresses import Address
     from vicinal.runner._agents.interception.sockets import SimulatedSocket
+    from vicinal.runner._agents.programs.program import Program
 
     _ExceptionHandler = Callable[[object, dict[str, object]], object]
 
@@ -49,6 +51,7 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         is_in_executor: whether a function of ``run_in_executor`` is running.
         refused_connects: the number of blocking calls of ``connect`` that have been refused at once.
         answers_polls: whether ``select`` and ``poll`` know the simulated sockets.
+        program: the latest that ``run_program`` has started in this agent.
     """
 
     def __init__(self, world: Surroundings, port: Port, on_timer: Callable[[], None], rate: float) -> None:
@@ -58,6 +61,7 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         self.is_in_executor = False
         self.refused_connects = 0
         self.answers_polls = world.setup.intercept == "full"
+        self.program: Program | None = None
         self._world = world
         self._watchers: dict[tuple[int, bool], CallbackHandle] = {}  # by descriptor, and whether for writing
         self._polled: set[tuple[int, bool]] = set()
@@ -119,7 +123,13 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
     def interrupt(self, error: BaseException) -> NoReturn:
         if self.sockets.port.closed and isinstance(error, OutsideSimulation):
             self._world.report_late_refusal(self.sockets.host, str(error))
+        if self.error is not None and RUNNING.thread is not None:
+            RUNNING.thread.abandon_if_possible()
         super().interrupt(error)
+
+    def list_timer_times(self) -> list[float]:
+        inner = () if self.program is None else self.program.loops
+        return super().list_timer_times() + [time for loop in inner for time in loop.list_timer_times()]
 
     # In place of a selector
 
@@ -154,6 +164,8 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
 
     def poll_soon(self, descriptor: int) -> None:
         """Run the callbacks of a socket if it is ready. As with a selector, earlier callbacks go first."""
+        if self.program is not None:
+            self.program.poll_soon(descriptor)
         for writing in (False, True):
             if (descriptor, writing) not in self._polled and self._is_due(descriptor, writing):
                 self._polled.add((descriptor, writing))
@@ -181,7 +193,7 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         if self._is_due(descriptor, writing):
             handle = self._watchers[descriptor, writing]
             assert handle.callback is not None
-            if writing and self.sockets.open[descriptor].has_connected_at_once:
+            if writing and self.sockets.open[descriptor].has_connected_by_blocking:
                 self._call_writer(descriptor, handle)
                 return
             handle.context.run(handle.callback)

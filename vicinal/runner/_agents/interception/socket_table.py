@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 from vicinal.runner._agents.interception.addresses import Resolver
 from vicinal.runner._agents.interception.sockets import DatagramSocket, SimulatedSocket, StreamSocket
 from vicinal.runner._agents.interception.udp import UdpStack
+from vicinal.runner._agents.running_thread import RUNNING
 
 if TYPE_CHECKING:
     from vicinal.node._async.port import Port
@@ -61,6 +62,8 @@ class SocketTable:
             self.loop.refuse("a socket's file descriptor (fileno=)")
         if family == socket.AF_INET6:  # libraries that try it fall back to IPv4
             raise OSError(errno.EAFNOSUPPORT, "IPv6 is not simulated; configure the library for IPv4")
+        if RUNNING.thread is not None and fileno is None and family == getattr(socket, "AF_UNIX", None):
+            raise OSError(errno.EAFNOSUPPORT, "Unix sockets are not simulated")  # as if no daemon listened
         if type == -1:
             type = socket.SOCK_STREAM
         kind = _CLASSES.get(type & ~_TYPE_FLAGS)

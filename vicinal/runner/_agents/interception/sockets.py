@@ -1,4 +1,7 @@
-"""What ``socket.socket()`` returns inside an agent: a socket on the simulated network that never waits."""
+"""What ``socket.socket()`` returns inside an agent: a socket on the simulated network.
+
+It waits only in a thread of ``run_program``.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from vicinal.node._async.port import MAX_INBOX_MESSAGES
 from vicinal.runner._agents.interception.tcp_state import WINDOW_BYTES
+from vicinal.runner._agents.running_thread import RUNNING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -19,6 +23,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.interception.addresses import Address
     from vicinal.runner._agents.interception.socket_table import SocketTable
     from vicinal.runner._agents.interception.tcp import TcpEnd
+    from vicinal.runner._agents.programs.threads import ProgramThread
 
     Buffer = bytes | bytearray | memoryview
     _BaseSocket = object  # the methods take only the arguments of IPv4
@@ -42,7 +47,7 @@ class SimulatedSocket(_BaseSocket):
     family = socket.AF_INET
     type: socket.SocketKind
     proto = 0
-    has_connected_at_once = False  # through a `connect` that would block
+    has_connected_by_blocking = False
     writes = 0  # the calls that have sent bytes over TCP
 
     def __init__(self, *args: object, **kwargs: object) -> None:
@@ -50,6 +55,7 @@ class SimulatedSocket(_BaseSocket):
 
     def attach(self, table: SocketTable, descriptor: int) -> None:
         """Initialise the socket."""
+        self.belongs_to_program = RUNNING.thread is not None
         self._table = table
         self._descriptor = descriptor
         self._wake = functools.partial(table.loop.poll_soon, descriptor)
@@ -195,13 +201,17 @@ class SimulatedSocket(_BaseSocket):
     def _require_ready(self, *, writing: bool, flags: int = 0) -> None:
         self._require_open()
         if not self.is_ready(writing=writing):
-            if not flags & _DONT_WAIT:
-                self._refuse_if_blocking()
-            raise _error(errno.EWOULDBLOCK)
+            if flags & _DONT_WAIT or not self.getblocking():
+                raise _error(errno.EWOULDBLOCK)
+            if RUNNING.thread is None:
+                self._table.loop.refuse("a socket that blocks")
+            self._wait(RUNNING.thread, writing=writing)
 
-    def _refuse_if_blocking(self) -> None:
-        if self.getblocking():
-            self._table.loop.refuse("a socket that blocks")
+    def _wait(self, thread: ProgramThread, *, writing: bool) -> None:
+        thread.wait_for_sockets([(self, writing)], self._timeout)
+        self._require_open()
+        if not self.is_ready(writing=writing):
+            raise TimeoutError("timed out")
 
 
 class _DatagramQueue:
@@ -330,6 +340,8 @@ class StreamSocket(SimulatedSocket):
         self._bind_if_needed()
         table = self._table
         peer = table.resolver.to_id(address)
+        if RUNNING.thread is not None:
+            peer = self._find_peer_of_program(address, peer)
         if table.port.closed:
             raise _error(errno.ENETDOWN)
         if peer == self._local:
@@ -338,11 +350,26 @@ class StreamSocket(SimulatedSocket):
             table.port.dropped["unreachable"] += 1
             table.on_unreachable(f"connects to {address!r:.100}, but has no link to it in both directions")
             raise _error(errno.EHOSTUNREACH)
-        if self.getblocking():
+        if self.getblocking() and RUNNING.thread is None:
             self._connect_at_once(peer)
             return
-        self._adopt(table.tcp.connect(self._local, peer))
-        raise BlockingIOError(errno.EINPROGRESS, os.strerror(errno.EINPROGRESS))
+        self._adopt(end := table.tcp.connect(self._local, peer))
+        if RUNNING.thread is None or not self.getblocking():
+            raise BlockingIOError(errno.EINPROGRESS, os.strerror(errno.EINPROGRESS))
+        self._wait(RUNNING.thread, writing=True)
+        if not end.state.has_opened:
+            raise _error(end.state.take_error())
+        self.has_connected_by_blocking = True
+
+    def _find_peer_of_program(self, address: Address, peer: Address) -> Address:
+        """Let a program reach its own ports, even if a neighbour has a name for this machine."""
+        table = self._table
+        own = (table.host, peer[1])
+        if own in table.tcp.listeners and table.resolver.is_this_machine(address[0]):
+            return own
+        if peer == own and peer[1] in table.tcp.mqtt.broker_ports and own not in table.tcp.listeners:
+            table.on_unreachable(f"connects to {address!r:.100}, which is its own machine and has no broker")
+        return peer
 
     def _connect_at_once(self, peer: Address) -> None:
         """Answer a ``connect`` that would block. The handshake follows, and its faults reach later calls."""
@@ -351,8 +378,8 @@ class StreamSocket(SimulatedSocket):
         if peer not in table.tcp.listeners and table.loop.time() > 0:
             table.loop.refused_connects += 1
             raise _error(errno.ECONNREFUSED)
-        self._adopt(table.tcp.connect(self._local, peer, at_once=True))
-        self.has_connected_at_once = True
+        self._adopt(table.tcp.connect(self._local, peer, at_once=True, timeout=self._timeout))
+        self.has_connected_by_blocking = True
 
     def list_poll_events(self) -> int:
         events = super().list_poll_events()
@@ -379,8 +406,12 @@ class StreamSocket(SimulatedSocket):
         return self.sendmsg([data], (), flags)
 
     def sendall(self, data: Buffer, flags: int = 0) -> None:
-        if self.send(data, flags) < memoryview(data).nbytes:
+        sent = self.send(data, flags)
+        while sent < memoryview(data).nbytes:
             self._require_ready(writing=True, flags=flags)
+            if RUNNING.thread is None:
+                return
+            sent += self.send(memoryview(data).cast("B")[sent:], flags)
 
     def sendmsg(self, buffers: Iterable[Buffer], ancillary: object = (), flags: int = 0) -> int:
         end = self._get_end()

@@ -24,6 +24,7 @@ from vicinal.runner._agents.interception.addresses import LOOK_UPS
 from vicinal.runner._agents.interception.callers import REAL_PACKAGES, find_calling_agent
 from vicinal.runner._agents.interception.guard import SocketGuard
 from vicinal.runner._agents.interception.polling import WatchedPoll, watch_select
+from vicinal.runner._agents.running_thread import RUNNING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -118,6 +119,9 @@ def _sleep(real_sleep: Callable[[float], None], sources: AgentSources, seconds: 
 
     Other runs may pass although they sleep, so they only name the call before it holds them up.
     """
+    if RUNNING.thread is not None:
+        RUNNING.thread.sleep(seconds)
+        return
     if sources.loop.is_audited or sources.loop.is_in_executor:
         sources.loop.refuse("time.sleep")
     sources.loop.notice_once(

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
-from vicinal.node._async.asyncio_internals import get_running_loop_or_none
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.interception.mqtt_watch import MqttWatch
 from vicinal.runner._agents.interception.segments import SEGMENT, read_segment
 from vicinal.runner._agents.interception.short_reads import ShortReads
 from vicinal.runner._agents.interception.tcp_state import TcpState
+from vicinal.runner._agents.running_thread import find_running_loop
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -45,6 +45,7 @@ class TcpEnd:
         on_change: wakes its socket.
         lost: the segments to repeat, each with its encoded message.
         connect_timer: ends the handshake if it takes too long.
+        deadline: the time at which a blocking ``connect`` that has returned at once would have timed out.
     """
 
     state: TcpState
@@ -54,6 +55,8 @@ class TcpEnd:
     lost: list[tuple[Segment, bytes]] = field(default_factory=list)
     connect_timer: ScheduledEvent | None = None
     is_probing: bool = False
+    began: float = 0.0
+    deadline: float | None = None
 
 
 class TcpNetwork:
@@ -73,10 +76,13 @@ class TcpNetwork:
         self._clock = world.clock
         self._opened = 0
         self._is_repeating = False
+        self._late_handshake: tuple[TcpEnd, float] | None = None  # the first, with its time
 
     # Called by sockets
 
-    def connect(self, local: Address, peer: Address, *, at_once: bool = False) -> TcpEnd:
+    def connect(
+        self, local: Address, peer: Address, *, at_once: bool = False, timeout: float | None = None
+    ) -> TcpEnd:
         """Begin a connection, and return the client's end. With ``at_once``, it is writable from now on."""
         self._opened += 1
         client = TcpEnd(TcpState(self._opened, local[1], peer[1]), local, peer)
@@ -85,6 +91,9 @@ class TcpNetwork:
         client.connect_timer = self._clock.call_at(
             self._clock.now + _CONNECT_TIMEOUT, self._end_handshake, client
         )
+        if at_once:
+            client.began = self._clock.now
+            client.deadline = self._clock.now + (timeout or _CONNECT_TIMEOUT)
         client.state.connect(at_once=at_once)
         self.flush(client)
         return client
@@ -97,6 +106,8 @@ class TcpNetwork:
         if end.connect_timer is not None and (state.established or state.broken):
             self._clock.cancel(end.connect_timer)
             end.connect_timer = None
+            if self._late_handshake is None and self._is_late(end):
+                self._late_handshake = (end, self._clock.now)
         if not state.room and not end.is_probing:
             end.is_probing = True
             self._clock.call_at(self._clock.now + _PROBE_SECONDS, self._probe, end)
@@ -105,7 +116,25 @@ class TcpNetwork:
             del self.connections[state.connection]
             self.mqtt.forget(state.connection)
 
+    def _is_late(self, client: TcpEnd) -> bool:
+        """Return whether a handshake ends after a real ``connect``, or its caller, would have given up."""
+        if client.deadline is None or not client.state.established:
+            return False
+        now = self._clock.now
+        return now > client.deadline or (client.state.closed and now > client.began + _MAX_RETRY_SECONDS)
+
     # Called by the world
+
+    def describe_late_handshake(self) -> str:
+        """Return a line for a failure whose run has a connection that could not exist in reality, or ""."""
+        if self._late_handshake is None:
+            return ""
+        client, time = self._late_handshake
+        return (
+            f"\nThis run may be impossible: agent {client.local[0]} wrote to connection "
+            f"{client.state.connection} before its handshake, which took until {time:.3f} s. A real connect "
+            "would have waited or timed out, as it does under run_program."
+        )
 
     def find_segment(self, payload: bytes) -> Segment | None:
         """Return the segment in an encoded message, or None if it is of another kind."""
@@ -150,7 +179,7 @@ class TcpNetwork:
         sender = end.local[0]
         receiver = end.peer[0]
         member = self._world.members[sender]
-        running_loop: object = get_running_loop_or_none()
+        running_loop = find_running_loop()
         if segment.data and sender != receiver:
             self.mqtt.follow(sender, segment)
         if sender == receiver:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
+import re
 from collections import Counter
 from typing import TYPE_CHECKING, Any, assert_never
 
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
 _SESSION = "session "  # these begin the keys of stored values
 _RETAINED = "retained "
+_CONTROL_CHARACTER = re.compile(r"[\x01-\x1f\x7f-\x9f]")  # the standard lets a broker refuse these
 
 
 class Broker:
@@ -38,7 +40,7 @@ class Broker:
     Args:
         stored: what earlier incarnations have kept of ``take_changes``.
         clock: returns the time in seconds.
-        notice: receives the text of each subscription that is refused.
+        notice: receives the text of each subscription that is refused, and of each doubtful topic.
     """
 
     def __init__(
@@ -52,6 +54,8 @@ class Broker:
         self._turns = Counter[str]()  # a shared filter -> the number of its messages so far
         self._changed_sessions: set[str] = set()
         self._changed_topics: set[str] = set()
+        self._last_texts: dict[str, str] | None = None
+        self._retained_texts: dict[str, str] = {}
         for key, data in stored.items():
             if key.startswith(_RETAINED):
                 self._retained[key.removeprefix(_RETAINED)] = Message(*data)
@@ -75,6 +79,12 @@ class Broker:
         self._changed_topics.clear()
         return changes
 
+    def show(self, last: dict[str, str]) -> dict[str, dict[str, str]]:
+        """Return the last and the retained payloads by topic, and keep both up to date."""
+        self._last_texts = last
+        self._retained_texts = {topic: _to_text(message) for topic, message in self._retained.items()}
+        return {"last": last, "retained": self._retained_texts}
+
     # Sessions
 
     def open(self, connection: Connection) -> None:
@@ -86,6 +96,8 @@ class Broker:
                 raise Malformed("CONNECT without a client id, which a lasting session needs")
             names = (f"auto-{number}" for number in itertools.count(1))
             connection.client_id = next(name for name in names if name not in self._sessions)
+        if connect.will is not None:
+            self._check_characters(connect.will.topic)
         name = connection.client_id
         if name in self._connections:
             self.close(self._connections[name], Reason.SESSION_TAKEN_OVER)
@@ -139,7 +151,7 @@ class Broker:
         if (will := session.will) is not None:
             session.will = None
             self._changed_sessions.add(session.client_id)
-            self._route(will, session)
+            self.route(will, session)
 
     # The packets of a client
 
@@ -168,21 +180,26 @@ class Broker:
         if publish.has_subscription_id:
             raise Malformed("PUBLISH with a subscription identifier")
         message = connection.resolve_alias(publish)
+        self._check_characters(message.topic)
         if message.qos == 2:
             session.unreleased[publish.packet_id] = message
             self._changed_sessions.add(session.client_id)
             connection.acknowledge(Kind.PUBREC, publish.packet_id)
             return
-        self._route(message, session)
+        self.route(message, session)
         if message.qos == 1:
             connection.acknowledge(Kind.PUBACK, publish.packet_id)
+
+    def _check_characters(self, topic: str) -> None:
+        if found := _CONTROL_CHARACTER.search(topic):
+            self._notice(f"accepts a topic with {found[0]!r}, but Mosquitto would close the connection")
 
     def _continue_exchange(self, connection: Connection, session: Session, packet: Acknowledgement) -> None:
         kind, packet_id, reason = packet
         if kind == Kind.PUBREL:
             message = session.unreleased.pop(packet_id, None)
             if message is not None:
-                self._route(message, session)
+                self.route(message, session)
             result = Reason.PACKET_ID_NOT_FOUND if message is None else Reason.SUCCESS
             connection.acknowledge(Kind.PUBCOMP, packet_id, result)
         elif kind == Kind.PUBREC and reason < Reason.FAILURE:
@@ -197,6 +214,7 @@ class Broker:
         codes: list[int] = []
         retained = []
         for pattern, options in packet.filters:
+            self._check_characters(pattern)
             if pattern.partition("/")[0] == "$SYS":
                 self._notice(f"has no topics under $SYS, and refuses the subscription to {pattern!r:.60}")
                 codes.append(Reason.FAILURE)
@@ -231,7 +249,10 @@ class Broker:
 
     # Delivery
 
-    def _route(self, message: Message, sender: Session) -> None:
+    def route(self, message: Message, sender: Session | None) -> None:
+        """Pass a message to its subscribers. It has no ``sender`` if the broker publishes it."""
+        if self._last_texts is not None:
+            self._show_message(self._last_texts, message)
         message = message._replace(published_at=self._clock())
         if message.retain:
             self._retain(message)
@@ -251,6 +272,13 @@ class Broker:
             session = members[self._turns[pattern] % len(members)]
             self._turns[pattern] += 1
             self._forward(message, session, [session.subscriptions[pattern]])
+
+    def _show_message(self, last: dict[str, str], message: Message) -> None:
+        last[message.topic] = _to_text(message)
+        if message.retain and message.payload:
+            self._retained_texts[message.topic] = last[message.topic]
+        elif message.retain:
+            self._retained_texts.pop(message.topic, None)
 
     def _retain(self, message: Message) -> None:
         if message.payload:
@@ -292,6 +320,10 @@ class Broker:
                 connection.acknowledge(Kind.PUBREL, packet_id)
             elif not connection.publish(message, packet_id, self._clock(), is_duplicate=True):
                 del session.unacknowledged[packet_id]
+
+
+def _to_text(message: Message) -> str:
+    return message.payload.decode(errors="backslashreplace")
 
 
 def _copy_for(message: Message, matching: list[Subscription], *, retain: bool) -> Message:

@@ -108,9 +108,11 @@ class Narrator:
             case Publish():
                 return _describe_publish(packet)
             case Subscribe():
-                return ", ".join(f"{_quote(name)} (QoS {options.qos})" for name, options in packet.filters)
+                return ", ".join(
+                    f"{_name_filter(name)} (QoS {options.qos})" for name, options in packet.filters
+                )
             case Unsubscribe():
-                return ", ".join(map(_quote, packet.filters))
+                return ", ".join(map(_name_filter, packet.filters))
             case Disconnect() if packet.reason:
                 return f"({_REASONS.get(packet.reason, f'reason {packet.reason:#04x}')})"
         return ""
@@ -154,6 +156,13 @@ def _describe_payload(payload: bytes) -> str:
     if "\ufffd" in start or not "".join(start.split()).isprintable():
         return f"{len(payload):,} bytes"
     return _quote(start, _PAYLOAD_CHARS)
+
+
+def _name_filter(pattern: str) -> str:
+    """Put the wildcard "#" into words, because Mermaid needs an escape for it that is hard to read."""
+    if pattern == "#":
+        return "all topics"
+    return f"{_quote(pattern[:-2])} and below" if pattern.endswith("/#") else _quote(pattern)
 
 
 def _quote(text: str, width: int = _TOPIC_CHARS) -> str:

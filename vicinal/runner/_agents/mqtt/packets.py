@@ -40,6 +40,10 @@ _OF_CONNECT = (
 _OF_DISCONNECT = (Property.SESSION_EXPIRY, Property.REASON_STRING, Property.SERVER_REFERENCE)
 
 
+class UnknownLevel(Malformed):
+    """A CONNECT asks for a version of MQTT that does not exist. The broker must say so before it closes."""
+
+
 class Message(NamedTuple):
     """A publication or a will.
 
@@ -183,7 +187,8 @@ def _read_connect(fields: Fields) -> Connect:
     name = fields.read_text()
     level = fields.read_number(1)
     if (name, level) not in (("MQIsdp", 3), ("MQTT", 4), ("MQTT", 5)):
-        raise Malformed(f"CONNECT for the unknown protocol {name!r:.20}, level {level}")
+        error = UnknownLevel if name in ("MQIsdp", "MQTT") else Malformed
+        raise error(f"CONNECT for the unknown protocol {name!r:.20}, level {level}")
     fields.is_v5 = level == 5
     flags = fields.read_number(1)
     is_clean = bool(flags & 2)

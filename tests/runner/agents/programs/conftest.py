@@ -1,0 +1,8 @@
+import pytest
+
+pytest.importorskip("time_machine", reason="needs the extra `programs`")
+
+
+@pytest.fixture(autouse=True)
+def work_in_an_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)

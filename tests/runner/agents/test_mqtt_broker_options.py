@@ -1,0 +1,86 @@
+"""``show`` and ``publish`` of ``mqtt_broker``, and what it says about doubtful clients."""
+
+import asyncio
+
+import aiomqtt
+import pytest
+
+from vicinal.agents import Failure, Simulation, mqtt_broker
+
+
+def simulate(client, faults=None, eventually=(), **options):
+    async def agent(node):
+        return await (mqtt_broker(node, **options) if node.id == "broker" else client())
+
+    graph = {"broker": ["client"]}
+    return Simulation(graph, agent, intercept=True, duration=10, faults=faults, eventually=eventually).run()
+
+
+def crash(at, down):
+    return {"event": [{"kind": "crash", "at": at, "agents": ["broker"], "down": down}]}
+
+
+@pytest.mark.parametrize("persistent", [True, False])
+def test_show_has_the_last_and_the_retained_payloads_after_a_crash(persistent):
+    async def client():
+        async with aiomqtt.Client("broker") as mqtt:
+            for topic, payload, retain in [
+                ("a", "1", True),
+                ("a", b"\xff", False),
+                ("b", "1", True),
+                ("b", "", True),
+            ]:
+                await mqtt.publish(topic, payload, qos=1, retain=retain)
+
+    state = simulate(client, crash(5, 1), show=True, persistent=persistent).states["broker"]
+    assert state == {"last": {"a": r"\xff", "b": ""}, "retained": {"a": "1"} if persistent else {}}
+
+
+def test_publish_sends_each_message_once_even_if_the_broker_is_down_at_its_time():
+    async def client():
+        payloads = []
+        for end in (2, 9):
+            async with aiomqtt.Client("broker", identifier="a", clean_session=False) as mqtt:
+                await mqtt.subscribe("t", qos=1)
+                await asyncio.sleep(end - asyncio.get_running_loop().time())
+                payloads += [(await anext(mqtt.messages)).payload.decode() for _ in range(len(mqtt.messages))]
+            await asyncio.sleep(4 if end == 2 else 0)
+        return payloads
+
+    publish = [(7, "t", "third"), (1, "t", b"first"), (4, "t", "second")]
+    assert simulate(client, crash(3, 2), publish=publish).results["client"] == ["first", "second", "third"]
+
+
+@pytest.mark.parametrize("publish", [(1, "t", "x"), [(-1, "t", "x")], [(1, "t", 5)], [(1, "t/#", "x")]])
+def test_a_wrong_entry_of_publish_is_named(publish):
+    with pytest.raises(Failure, match="publish: got"):
+        simulate(lambda: asyncio.sleep(1), publish=publish)
+
+
+def test_a_topic_with_a_newline_gives_a_notice(caplog):
+    async def client():
+        async with aiomqtt.Client("broker") as mqtt:
+            await mqtt.publish("kitchen\n", "20", qos=1)
+
+    simulate(client)
+    assert r"accepts a topic with '\n', but Mosquitto would close the connection" in caplog.text
+
+
+def test_an_unknown_protocol_level_is_answered_before_the_connection_closes():
+    async def client():
+        reader, writer = await asyncio.open_connection("broker", 1883)
+        writer.write(b"\x10\x0d\0\4MQTT\6\2\0\0\0\1a")
+        answer = await reader.read()
+        writer.close()
+        return answer.hex()
+
+    assert simulate(client).results["client"] == "20020001"  # CONNACK with the code 1, by MQTT-3.1.2-2
+
+
+def test_a_diagram_puts_the_wildcard_into_words():
+    async def client():
+        async with aiomqtt.Client("broker") as mqtt:
+            await mqtt.subscribe([("#", 0), ("a/#", 1)])
+
+    with pytest.raises(Failure, match=r"SUBSCRIBE all topics \(QoS 0\), 'a' and below \(QoS 1\)"):
+        simulate(client, eventually=[lambda net: False])

@@ -1,0 +1,121 @@
+"""The private names of CPython on which ``run_program`` relies. ``make test-pythons`` tests them."""
+
+from __future__ import annotations
+
+import _thread
+import _threading_local
+import asyncio
+import concurrent.futures.thread
+import gc
+import itertools
+import logging
+import queue
+import select
+import selectors
+import threading
+import weakref
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._agents.programs.threads import Lock
+from vicinal.runner._agents.running_thread import RUNNING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from vicinal.runner._agents.programs.threads import ProgramThread
+
+Variable = tuple[object, str, object]  # an owner, the name of its attribute, and a value
+_POOL: Any = concurrent.futures.thread
+_REAL_LOCAL = _thread._local
+_real_monotonic = vars(threading)["_time"]
+# The modules of the standard library that have bound what a program needs replaced
+STANDARD_MODULES = frozenset(
+    {"threading", "_threading_local", "concurrent.futures.thread", "queue", "selectors", "select", "socket"}
+    | {"asyncio", "atexit", "builtins", "os", "signal", "uuid", "_posixsubprocess"}
+)
+# These classes are written in C, and do not use `threading.Lock`.
+PYTHON_CLASSES = {_REAL_LOCAL: _threading_local.local, queue.SimpleQueue: vars(queue)["_PySimpleQueue"]}
+
+setattr(Lock, "_at_fork_reinit", Lock.__init__)  # noqa: B010
+
+
+def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]:
+    """Yield what makes the standard library wait on ``Lock``, in virtual time, and for simulated sockets."""
+    yield threading, "_CRLock", None  # `RLock` then builds on `Lock`
+    yield threading, "_time", _read_monotonic
+    yield queue, "time", _read_monotonic
+    for name in ("start_new_thread", "allocate_lock", "interrupt_main"):
+        yield _thread, name, replace(getattr(_thread, name))
+    if hasattr(select, "poll"):  # not on Windows, whose selector keeps no function
+        yield selectors.SelectSelector, "_select", select.select
+        yield selectors.PollSelector, "_selector_cls", select.poll
+
+
+def list_process_variables(loop_policy: object) -> Iterator[Variable]:
+    """Yield the variables of the standard library that each program has to itself, with their values."""
+    yield threading, "_counter", itertools.count(1).__next__  # names the threads
+    yield asyncio.events, "_event_loop_policy", loop_policy
+    yield _POOL, "_threads_queues", weakref.WeakKeyDictionary()
+    yield _POOL, "_shutdown", False
+    yield logging.getLogger("vicinal"), "_cache", {}
+
+
+def _read_monotonic() -> float:
+    return _real_monotonic() if RUNNING.thread is None else RUNNING.thread.loop.time()
+
+
+def mark_started(public: Any, thread: ProgramThread) -> None:
+    """Make a ``Thread`` look started."""
+    public._ident = thread.ident
+    public._started.set()
+
+
+def shut_down_pools() -> None:
+    """Let each ``ThreadPoolExecutor`` finish its work and end, as Python does after the main thread."""
+    _POOL._python_exit()
+
+
+class _CopiedLocal(_threading_local.local):
+    """Replaces a ``threading.local``. Its values remain for real threads, and for a program's main thread."""
+
+    def __init__(self, old: object) -> None:
+        if RUNNING.thread is None or RUNNING.thread is RUNNING.thread.program.main:
+            self.__dict__.update(vars(old))
+
+
+# The class of an object from before the program -> what makes its replacement
+OLD_OBJECTS: dict[type, Callable[[Any], object]] = {
+    _thread.LockType: Lock,
+    _thread.RLock: lambda _: threading.RLock(),
+    _REAL_LOCAL: _CopiedLocal,
+    queue.SimpleQueue: lambda _: queue.SimpleQueue(),
+}
+
+
+class OldObjectWatch:
+    """The real ``RLock`` and ``local`` objects, which all threads of a program would share in silence.
+
+    Finding them is slow, so only an audited run does.
+    """
+
+    def __init__(self) -> None:
+        objects: list[Any] = gc.get_objects()
+        harmless = vars(logging)["_lock"]  # held while handlers are configured
+        locks = (one for one in objects if type(one) is _thread.RLock and one is not harmless)
+        self._locks: list[Any] = [lock for lock in locks if not lock._is_owned()]  # type: ignore[attr-defined]
+        self._locals = [one for one in objects if issubclass(type(one), _REAL_LOCAL) and one is not RUNNING]
+        self._values: object = None
+
+    def begin_step(self) -> None:
+        self._values = self._read_locals()
+
+    def find_shared_object(self, *, is_main: bool) -> str | None:
+        """Describe the object that the running thread would share with others if it waited now, if any."""
+        if any(lock._is_owned() for lock in self._locks):
+            return "an RLock from before the program"
+        if not is_main and self._read_locals() != self._values:
+            return "a threading.local from before the program"
+        return None
+
+    def _read_locals(self) -> object:
+        return [[*map(id, _REAL_LOCAL.__getattribute__(one, "__dict__").values())] for one in self._locals]
