@@ -10,6 +10,8 @@ from typing import Any
 from vicinal.node.protocol._user_code import is_user_file
 from vicinal.node.protocol.imports import requested_user_modules
 
+# What these packages close is no output: temporary files, generators, event loops and their transports.
+_LEFT_ALONE = ("tempfile", "builtins", "asyncio", "uvloop")
 # The garbage collector lists this object until somebody calls ``gc.freeze``.
 _marker: list[object] | None = None
 
@@ -65,9 +67,11 @@ def _closes_itself(kind: type) -> bool:
     owner = next((base for base in bases if "__del__" in vars(base)), None)
     if owner is None or not any("close" in vars(base) for base in bases) or issubclass(kind, io.RawIOBase):
         return False
-    if owner.__module__.partition(".")[0] in sys.stdlib_module_names:
-        # The former would delete a file, and the latter has the generators.
-        return kind.__module__ != "tempfile" and owner.__module__ not in ("tempfile", "builtins")
+    package = owner.__module__.partition(".")[0]
+    if package in _LEFT_ALONE or kind.__module__ in _LEFT_ALONE:
+        return False
+    if package in sys.stdlib_module_names:
+        return True
     file = getattr(sys.modules.get(owner.__module__), "__file__", None)
     return owner.__module__ != "__main__" and file is not None and not is_user_file(file)
 

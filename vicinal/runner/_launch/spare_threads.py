@@ -11,10 +11,10 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# The embedded broker's guard has four threads, and nats-server at least as many.
-_LEAST_FOR_BROKER = 8
+# The embedded broker's guard has four threads, and nats-server fails to start with four.
+_LEAST_FOR_BROKER = 9
 # With the recorder and the runner's helpers, a small run on two processors has about this many.
-_USUAL_BESIDES_HOSTS = 18
+_USUAL_BESIDES_HOSTS = 20
 
 
 def has_spare_threads(processes: int) -> bool:

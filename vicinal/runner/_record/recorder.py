@@ -392,7 +392,12 @@ def main() -> int:
     """Run the recorder process and return its exit code."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     hide_reset_tracebacks()
-    return 0 if asyncio.run(_main()) else children.FAILURE_EXIT_CODE
+    try:
+        return 0 if asyncio.run(_main()) else children.FAILURE_EXIT_CODE
+    except RuntimeError as error:  # even to shut down, asyncio starts a thread
+        if not is_out_of_threads(error):
+            raise
+        return children.FAILURE_EXIT_CODE
 
 
 if __name__ == "__main__":

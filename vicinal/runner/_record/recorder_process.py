@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._system import children
 from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
+from vicinal.broker._system.thread_limit import OUT_OF_THREADS, is_out_of_threads
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
@@ -78,7 +79,13 @@ class RecorderProcess:
         After a timeout the run continues. If the recorder subscribes later, agents retransmit the missed
         rows.
         """
-        await self._spawn()
+        try:
+            await self._spawn()
+        except (OSError, RuntimeError) as error:
+            if not is_out_of_threads(error):
+                raise
+            self._warn(f"the recorder failed: {OUT_OF_THREADS}; the run continues unrecorded")
+            return self._end_recording()
         self._task = asyncio.create_task(self._supervise(), name="recorder")
         try:
             async with asyncio.timeout(READY_TIMEOUT):
@@ -176,6 +183,9 @@ class RecorderProcess:
             await self._spawn()
             if self._stopping:
                 self._send_stop_command()
+        self._end_recording()
+
+    def _end_recording(self) -> None:
         self.recording = False
         self._over()
         self._ready.set()
