@@ -70,7 +70,8 @@ class HostSupervisor:
     async def _restart(self, host: int, code: int, back: Callable[[], None]) -> None:
         agents = self._start_message(host, self._restarts[host])["agents"]
         names = ", ".join([entry["part"]["agent"] for entry in agents][:4])
-        self._warn(Notice("faults", f"agent {names} was killed by signal {-code} and is restarting"))
+        subject = f"agent {names}" if len(agents) == 1 else f"the process of agents {names}"
+        self._warn(Notice("faults", f"{subject} was killed by signal {-code} and is restarting"))
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal.interface._default_evaluation import flatten_numbers
+from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.interface.legend import Legend
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.units import Units
@@ -24,9 +26,12 @@ _PRICES_AND_PAYMENTS = ("price", "tax", "payment")
 _ROUNDING = 1e-9  # Shares below this fraction of the largest count as zero.
 
 
-def summarise_amounts(result: Result, legend: Legend | None = None) -> list[str] | None:
+def summarise_amounts(
+    result: Result, legend: Legend | None = None, *, lists_values: bool = False
+) -> list[str] | None:
     """Return lines with the range of the shares, prices and payments. Return None if the outcome is a choice
     instead, such as the winner of a vote. The default ``legend`` has the names that the result stores.
+    If the caller ``lists_values`` that a user's function has returned, no line repeats them.
     """
     table, units = get_outcome_table(result), get_units(result)
     if "outcome_summary" in result.numbers or any(c.kind in ("lottery", "actions") for c in table.named):
@@ -40,8 +45,18 @@ def summarise_amounts(result: Result, legend: Legend | None = None) -> list[str]
     main = [
         q for k, q in enumerate(per_agent) if k < 2 or q.share or q.money or q.name in _PRICES_AND_PAYMENTS
     ]
+    if lists_values and isinstance(result.family, BareProtocol):
+        main = [q for q in main if not _repeats_values(q, result.numbers.get("values", {}))]
     main = [_zero_rounding_errors(q, estimate_rounding_error(result, q.name)) for q in main]
     return list(value_range_lines(main, legend, table.labels, units))
+
+
+def _repeats_values(quantity: Quantity, returned: Mapping[str, object]) -> bool:
+    """Return whether a quantity ends at the agents' return values, in the digits that a summary shows."""
+    return all(
+        [f"{x:.4g}" for x in values] == [f"{x:.4g}" for x in flatten_numbers(returned.get(i)) or ()]
+        for i, values in quantity.values.items()
+    )
 
 
 def _zero_rounding_errors(quantity: Quantity, error: float) -> Quantity:
