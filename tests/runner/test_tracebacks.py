@@ -15,7 +15,9 @@ from vicinal._cli import entry_point
 from vicinal.agents import Failure, Simulation, launch
 from vicinal.mechanisms import Say
 from vicinal.node._process import report_format
+from vicinal.node.protocol._user_code import ModuleChanged
 from vicinal.node.protocol._user_traceback import MAX_TRACEBACK_CHARACTERS, format_user_traceback
+from vicinal.topologies import ScenarioError
 
 PAIR = [("a", "b")]
 IN_PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts real processes")]
@@ -94,6 +96,92 @@ def test_the_traceback_has_the_users_chain_and_fits_into_a_report():
     assert len(text) < MAX_TRACEBACK_CHARACTERS + 10
     payload = report_format.encode_report(report_format.FAILED, {"error": "", "traceback": text})
     assert report_format.decode_report(payload, "a")[1]["traceback"] == text
+
+
+def list_frames(error):
+    return [frame.name for frame in traceback.extract_tb(error.__traceback__)]
+
+
+def run_average(**options):
+    vicinal.run(PAIR, protocol=average, plot=False, **options)
+
+
+def simulate_look_up():
+    Simulation(PAIR, look_up).run()
+
+
+@pytest.mark.parametrize(
+    ("call", "options", "agent"),
+    [
+        (run_average, {"lockstep": True}, "average"),
+        (run_average, {"virtual": True}, "average"),
+        (simulate_look_up, {}, "look_up"),
+    ],
+)
+def test_an_agents_error_fits_on_a_screen_and_ends_where_a_debugger_should_open(call, options, agent):
+    with pytest.raises((vicinal.RunFailed, Failure)) as raised:
+        call(**options)
+    assert list_frames(raised.value)[1:] == [call.__name__, agent, "row"]
+    assert raised.traceback[-1].locals["k"] == 2
+    cause = raised.value
+    while cause.__cause__ is not None:
+        cause = cause.__cause__
+    assert (type(cause), list_frames(cause)) == (IndexError, [agent, "row"])
+    assert "".join(traceback.format_exception(raised.value)).count(str(Path(vicinal.__file__).parent)) == 0
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda: vicinal.run(PAIR, protocol=average, private={"c": 1}),
+        lambda: vicinal.run(PAIR, protocol=average, tolerance=1),
+        lambda: vicinal.sweep("star-9", jobs=0),
+        lambda: vicinal.compare("star-9", ["none"]),
+        lambda: launch(PAIR, look_up, duration=-1),
+        lambda: Simulation(PAIR, look_up, duration=-1),
+    ],
+)
+def test_a_refused_argument_shows_only_the_call(call):
+    with pytest.raises((ScenarioError, vicinal.UserError, TypeError, ValueError)) as raised:
+        call()
+    assert list_frames(raised.value)[1:] == ["<lambda>"]
+
+
+@pytest.mark.parametrize(
+    "broken", ["runner.api.conclude_run", "interface._generic.bare_agent.start_protocol"]
+)
+def test_a_bug_of_vicinal_keeps_its_whole_traceback(broken, monkeypatch):
+    def idle(config):
+        yield Say()
+
+    monkeypatch.setattr(f"vicinal.{broken}", None)  # vicinal's own line then raises a TypeError
+    with pytest.raises((TypeError, vicinal.RunFailed), match="not callable") as raised:
+        vicinal.run(PAIR, protocol=idle, lockstep=True, plot=False)
+    assert "run_blocking" in list_frames(raised.value)
+
+
+def test_the_switch_shows_every_frame(monkeypatch, capsys):
+    monkeypatch.setenv("VICINAL_TRACEBACK", "full")
+    with pytest.raises(vicinal.RunFailed) as raised:
+        run_average(lockstep=True)
+    assert "run_blocking" in list_frames(raised.value)
+    assert "run_agent" in format_user_traceback(raised.value)
+    assert entry_point.main(["run", "missing.toml"]) == 2
+    assert "in _dispatch_command" in capsys.readouterr().err
+
+
+def test_a_refusal_inside_an_agent_prints_no_traceback(capsys):
+    function = f"{__name__}:import_edited_module"
+    scenario = {"topology": {"edges": PAIR}, "mechanism": {"name": "protocol", "function": function}}
+    Path("edited.json").write_text(json.dumps(scenario))
+    assert entry_point.main(["run", "edited.json", "--virtual", "--quiet"]) == 1
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "helper.py changed during the run" in line
+
+
+def import_edited_module(config):
+    yield Say()
+    raise ModuleChanged("helper.py changed during the run")
 
 
 async def await_reply(node):

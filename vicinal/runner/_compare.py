@@ -16,6 +16,7 @@ from vicinal.interface._hints import suggest_mechanism
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.node.protocol._notice import reword
 from vicinal.runner import _limits
+from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._compare_direct import find_direct_class, is_scenario, pose_to_direct_class
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._notices import is_ignored, log_notice
@@ -45,6 +46,7 @@ _COLUMNS = {
 _Problems = dict[str, LoadedScenario | str]
 
 
+@with_short_traceback
 def compare(
     source: Any,
     mechanisms: Sequence[Any] | Mapping[str, Any] | None = None,

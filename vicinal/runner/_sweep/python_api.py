@@ -15,6 +15,7 @@ import pyarrow as pa
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node._arrays.array_file import copy_arrays_for_one_job
 from vicinal.node._arrays.references import list_files
+from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._notices import is_ignored, log_notice, skip_ignored
 from vicinal.runner._record.arrow import open_with_checksums
 from vicinal.runner._show.figures import canvas
@@ -72,6 +73,7 @@ _HOW_TO_VARY_GRAPHS = (
 )
 
 
+@with_short_traceback
 @copy_arrays_for_one_job()
 def sweep(
     source: Any,
