@@ -72,10 +72,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--agents", action="append", metavar="ID,...", help="plot only these agents")
     parser.add_argument(
+        "--combine",
+        metavar="mean|sum",
+        help="draw the mean or the sum over agents (default: each agent, or their median in a comparison)",
+    )
+    parser.add_argument(
         "--nodes",
         default="allocations",
         metavar="WHAT",
-        help="quantity shown on the graph's nodes, such as allocations, prices or taxes",
+        help="quantity shown on the graph's nodes, such as allocations, prices or a recorded name",
     )
     parser.add_argument(
         "--width",
@@ -133,9 +138,10 @@ def main(arguments: argparse.Namespace) -> int:
 def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
     from vicinal.runner._show.figures import figure, graph
     from vicinal.runner._show.figures.plotted_run import open_runs
+    from vicinal.runner._show.figures.series import apply_combination
 
     panel_names, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
-    runs = open_runs(arguments.runs)
+    runs = apply_combination(open_runs(arguments.runs), getattr(arguments, "combine", None), "--")
     for name in panel_names:
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)

@@ -27,7 +27,7 @@ class Quantity:
         targets: the reference values; empty if they are unknown.
         target: a description of the reference values.
         each: the meaning of one entry of a vector, such as a good or a feature.
-        of: whether the keys are agents or links.
+        of: whether the keys are agents or links, or it is a measurement of the world.
         log: whether the quantity is itself an error, to be plotted on a logarithmic axis.
         relative: whether the distance from the targets is relative to the largest target.
         distance: a description of that distance.
@@ -47,7 +47,7 @@ class Quantity:
     targets: Amounts = field(default_factory=dict)
     target: str = "the optimum"
     each: str = "good"
-    of: Literal["agent", "link"] = "agent"
+    of: Literal["agent", "link", "world"] = "agent"
     log: bool = False
     relative: bool = True
     distance: str = ""

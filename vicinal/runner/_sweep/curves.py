@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._generic.agent_errors import fill_forward
 from vicinal.interface._generic.agent_sample import count_sample, describe_sample
 from vicinal.interface._generic.expected_answer import find_excepted_agents
 from vicinal.interface.errors import format_name_list
@@ -142,20 +141,26 @@ def _extract_recorded(
 ) -> MetricsRow:
     """Return the columns of one recorded number's mean over the agents that are not ``excepted``.
 
-    A run that did not end has no final value.
+    An agent counts until it departs. A run that did not end has no final value.
     """
-    rounds, values, agents = run.record.series(name)
+    record = run.filled_record
+    rounds, values, agents = record.series(name)
     if excepted:
-        values = values[:, [agent not in excepted for agent in agents]]
-        has_value = ~np.isnan(values).all(axis=1)
-        rounds, values = rounds[has_value], values[has_value]
+        is_counted = [agent not in excepted for agent in agents]
+        has_value = ~np.isnan(run.record.series(name)[1][:, is_counted]).all(axis=1)
+        rounds, values = rounds[has_value], values[has_value][:, is_counted]
+        agents = tuple(compress(agents, is_counted))
     if not rounds.size:  # only an earlier epoch or an excepted agent has it
         return {}
     indices = _choose_points(rounds.size)
     rounds = rounds[indices]
     means = _average_agents(values)[indices].tolist()
+    final = means[-1] if run.ended else None
+    if record.departed:  # one of them may have recorded the last row
+        remaining = values[-1:, [agent not in record.departed for agent in agents]]
+        final = None if np.isnan(remaining).all() else float(_average_agents(remaining)[0])
     columns = {
-        FINAL_PREFIX + name: means[-1] if run.ended else None,
+        FINAL_PREFIX + name: final,
         VALUES_PREFIX + name: means,
         CURVE_ENDING: run.ending,
     }
@@ -173,9 +178,8 @@ def _has_separate_ticks(run: PlottedRun) -> bool:
     return run.result.synchrony == "free" and not run.loaded._has_async_agents
 
 
-def _average_agents(values: Vector) -> Vector:
+def _average_agents(latest: Vector) -> Vector:
     """Return the mean of the agents' latest values in each round, given shape (rounds, agents)."""
-    latest = fill_forward(values)
     counts = (~np.isnan(latest)).sum(axis=1, keepdims=True)
     with np.errstate(over="ignore", invalid="ignore"):
         means: Vector = np.nanmean(latest, axis=1)

@@ -34,7 +34,7 @@ from vicinal.runner._show.figures.rounds_panel import (
     counts_rounds_to_tolerance,
     draw_rounds_to_tolerance,
 )
-from vicinal.runner._show.figures.series import select_and_place, series_by_key
+from vicinal.runner._show.figures.series import describe_run_line, select_and_place, series_by_key
 from vicinal.runner._show.outcome_text import counts_decisions
 from vicinal.runner.errors import UserError
 
@@ -78,6 +78,7 @@ class FigurePanel:
         curves: whether the height may be scaled. False for graph drawings.
         x: the axis from ``X_AXES`` that shows that course, or None for the record's own numbering.
         from_record: whether it shows recorded values although its x axis is not the course of the run.
+        of_agents: False for the world's measurements, which no sample of agents limits.
     """
 
     title: str
@@ -87,6 +88,7 @@ class FigurePanel:
     curves: bool = True
     x: str | None = None
     from_record: bool = False
+    of_agents: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +122,8 @@ def overview_panel_names(run: PlottedRun) -> tuple[str, ...]:
     # If the correct values of a per-link quantity are known, the convergence panel already plots its error.
     # Only the other per-link quantities need a panel of their own.
     links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
-    return ("convergence", *(() if has_many_goods else (first.key,)), *links[:1])
+    world = [q.key for q in run.quantities if q.of == "world"][: _OVERVIEW_PANELS // 2]
+    return ("convergence", *(() if has_many_goods else (first.key,)), *links[:1], *world)
 
 
 def default_panel_names(runs: Sequence[PlottedRun], x: Sequence[str] = ()) -> list[str]:
@@ -182,9 +185,8 @@ def _default_curve_keys(run: PlottedRun) -> tuple[str, ...]:
     A quantity must have been recorded in at least two rounds, and must still fit into the figure.
     """
     keys, free_panels = [], _OVERVIEW_PANELS if len(run.record) else 0
-    for key in dict.fromkeys(
-        quantity.key for quantity in run.quantities if quantity.key not in STANDARD_PANELS
-    ):
+    quantities = sorted(run.quantities, key=lambda quantity: quantity.of != "world")
+    for key in dict.fromkeys(quantity.key for quantity in quantities if quantity.key not in STANDARD_PANELS):
         series = series_by_key(run, key) if free_panels else []
         if 0 < len(series) <= free_panels and series[0].rounds.size > 1:
             keys.append(key)
@@ -333,7 +335,7 @@ def _list_legend_entries(runs: Sequence[PlottedRun], panels: Sequence[FigurePane
 
 def _label_sample(axis: Axis, runs: Sequence[PlottedRun]) -> None:
     """Add to an axis' label how many agents its values cover, if some run has recorded only a sample."""
-    stated = [(count_sample(run.loaded), len(run.record.agents)) for run in runs]
+    stated = [(count_sample(run.loaded), run.recorded_agents) for run in runs]
     # An edited resolved.json may state a smaller sample than the record holds.
     samples = sorted({tuple(sample) for sample, recorded in stated if sample and recorded <= sample[0]})
     if samples:
@@ -353,7 +355,7 @@ def _draw_panels(
         if panel.title and titles:
             axes.set_title(panel.title, parse_math=False)
         is_in_title = titles and len(runs) == 1 and " agents are recorded)" in panel.title
-        if (panel.rounds or panel.from_record) and not is_in_title:
+        if (panel.rounds or panel.from_record) and panel.of_agents and not is_in_title:
             _label_sample(axes.yaxis if panel.curves else axes.xaxis, runs)
     for x in dict.fromkeys(panel.x for panel in panels if panel.rounds):
         sharing = [
@@ -549,14 +551,19 @@ def _panel(runs: Sequence[PlottedRun], run_series: list[QuantitySeries], scale: 
         title = first.title + (runs[0].partial_recording_suffix if first.of == "agent" else "")
         title += f"  (▸ {first.target})" if lines.shows_targets(first) else ""
         return FigurePanel(
-            title, _FLAT, True, lambda axes, inches: lines.draw_series(axes, first, inches, scale)
+            title,
+            _FLAT,
+            True,
+            lambda axes, inches: lines.draw_series(axes, first, inches, scale),
+            of_agents=first.of != "world",
         )
-    if first.log or first.of == "link":
-        title = f"{first.title}: maximum"
-    else:
-        title = f"{first.title}: median and range over agents"
+    title = describe_run_line(first, "median and range")
     return FigurePanel(
-        title, _FLAT, True, lambda axes, inches: lines.draw_series_comparison(axes, run_series, inches, scale)
+        title,
+        _FLAT,
+        True,
+        lambda axes, inches: lines.draw_series_comparison(axes, run_series, inches, scale),
+        of_agents=first.of != "world",
     )
 
 
@@ -591,6 +598,8 @@ def _headline(run: PlottedRun) -> str:
     headline += f"{count} {unit}{'' if count == 1 else 's'}"
     if unit == run.x_axis_unit and count != result.rounds:
         headline += " after setup"
+    if run.loaded._worlds:
+        headline += f", {result.acting_rounds} of them for acting"
     if (error := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
         headline += f", final error {format_scientific(error)}"
     return headline

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import importlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._judge.departures import find_departed_agents
 from vicinal.runner._show.figures.canvas import GREY, SHADE_COLOUR_MAP, label_y_axis, white_text_outline
 from vicinal.runner._show.graph_layout import MAX_EXACT_NODES
 from vicinal.runner._show.graph_layout import lay_out_graph as spots_of
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from matplotlib.colors import Normalize
     from numpy.typing import NDArray
 
+    from vicinal.interface.legend import Quantity
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 DEFAULT_NODE_QUANTITY = "allocations"  # the quantity shown on the nodes by default
@@ -52,6 +54,8 @@ def final_values(run: PlottedRun, what: str) -> tuple[str, dict[str, float]]:
         UserError: if the agents have no final values for this key.
     """
     quantities = {q.key: q for q in run.quantities if q.of == "agent" and q.values}
+    if what not in quantities and what != DEFAULT_NODE_QUANTITY:
+        quantities = _list_recorded_quantities(run, what) | quantities
     if not quantities:
         return "nothing to show", {}
     if what not in quantities and what != DEFAULT_NODE_QUANTITY:
@@ -63,6 +67,16 @@ def final_values(run: PlottedRun, what: str) -> tuple[str, dict[str, float]]:
     return f"{quantity.name}{entry_suffix} ({quantity.unit})", {
         i: x[0] for i, x in quantity.values.items() if x
     }
+
+
+def _list_recorded_quantities(run: PlottedRun, what: str) -> dict[str, Quantity]:
+    """Return the agents' recorded quantities by key, with the last values of ``what`` if it is one."""
+    quantities = {q.key: q for q in run.quantities if q.of == "agent" and q.name in run.record.measurements}
+    if (quantity := quantities.pop(what, None)) is not None:
+        departed = find_departed_agents(run.result)
+        if values := {i: x for i, x in run.record.latest_vectors(quantity.name).items() if i not in departed}:
+            quantities[what] = replace(quantity, values=values)
+    return quantities
 
 
 @dataclass(frozen=True, slots=True)

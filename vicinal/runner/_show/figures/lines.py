@@ -84,9 +84,16 @@ def draw_series_comparison(
         low, middle, high = _quantiles(_drawable_values(axes, series), (0.0, 0.5, 1.0))
         line = high if largest else middle
         draw_styled_run_line(axes, k, series.rounds, line)
+        axes.lines[-1].set_drawstyle(series.drawstyle)
         if not largest:
             axes.fill_between(
-                series.rounds, low, high, color=PALETTE[k % MAX_LABELLED_LINES], alpha=0.13, linewidth=0
+                series.rounds,
+                low,
+                high,
+                color=PALETTE[k % MAX_LABELLED_LINES],
+                alpha=0.13,
+                linewidth=0,
+                step=None if series.drawstyle == "default" else "post",
             )
     label_y_axis(axes, every[0].axis, inches)
 
@@ -128,6 +135,7 @@ def _draw_individual_lines(
             linestyle=DASHES[k] if few else "solid",
             linewidth=1.4 if few else 0.8,
             alpha=1.0 if few else 0.85,
+            drawstyle=series.drawstyle,
         )
         if few or rank in (0, count - 1):
             labels.append(CurveLabel(*ends[k], series.names[k], colour if few else "#333333"))

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface._generic.agent_errors import fill_forward
-from vicinal.interface._generic.bare_protocol import records_initial_values
+from vicinal.interface._generic.bare_protocol import mark_world_quantity, records_initial_values
 from vicinal.interface._generic.measurements import INITIAL_PREFIX
 from vicinal.interface.legend import Quantity
 from vicinal.runner._judge import result as results
 from vicinal.runner._judge.components import Component
+from vicinal.runner._judge.departures import find_departed_agents
 from vicinal.runner._judge.result import Result
 from vicinal.runner._notices import log_notice
 from vicinal.runner._record import parquet as record
@@ -43,22 +44,41 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
+@dataclass(frozen=True)
 class ForwardFilledRecord(record.Record):
-    """The measurements of an asynchronous run, in which slow or stopped agents keep their last recorded
-    value.
+    """The measurements of a run, in which slow or stopped agents keep their last recorded value. The values
+    of the ``departed`` agents end with their last row.
     """
+
+    departed: frozenset[str] = frozenset()
+
+    @classmethod
+    def of(cls, run_record: record.Record, departed: frozenset[str]) -> ForwardFilledRecord:
+        """Return a view of a record, which shares its rows."""
+        columns = {field.name: getattr(run_record, field.name) for field in fields(record.Record)}
+        return cls(**columns, departed=departed)
+
+    def _fill(self, rounds: Integers, values: record.Vector) -> record.Vector:
+        values = fill_forward(values)
+        if self.departed:
+            ends = np.full(len(self.agents), -np.inf)
+            rows = self.epoch == self.epoch.max(initial=0)
+            np.maximum.at(ends, self.agent[rows], self.round[rows])
+            ends[[agent not in self.departed for agent in self.agents]] = np.inf
+            values[rounds[:, None] > ends] = np.nan
+        return values
 
     def series(self, name: str, epoch: int | None = None) -> tuple[Integers, record.Vector, tuple[str, ...]]:
         """Return a measurement by round and agent, filling each gap with the agent's previous value. NaN
-        remains only before an agent's first value.
+        remains only before an agent's first value and after its departure.
         """
         rounds, values, agents = super().series(name, epoch)
-        return rounds, fill_forward(values), agents
+        return rounds, self._fill(rounds, values), agents
 
     def goods(self, name: str) -> tuple[Integers, record.Vector, tuple[str, ...]]:
         """Return a measurement by round, agent and entry, with its gaps filled as in ``series``."""
         rounds, values, agents = super().goods(name)
-        return rounds, fill_forward(values), agents
+        return rounds, self._fill(rounds, values), agents
 
 
 @dataclass(frozen=True)
@@ -75,6 +95,7 @@ class PlottedRun:
         directory: where the record lies, beside the files of the run's costs and clock.
         in_band: whether the runs with this label are drawn together, as a median with a band.
         locate: maps rounds of the record to positions on the horizontal axis; see ``place_on_axis``.
+        combine: ``mean`` or ``sum`` to draw one line for all agents; see ``apply_combination``.
     """
 
     label: str
@@ -85,6 +106,7 @@ class PlottedRun:
     directory: Path | None = None
     in_band: bool = False
     locate: Callable[[Integers], NDArray[Any]] = np.asarray
+    combine: str | None = None
 
     def __post_init__(self) -> None:
         if records_initial_values(self.loaded.spec):
@@ -93,9 +115,18 @@ class PlottedRun:
             aligned = align_final_epochs(self.record, self.result.components)
             trimmed = self.result.family.trim_record_to_outcome(aligned, self.result.as_dict())
             object.__setattr__(self, "record", trimmed)
-        if self.result.synchrony == "free" and not isinstance(self.record, ForwardFilledRecord):
-            field_values = {field.name: getattr(self.record, field.name) for field in fields(record.Record)}
-            object.__setattr__(self, "record", ForwardFilledRecord(**field_values))
+        if self.result.synchrony == "free":
+            object.__setattr__(self, "record", self.filled_record)
+
+    @property
+    def filled_record(self) -> ForwardFilledRecord:
+        """The record with each agent's latest value in every round, for as long as the agent counts."""
+        return ForwardFilledRecord.of(self.record, find_departed_agents(self.result))
+
+    @property
+    def recorded_agents(self) -> int:
+        """The number of agents that have rows in the record."""
+        return len(set(self.record.agents).difference(self.loaded._worlds))
 
     @cached_property
     def quantities(self) -> list[Quantity]:
@@ -174,7 +205,7 @@ class PlottedRun:
     @property
     def partial_recording_suffix(self) -> str:
         """A title suffix stating how many agents were recorded, or "" if all were."""
-        recorded, agents = len(self.record.agents), self.result.agents
+        recorded, agents = self.recorded_agents, self.result.agents
         return f" ({recorded:,} of {agents:,} agents are recorded)" if 0 < recorded < agents else ""
 
 
@@ -289,6 +320,8 @@ def _recorded_quantities(loaded: LoadedScenario, run_record: record.Record) -> l
         for name in names
         if target is None or name != target.name
     ]
+    if loaded._worlds:
+        quantities = list(map(mark_world_quantity, quantities))
     if target is not None and target.name in names:
         quantities.insert(0, target)
     return [replace(quantity, values=run_record.latest_vectors(quantity.name)) for quantity in quantities]

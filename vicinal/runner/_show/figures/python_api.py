@@ -22,6 +22,7 @@ from vicinal.runner._show.figures.canvas import (
 )
 from vicinal.runner._show.figures.horizontal_axis import parse_axes
 from vicinal.runner._show.figures.plotted_run import open_runs
+from vicinal.runner._show.figures.series import apply_combination
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -47,6 +48,7 @@ def plot(
     headline: bool = True,
     scale: str = "auto",
     x: str | Sequence[str] | None = None,
+    combine: str | None = None,
 ) -> Any:
     """Plot a run or compare several runs, as ``vicinal plot`` does.
 
@@ -57,7 +59,7 @@ def plot(
             or a quantity such as ``allocations``. The default is an overview.
         ax: matplotlib axes on which to draw a single panel. By default a new figure is created.
         agents: plot only these agents.
-        nodes: the quantity shown on the nodes of a graph.
+        nodes: the quantity shown on the nodes of a graph. A recorded name gives its last value.
         out: file for the new figure (.pdf, .svg or .png).
         width: width of the new figure in inches, or ``column`` or ``page`` for a two-column paper.
         font, font_size: font family and size. The default is matplotlib's font at 9.5 points.
@@ -66,6 +68,8 @@ def plot(
             positive values that span several decades.
         x: the horizontal axis of curves: ``rounds``, ``messages``, ``bytes`` or ``seconds``. Several give a
             panel each. The default is rounds, and seconds if some run has async agents.
+        combine: ``mean`` or ``sum``, to draw that of the agents' latest values, such as a total cost. By
+            default a run has a line for each agent, and a comparison shows their median and range.
 
     Returns:
         ``ax`` if given, otherwise the new figure, which notebooks display inline.
@@ -84,7 +88,7 @@ def plot(
     """
     require_scale(scale)
     axes = parse_axes(x)
-    plotted_runs = _open_labelled_runs(runs)
+    plotted_runs = apply_combination(_open_labelled_runs(runs), combine)
     panel_names = [what] if isinstance(what, str) else list(what or ())
     if isinstance(agents, Iterator):
         agents = list(agents)

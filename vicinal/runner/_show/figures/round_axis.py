@@ -48,7 +48,8 @@ def _share_seconds_axis(all_axes: Sequence[Axes], runs: Sequence[PlottedRun]) ->
     from matplotlib.ticker import MaxNLocator
 
     tick = runs[0].loaded._tick_seconds or 1.0
-    end = max(1, *(run.result.rounds - 1 for run in runs))
+    # Agents that return between two ticks have their last sample at the next one.
+    end = max(1, *(int(run.record.round.max(initial=run.result.rounds - 1)) for run in runs))
     locator = MaxNLocator(5 if is_narrow(all_axes[0]) else 9, steps=[1, 2, 5, 10])
     seconds = locator.tick_values(0, end * tick)
     for axes in all_axes:

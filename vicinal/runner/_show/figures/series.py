@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 from numpy.typing import NDArray
 
 from vicinal.interface.errors import format_name_list
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from vicinal.interface.legend import Quantity
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 Vector = NDArray[np.float64]
+_COMBINATIONS: dict[str, Callable[..., Vector]] = {"mean": np.nanmean, "sum": np.nansum}
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,8 +36,10 @@ class QuantitySeries:
         names: the agent or link of each line.
         targets: the value each line should converge to, shape (lines,); NaN if unknown.
         log: whether the quantity is a distance, plotted on a log axis.
-        of: whether each line is an ``agent`` or a ``link``.
+        of: whether each line is an ``agent``, a ``link``, an entry of a measurement of the ``world``, or
+            ``all`` agents combined.
         target: description of the targets.
+        drawstyle: how matplotlib joins the points. An async agent's value holds until its next sample.
     """
 
     title: str
@@ -47,6 +51,7 @@ class QuantitySeries:
     log: bool = False
     of: str = "agent"
     target: str = "the optimum"
+    drawstyle: Literal["default", "steps-post"] = "default"
 
     def restrict_to_agents(self, names: Sequence[str], where: str) -> QuantitySeries:
         """Return the series restricted to these agents. A series of links is returned unchanged.
@@ -83,6 +88,13 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
     if not rounds.size:
         return []
     count = values.shape[2]
+    if quantity.of == "world" and WORLD in names:
+        labels = tuple(f"entry {k}" for k in range(count)) if count > 1 else (WORLD,)
+        axis = f"{quantity.name.removeprefix(WORLD_PREFIX).replace('_', ' ')} ({quantity.unit})"
+        lines = values[:, names.index(WORLD)]
+        return [
+            QuantitySeries(quantity.title, axis, rounds, lines, labels, np.full(count, np.nan), of="world")
+        ]
     unknown = [math.nan] * count
     # A protocol may record a vector of a different length than its final result. The expected final values
     # (targets) then have the wrong length for the recorded vector, so ignore those targets.
@@ -105,6 +117,7 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
                 quantity.log,
                 quantity.of,
                 quantity.target,
+                "steps-post" if run.loaded._has_async_agents else "default",
             )
         )
         for k in range(count)
@@ -127,13 +140,53 @@ def select_and_place(
     all_series: Sequence[QuantitySeries], run: PlottedRun, agents: Sequence[str]
 ) -> list[QuantitySeries]:
     """Return a run's series at their positions on the horizontal axis, restricted to any ``agents``.
+    With ``run.combine``, the agents' lines become one.
 
     Raises:
         UserError: if one of the agents was not recorded.
     """
     if agents:
         all_series = [series.restrict_to_agents(agents, run.label) for series in all_series]
+    if run.combine:
+        all_series = [_combine_agents(x, run.combine) if x.of == "agent" else x for x in all_series]
     return [replace(series, rounds=run.locate(series.rounds)) for series in all_series]
+
+
+def apply_combination(runs: Sequence[PlottedRun], combine: str | None, option: str = "") -> list[PlottedRun]:
+    """Return the runs, set to draw the mean or the sum of their agents' latest values.
+
+    Raises:
+        UserError: if ``combine`` is neither of these nor None. ``option`` prefixes the option's name.
+    """
+    if combine is None:
+        return list(runs)
+    if combine not in _COMBINATIONS:
+        raise UserError(f"{option}combine {combine}: expected mean or sum")
+    return [replace(run, record=run.filled_record, combine=combine) for run in runs]
+
+
+def _combine_agents(series: QuantitySeries, combine: str) -> QuantitySeries:
+    has_value = ~np.isnan(series.values).all(axis=1)
+    with np.errstate(over="ignore"):  # a diverging run
+        values = _COMBINATIONS[combine](series.values[has_value], axis=1, keepdims=True)
+    return replace(
+        series,
+        title=f"{series.title}: {combine} over agents",
+        rounds=series.rounds[has_value],
+        values=values,
+        names=(combine,),
+        targets=np.full(1, np.nan),
+        of="all",
+    )
+
+
+def describe_run_line(series: QuantitySeries, median: str) -> str:
+    """Return the title of a panel with one line per run. ``median`` says what such a line is by default."""
+    if series.of == "all" or (series.of == "world" and len(series.names) == 1):
+        return series.title
+    if series.log or series.of == "link":
+        return f"{series.title}: maximum"
+    return f"{series.title}: {median} over {'entries' if series.of == 'world' else 'agents'}"
 
 
 def _drop_unrecorded(series: QuantitySeries) -> QuantitySeries:
