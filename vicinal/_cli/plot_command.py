@@ -6,6 +6,7 @@ import contextlib
 import os
 import re
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -42,7 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="RUN",
         nargs="+",
         type=Path,
-        help="a run directory, or the output of deviate --strategy or --equilibrium",
+        help="a run directory or folder of runs, or the output of deviate --strategy or --equilibrium",
     )
     parser.add_argument(
         "--no-code", action="store_true", help="refuse an older run that cannot be shown without its code"
@@ -136,12 +137,19 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
+    from vicinal.runner._record.machines import read_meta_entry
     from vicinal.runner._show.figures import figure, graph
     from vicinal.runner._show.figures.plotted_run import open_runs
     from vicinal.runner._show.figures.series import apply_combination
 
     panel_names, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
     runs = apply_combination(open_runs(arguments.runs), getattr(arguments, "combine", None), "--")
+    series = {read_meta_entry(run.directory, "series") for run in runs}
+    if len(runs) > 1 and len(series) == 1 and None not in series:
+        if len(runs) > figure.MAX_RUNS:
+            runs = [replace(run, label=f"{len(runs)} seeds", in_band=True) for run in runs]
+        else:
+            runs = [replace(run, label=f"seed {run.loaded.spec.seed}") for run in runs]
     for name in panel_names:
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)

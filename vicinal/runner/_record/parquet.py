@@ -232,6 +232,8 @@ def merge_chunks(run_dir: str | os.PathLike[str], *, thin: bool = False) -> Path
     scan = SortedScan(list_record_files(directory), MERGE_ROWS)
     if not write_pieces([downsampling.downsample(scan)] if thin else scan, target):
         return None
+    with target.open("r+b") as file:
+        os.fsync(file.fileno())  # or a power cut could take both the chunks and their replacement
     folder = directory / "telemetry"
     if not scan.unreadable:
         remove_replaced_chunks(folder)

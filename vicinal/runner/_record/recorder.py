@@ -272,6 +272,9 @@ class _RecorderSession:
             if is_complete or self.recorder.is_write_due or clock() - flushed >= FLUSH_EVERY:
                 flushed = clock()
                 await self._write()
+                if self._ledger_file is not None:
+                    # A client that only listens would notice a rebooted broker no sooner than its keep-alive.
+                    self.connection.request_retained_messages([self.filter])
             counts = (self.recorder.rows, self.recorder.rejected.total())
             if counts != reported_counts and clock() - reported >= REPORT_EVERY:
                 reported_counts, reported = counts, clock()
