@@ -45,8 +45,10 @@ FAULTS = {
 }
 
 
-def compute_outcome(scenario):
-    """Return the outcome table of a bundled scenario, for at most eight evenly spaced agents."""
+def compute_outcome(scenario, notices=None):
+    """Return the outcome table of a bundled scenario, for at most eight evenly spaced agents. Add the run's
+    notices to the list ``notices``.
+    """
     spec = load_scenario(scenario).spec
     mode = "lockstep" if spec.faults is None and spec.synchrony.mode == "rounds" else "virtual"
     with tempfile.TemporaryDirectory() as folder:
@@ -54,6 +56,8 @@ def compute_outcome(scenario):
             scenario, **{mode: True}, plot=False, out=Path(folder, "run"), warn=lambda text: None
         )
         rows = result.to_frame("pyarrow").to_pylist()
+    if notices is not None:
+        notices += result.list_notices()
     return {"passed": result.has_passed(), "rows": rows[:: -(-len(rows) // MAX_PINNED_AGENTS)]}
 
 

@@ -30,6 +30,7 @@ from tests.released.pinned_results_0_9 import (
     compute_stored_sweep,
 )
 from vicinal.topologies import load_scenario
+from vicinal.topologies.catalog import bundled
 
 PINNED = json.loads((Path(__file__).parent / "134be277/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "5b867e62/results.json").read_text())
@@ -43,6 +44,19 @@ PINNED |= json.loads((Path(__file__).parent / "fc5f69a4/results.json").read_text
 ROUNDING = 1e-9
 # Convex agents solve their problems iteratively. Bills are in euros, so this is a hundredth of a cent.
 BILL_TOLERANCE = 1e-4
+# The names of the notices that bundled scenarios have.
+BUNDLED_NOTICES = {
+    "network-corn-strategic-5": ["mechanism-caveat"],  # it is there to show that these prices do not converge
+    # Without a floor, some agents sell at the optimum, and a floor would change these results. The table of
+    # the run has a row for this notice, so it is not printed as a warning.
+    "bundles-12": ["negative-share"],
+    "feeder-8": ["negative-share"],
+    "log-cosh-tree-31": ["negative-share"],
+    "star-9": ["negative-share"],
+    "street-15": ["negative-share"],
+    "summary-er-1023": ["negative-share"],
+    "summary-tree-1023": ["negative-share"],
+}
 
 
 def assert_same_outcome(found, pinned, tolerance):
@@ -84,9 +98,15 @@ def assert_same_outcome(found, pinned, tolerance):
         "trading-links-1000",
     ]
 )
-@pytest.mark.parametrize("scenario", PINNED["outcomes"])
-def test_a_bundled_scenario_keeps_its_outcome(scenario):
-    pinned, found = PINNED["outcomes"][scenario], compute_outcome(scenario)
+@pytest.mark.parametrize("scenario", sorted({*PINNED["outcomes"], *(name for name, _, _ in bundled())}))
+def test_a_bundled_scenario_keeps_its_outcome_and_has_only_its_listed_notices(scenario):
+    notices = []
+    found = compute_outcome(scenario, notices)
+    assert [notice.name for notice in notices] == BUNDLED_NOTICES.get(scenario, []), notices
+    pinned = PINNED["outcomes"].get(scenario)
+    if pinned is None:  # the scenario is newer than these results
+        assert found["passed"]
+        return
     spec = load_scenario(scenario).spec
     # Convex agents solve their problems iteratively, and promise no more than the run's tolerance.
     tolerance = spec.stopping.tolerance if spec.environment.kind == "convex" else ROUNDING

@@ -17,6 +17,7 @@ from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.conditions import is_misled_by_json
 from vicinal.node._async.linearizability import CAUSE_TIME, Undecided
 from vicinal.node._async.waiting import describe_waits
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
 from vicinal.runner._agents.keep_alive_advice import advise_on_keep_alive
@@ -100,9 +101,12 @@ class Verifier:
                 time, error = held_exception
                 self.notice_once(
                     "TaskGroup",
-                    f"a task of agent {member.id} raised {describe_exception(error)} at {time:.3f} s with "
-                    f"seed {self._world.seed}, but its TaskGroup still waits for a task that it has "
-                    "cancelled",
+                    Notice(
+                        "unfinished-work",
+                        f"a task of agent {member.id} raised {describe_exception(error)} at {time:.3f} s "
+                        f"with seed {self._world.seed}, but its TaskGroup still waits for a task that it has "
+                        "cancelled",
+                    ),
                 )
 
     def check_end_of_run(self) -> Snapshot:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import AsyncExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -27,6 +27,7 @@ from vicinal.runner._launch.broker_run import STALL_TIMEOUT
 from vicinal.runner._launch.report_collector import ReportCollector
 from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, StallTimer
 from vicinal.runner._launch.workload import workload_with_reports
+from vicinal.runner._notices import NoticeCollector, watch_round_limit
 from vicinal.runner._record import directory
 from vicinal.runner._record.files import read_json
 from vicinal.runner._record.recorder_process import RecorderProcess
@@ -152,7 +153,9 @@ async def record_external_run(
             tls.context(address)
     except BrokerError as error:
         raise UserError(str(error)) from None
-    precheck_result = precheck.require_solvable(loaded, options.warn)
+    warn = NoticeCollector.for_run(loaded, options.warn)
+    options = replace(options, warn=warn, watch=watch_round_limit(loaded, options.watch, warn))
+    precheck_result = precheck.require_solvable(loaded, warn)
     session = options.session
     if session is not None:
         run_dir = session.open_directory(loaded, options.mode)

@@ -12,6 +12,7 @@ import numpy as np
 from vicinal.interface._generic.agent_sample import count_sample, describe_sample
 from vicinal.interface._generic.expected_answer import find_excepted_agents
 from vicinal.interface.errors import format_name_list
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._record.parquet import read_downsampled_record
 from vicinal.runner._show.figures.bands import RunLine
 from vicinal.runner._show.figures.convergence import error_axis_label, trace_error_line
@@ -89,9 +90,14 @@ def extract_curves(
     for name in names[:MAX_RECORDED_NAMES]:
         columns |= _extract_recorded(run, placed, name, excepted)
     if notice := _describe_included_agents(run, names[:MAX_RECORDED_NAMES]):
-        warn(notice)
+        warn(Notice("doubtful-record", notice))
     if others := names[MAX_RECORDED_NAMES:]:
-        warn(f"a sweep keeps {MAX_RECORDED_NAMES} recorded numbers, so it left out {', '.join(others)}")
+        warn(
+            Notice(
+                "doubtful-record",
+                f"a sweep keeps {MAX_RECORDED_NAMES} recorded numbers, so it left out {', '.join(others)}",
+            )
+        )
     return columns
 
 
