@@ -5,7 +5,7 @@ An edge i -> j means that i receives messages from j.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
@@ -13,6 +13,9 @@ from vicinal.interface.errors import format_name_list, invalid
 from vicinal.node.protocol._notice import Notice, name_of
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.topologies._files.array_files import names_users_function
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 _MAX_NAMED_GROUPS = 4
 _NOT_CONNECTED = "the graph is not connected"
@@ -38,16 +41,12 @@ def describe_missing_paths(graph: nx.DiGraph) -> list[str]:
     if is_strongly_connected(graph):
         return []
     if nx.is_empty(graph):
-        return [
-            add_file_reading(
-                Notice("islands", f"{_NOT_CONNECTED}: it has no edges, so each agent runs alone"), graph
-            )
-        ]
+        return [Notice("islands", f"{_NOT_CONNECTED}: it has no edges, so each agent runs alone")]
     notices = []
     islands = list(nx.weakly_connected_components(graph))
     if len(islands) > 1:
         notice = f"{_NOT_CONNECTED}: no message passes between its {len(islands):,} islands "
-        notices.append(add_file_reading(Notice("islands", notice + _format_groups(graph, islands)), graph))
+        notices.append(Notice("islands", notice + _format_groups(graph, islands)))
     if leaders := _find_leaders(graph):
         notices.append(
             Notice(
@@ -59,11 +58,15 @@ def describe_missing_paths(graph: nx.DiGraph) -> list[str]:
     return notices
 
 
-def add_file_reading(notice: str, graph: nx.Graph) -> str:
-    """Add to a notice on islands how the graph's file was read, if it has one. Leave other notices alone."""
-    if name_of(notice) == "islands" and HOW_READ in graph.graph:
-        return Notice("islands", f"{notice}. {graph.graph[HOW_READ]}")
-    return notice
+def merge_file_reading(notices: Sequence[str], graph: nx.Graph) -> tuple[str, ...]:
+    """Make one notice of that on islands and that on how the graph's file was read, which may cause them."""
+    reading = graph.graph.get(HOW_READ)
+    islands = next((notice for notice in notices if f"{_NOT_CONNECTED}: " in notice), None)
+    if reading is None or islands is None:
+        return tuple(notices)
+    name = "doubtful-file" if name_of(reading) == "doubtful-file" else "islands"
+    others = [notice for notice in notices if not notice.endswith(reading)]
+    return tuple(Notice(name, f"{islands}. {reading}") if notice is islands else notice for notice in others)
 
 
 def _find_leaders(graph: nx.DiGraph) -> list[set[str]]:

@@ -211,7 +211,7 @@ def test_keys_with_colons_are_named():
 
 def test_a_header_that_became_an_island_is_to_be_named():
     text = "src_ip,dst_ip\n10.0.0.1,10.0.0.2\n10.0.0.2,10.0.0.3\n"
-    notice = read(text, "g.csv")[1]
+    (notice,) = read(text, "g.csv")[1].splitlines()
     assert "2 islands {dst_ip, src_ip}" in notice
     assert 'g.csv was read as format = "edges", with the ends in columns 1 and 2' in notice
     assert "may be a header: name the columns" in notice
@@ -226,7 +226,7 @@ def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
     Path("s.toml").write_text(
         f'topology.file = "g.txt"\nmechanism = {{name = "protocol", function = "{function}"}}'
     )
-    *_, notice = load_scenario("s.toml").notes
+    (notice,) = load_scenario("s.toml").notes
     assert notice.endswith("Line 1 forms an island, so it may be a header: keep only the lines of edges")
     with pytest.raises(ScenarioError, match="Line 1 forms an island"):
         scenario_from_arguments("g.txt", capacities=[1.0])
@@ -323,10 +323,19 @@ PIPES = "P1,North,Mid,100\nP2,Mid,South,200\n"
     ],
 )
 def test_a_doubtful_table_gets_one_remedy(text, remedy):
-    notice = read(text, "g.csv")[1]
+    (notice,) = read(text, "g.csv")[1].splitlines()
     remedies = ["topology.columns", '"adjacency"', '"matrix"', "keep only the lines", "put #"]
     assert remedy in notice
     assert sum(other in notice for other in remedies) == 1
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [("a b\nc d\n", "islands"), ("a b\nb c\nc c\n", "unused-input"), ("1 2 3 4\n5 6\n", "doubtful-file")],
+)
+def test_ignoring_islands_or_unused_input_hides_no_other_doubt(text, name):
+    Path("g.txt").write_text(text)
+    assert [notice.name for notice in scenario_from_arguments("g.txt", protocol=silent).notes] == [name]
 
 
 def test_named_columns_settle_a_table_that_begins_with_ids():

@@ -147,3 +147,27 @@ def test_a_column_of_the_graphs_addresses_names_the_rows(load):
     edges = [["192.168.100.200", "192.168.100.201"], ["192.168.100.201", "a"]]
     table = "ip,load\n192.168.100.200,1.5\n192.168.100.201,2.5\na,4\n"
     assert load(table, {"topology.edges": edges})[0] == 4
+
+
+def test_an_empty_cell_names_the_key_that_leaves_its_column_out(load):
+    table = "agent,load,year\na,1.5,2020\nb,2,\n"
+    with pytest.raises(ScenarioError, match=r"no value for year.*utilities\.columns"):
+        load(table)
+    assert load(table, 'utilities.columns=["load"]')[0] == 1.5
+
+
+def test_a_table_without_a_header_is_to_get_one(load):
+    with pytest.raises(ScenarioError, match=r'the column "1" twice.*If loads\.csv has no header, add one'):
+        load("a,1,1\nb,2,3\n")
+
+
+def test_a_key_of_too_many_parts_is_refused(load):
+    with pytest.raises(ScenarioError, match="a key of 5,000 parts; expected at most 256"):
+        load(TABLE, ".".join("a" * 5000) + "=1")
+
+
+def test_a_dict_with_a_table_of_agents_and_no_graph_is_a_scenario(tmp_path):
+    (tmp_path / "loads.csv").write_text(TABLE)
+    mechanism = {"name": "protocol", "function": "tests.runner.arrays.agents:echo"}
+    scenario = {"utilities": {"file": str(tmp_path / "loads.csv")}, "mechanism": mechanism}
+    assert scenario_from_arguments(scenario).agents == ("a", "b")
