@@ -7,6 +7,7 @@ import pytest
 import vicinal
 from vicinal.agents import Failure, Simulation
 from vicinal.mechanisms import Say
+from vicinal.runner._show.result_table import result_sections
 from vicinal.topologies import ScenarioError
 
 PATH = [(0, 1), (1, 2)]
@@ -93,4 +94,5 @@ def test_a_wrong_answer_is_shown_beside_the_expected_one(worst, expected, text):
     result = run(echo, private=private, expected=expected, overrides="stopping.tolerance=1e-9")
     assert text in repr(result)
     assert result._printed_verdict.endswith(text)
+    assert dict(result_sections(result))["checks"][0].remark.endswith(text)
     assert text not in result.verdict, "programs parse it"

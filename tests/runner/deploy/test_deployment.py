@@ -64,7 +64,7 @@ def test_the_recorder_judges_the_run_as_vicinal_run_does(judged, recorded, virtu
         assert found[key] == expected[key], key
     assert found["mode"] == "observed"
     assert found["run"] == recorded.name == judged.project.run
-    assert "stopped in round" in judged.out("recorder")
+    assert "all converged" in judged.out("recorder")
     printed = " ".join(judged.out("recorder").split())
     assert "sold to the others" in printed  # the demo explains its negative share
     assert "delta" not in printed

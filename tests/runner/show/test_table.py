@@ -66,8 +66,8 @@ def test_seconds_are_written_for_humans(seconds: float, text: str):
 def test_run_statistics_appear_in_their_rows():
     text = printed(width=120)
     assert line(text, "agents") == "agents 5 diameter 8"
-    assert line(text, "rounds") == "rounds 347 305 after setup"
-    assert line(text, "stopped") == "✓ stopped in round 346 all converged"
+    assert line(text, "rounds") == "✓ rounds 347 305 after setup; all converged"
+    assert "stopped in round" not in text
     assert line(text, "messages") == "messages 20,820 60 per round"
     assert line(text, "bytes") == "bytes 6.9 MB 330 B per message"
     assert line(text, "wall time") == "wall time 4.3 s first round complete after 2.1 s"
@@ -88,7 +88,7 @@ def test_run_statistics_appear_in_their_rows():
     [
         ("efficiency", {"allocation_error": 1.1e-6}),
         ("taxes", {"tax_sum": -1.0}),
-        ("stopped", {"stopped_unsatisfied": 2}),
+        ("rounds", {"stopped_unsatisfied": 2}),
     ],
 )
 def test_missed_guarantees_are_marked(row: str, wrong: dict[str, Any]):

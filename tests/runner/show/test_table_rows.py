@@ -152,7 +152,7 @@ def test_the_costs_to_the_tolerance_follow_its_rounds(mode, clock):
     ],
 )
 def test_each_disturbance_adds_only_its_own_rows(stated, added):
-    usual = {"agents", "rounds", "stopped in round", "messages", "bytes", "wall time"}
+    usual = {"agents", "rounds", "messages", "bytes", "wall time"}
     assert {name: numbers(text) for name, text in rows(**stated).items() if name not in usual} == added
 
 
@@ -161,10 +161,11 @@ def test_each_disturbance_adds_only_its_own_rows(stated, added):
     [
         ({"play_rounds": 347}, "rounds", [347]),
         ({"synchrony": "free"}, "ticks", [347, 305]),
-        ({"stopped_unsatisfied": 2}, "stopped in round", [346, 2]),
+        ({"stopped_unsatisfied": 2}, "rounds", [347, 305, 2]),
+        ({"synchrony": "free"}, "stopped in round", [346]),
+        ({"stopped_in_round": 99}, "stopped in round", [99]),
         ({"mode": "virtual", "rounds": 100, "seconds": 0.5}, "virtual time", [500, 200]),
         ({"mode": "virtual", "seconds": 0.0}, "virtual time", [0]),
-        ({"mode": "lockstep"}, "bytes", []),
         ({"bytes": 400, "messages": 10}, "bytes", [400, 40]),
         ({"bytes": 390, "messages": 10}, "bytes", [390]),
     ],

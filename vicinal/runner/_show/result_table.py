@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,7 +12,8 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
-from vicinal.interface._generic.answer_check import ROUNDS_TO_TOLERANCE
+from vicinal.interface._generic.answer_check import EXPECTED_CHECK, ROUNDS_TO_TOLERANCE, describe_wrong_value
+from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import count_sent_messages
@@ -139,7 +140,8 @@ def _print_outcome(result: Result, console: Console, limit: int | None, *, brief
         return
     failed = "" if result.has_passed() else " (the run failed its checks)"
     console.print(Text(f"\n{result.scenario}: outcome{failed}", style="bold"))
-    summary = list(map(replace_control_characters, summarise_amounts(result) or ())) if brief else []
+    amounts = summarise_amounts(result, lists_values=not outcome.omitted) if brief else None
+    summary = list(map(replace_control_characters, amounts or ()))
     lines = [*summary, *outcome.common, *([""] if summary else []), *align_cells(outcome)]
     if outcome.omitted:
         lines.append(f"and {outcome.omitted:,} more agents; --agents prints all")
@@ -242,8 +244,13 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
     """
     sections: dict[str, list[ResultRow]] = {}
     for check in list_plain_checks(result) if brief else result.list_run_checks():
-        rows = sections.setdefault("checks" if check.group == "outcome" else check.group, [])
-        rows.append(_check_to_row(check))
+        is_measurement = check.verdict == "shown" and isinstance(result.family, BareProtocol)
+        title = "measurements" if is_measurement else "checks"
+        rows = sections.setdefault(title if check.group == "outcome" else check.group, [])
+        row = _check_to_row(check)
+        if check.name == EXPECTED_CHECK:
+            row = replace(row, remark=row.remark + describe_wrong_value(result.numbers))
+        rows.append(row)
         if check.name == ROUNDS_TO_TOLERANCE and "expected" in result.numbers:
             rows += _list_costs_to_tolerance(result)
     yield from sections.items()
@@ -275,7 +282,7 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
 def _list_costs_to_tolerance(result: Result) -> Iterator[ResultRow]:
     """Yield the bytes and seconds to the tolerance. They are kept out of the checks, which modes share."""
     if (size := result.numbers.get("bytes_to_tolerance")) is not None:
-        yield ResultRow("bytes to tolerance", f"{size:,}", "sent by all agents' function")
+        yield ResultRow("bytes to tolerance", f"{size:,}", "sent by the function, at all agents together")
     if (seconds := result.numbers.get("seconds_to_tolerance")) is not None:
         clock = "virtual" if result.mode == "virtual" else "real"
         yield ResultRow("seconds to tolerance", f"{seconds:.6g}", f"in {clock} time")
@@ -316,25 +323,23 @@ def _communication_rows(result: Result) -> list[ResultRow]:
         if result.stopped_unsatisfied
         else f"all {stop_text}"
     )
+    has_converged = not result.stopped_unsatisfied
+    if is_asynchronous or result.stopped_in_round != result.rounds - 1:
+        convergence += "; counted in rounds of the stopping rule" if is_asynchronous else ""
+        round_rows = [
+            ResultRow(f"{unit}s", f"{result.rounds}", rounds_remark),
+            ResultRow("stopped in round", f"{result.stopped_in_round}", convergence, has_converged),
+        ]
+    else:
+        remark = "; ".join(filter(None, (rounds_remark, convergence)))
+        round_rows = [ResultRow("rounds", f"{result.rounds}", remark, has_converged)]
     rows = [
         ResultRow("agents", f"{result.agents}", f"diameter {result.diameter}"),
         *_membership_rows(result),
-        ResultRow(f"{unit}s", f"{result.rounds}", rounds_remark),
-        ResultRow(
-            "stopped in round",
-            f"{result.stopped_in_round}",
-            f"{convergence}{'; counted in rounds of the stopping rule' if is_asynchronous else ''}",
-            not result.stopped_unsatisfied,
-        ),
+        *round_rows,
         *([ResultRow("stalled", "no progress", stall, False)] if (stall := result.explain_stall()) else []),
         ResultRow("messages", f"{result.messages:,}", _describe_messages(result, unit)),
-        ResultRow("bytes", "none", "lockstep does not encode messages")
-        if result.mode == "lockstep"
-        else ResultRow(
-            "bytes",
-            format_bytes(result.bytes),
-            sizes,
-        ),
+        *([] if result.mode == "lockstep" else [ResultRow("bytes", format_bytes(result.bytes), sizes)]),
     ]
     if not virtual and first_round_seconds is not None:
         pace = f"first round complete after {format_duration(first_round_seconds)}"

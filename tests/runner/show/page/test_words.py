@@ -35,7 +35,7 @@ def test_violated_guarantee_is_worded_as_in_the_terminal(tmp_path: Path) -> None
     said = opened(tmp_path / "run").status_to_json()["verdict"]
     assert (said["kept"], said["text"]) == (False, result.verdict)
     broken = [row["name"] for group in said["groups"] for row in group["rows"] if row["holds"] is False]
-    assert "stopped in round" in broken
+    assert "rounds" in broken
 
 
 def test_buyers_and_sellers_are_distinguished() -> None:
