@@ -218,6 +218,8 @@ if __name__ == "__main__":
         from vicinal.node._process import ending, standalone
 
         ending.prepare_process()
-        sys.exit(standalone.main(sys.argv[1:]))
+        code = standalone.main(sys.argv[1:])
+        ending.postpone_sigterm(SHUTDOWN_GRACE_SECONDS)
+        sys.exit(code)
     control, *fds = [int(word) for word in sys.argv[1:] if word.isdigit()]
     sys.exit(main(control, fds, [word for word in sys.argv[1:] if not word.isdigit()]))

@@ -74,6 +74,15 @@ def interrupt_on_signal() -> None:
         signal.signal(STALL_SIGNAL, _interrupt)
 
 
+def postpone_sigterm(seconds: float) -> None:
+    """Let a process that is already ending go on after SIGTERM, and interrupt it only if it takes so long.
+
+    An agent's failure ends the run, and with it comes the signal, just while the agent completes its files.
+    """
+    signal.signal(signal.SIGALRM, _interrupt)
+    signal.signal(signal.SIGTERM, lambda number, frame: signal.setitimer(signal.ITIMER_REAL, seconds, 1.0))
+
+
 def run_and_exit(run: Callable[[], int]) -> NoReturn:
     """Call a function that returns an exit code, and end the process."""
     code = children.FAILURE_EXIT_CODE

@@ -12,6 +12,7 @@ import time
 import pytest
 
 from tests.runner.deploy.lab import Loopback, read_retained_topics
+from tests.runner.launch.written import assert_whole, write_scenario
 from vicinal._cli.entry_point import main
 from vicinal.broker.embedded import find_server
 from vicinal.runner import run
@@ -346,3 +347,16 @@ def test_an_existing_broker_with_tls_serves_folders_that_were_moved(
         finally:
             broker.terminate()
     assert comparable(result) == comparable(run(scenario, lockstep=True, out=tmp_path / "local").as_dict())
+
+
+@pytest.mark.extended("the core keeps the files of local processes")
+@starts_processes
+def test_agents_that_fail_or_are_stopped_leave_whole_files(lab, tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    programs = lab("--set=mechanism.rules.how=raise", source=write_scenario(tmp_path))
+    waiting = programs.start("agent-a")
+    programs.start("agent-b").finish(1)
+    assert waiting.out == "a wrote one\na wrote two\n"
+    waiting.process.terminate()
+    waiting.finish(1)
+    assert_whole(tmp_path)

@@ -1,0 +1,78 @@
+"""Test which open objects the end of a host completes, and how the report of a crash is read."""
+
+import csv
+import gzip
+import io
+import sys
+import tempfile
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from vicinal.node._process import last_words, unclosed_files
+
+
+@pytest.fixture
+def complete(monkeypatch):
+    """Return a function that completes only the given objects, and none of pytest's."""
+
+    def call(*objects):
+        unclosed_files.skip_frozen_objects()
+        with monkeypatch.context() as patch:
+            patch.setattr("gc.get_objects", lambda: [unclosed_files._marker, *objects])
+            unclosed_files.complete_files()
+
+    return call
+
+
+def test_each_layer_is_completed_before_the_file_that_it_writes_to(complete, tmp_path):
+    with (tmp_path / "rows.zip").open("wb") as file:
+        archive = zipfile.ZipFile(file, "w")
+        member = archive.open("rows.csv.gz", "w")
+        packed = gzip.GzipFile(fileobj=member, mode="w")
+        text = io.TextIOWrapper(packed, newline="")
+        csv.writer(text).writerow([1, 2])
+        complete(file, archive, member, packed, text)
+        with zipfile.ZipFile(tmp_path / "rows.zip") as written:
+            assert gzip.decompress(written.read("rows.csv.gz")) == b"1,2\r\n"
+
+
+def test_neither_a_temporary_file_nor_the_users_own_object_is_finalized(complete, tmp_path):
+    finalized = []
+
+    class Workspace:
+        def close(self):
+            finalized.append(self)
+
+        __del__ = close
+
+    workspace = Workspace()
+    with tempfile.NamedTemporaryFile(dir=tmp_path) as file:
+        complete(workspace, file, file._closer)
+        assert Path(file.name).exists()
+    assert finalized == []
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /dev/full")
+def test_a_full_disk_is_named_and_costs_no_other_file(complete, tmp_path, capsys):
+    full = Path("/dev/full").open("w")  # noqa: SIM115
+    with (tmp_path / "kept").open("w") as kept:
+        full.write("lost")
+        kept.write("kept")
+        complete(full, kept)
+        assert (tmp_path / "kept").read_text() == "kept"
+    assert "could not complete /dev/full: [Errno 28]" in capsys.readouterr().err
+    with pytest.raises(OSError, match="No space"):
+        full.close()
+
+
+def test_a_crash_is_placed_in_the_users_innermost_line(tmp_path):
+    (tmp_path / "0").write_text(
+        "Fatal Python error: Segmentation fault\n\nStack (most recent call first):\n"
+        f'  File "{gzip.__file__}", line 5 in write\n'
+        '  File "/l\\xe4ufe/\\u6771.py", line 12 in solve\n'
+        '  File "/l\\xe4ufe/\\u6771.py", line 30 in agent\n'
+    )
+    assert last_words.read_crash(tmp_path / "0") == " in solve (/läufe/東.py, line 12)"
+    assert last_words.read_crash(tmp_path / "1") == ""
