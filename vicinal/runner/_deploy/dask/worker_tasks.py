@@ -79,7 +79,7 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
         files: the certificates and the user's modules, by file name.
         durable: whether each agent gets a store that a later process on this machine can reopen.
     """
-    from distributed import get_worker
+    from distributed import Status, get_worker
 
     start = json.loads(zlib.decompress(message))
     if not start["life"] and (problem := _describe_unreachable_broker(start["broker"])):
@@ -114,7 +114,8 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
                 while process.poll() is None and should_continue():
                     time.sleep(POLL_SECONDS)
                     sys.stderr.write(said.read())  # the agents' prints belong in the worker's log
-                if run in _ended_runs:
+                # If only this worker is closing, the agents crash instead, and restart elsewhere.
+                if run in _ended_runs or get_worker().status in (Status.running, Status.paused):
                     process.terminate()
                     with contextlib.suppress(subprocess.TimeoutExpired):
                         process.wait(EXIT_TIMEOUT)
