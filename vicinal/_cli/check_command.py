@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
+import contextvars
 import json
 import math
 import sys
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +17,7 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from rich.console import Console
     from rich.text import Text
@@ -34,6 +37,9 @@ EXAMPLES = """examples:
   vicinal check runs/ID --probe --broker mqtts://HOST:8883 --ca secrets/ca.pem \\
       --access secrets/agent-n1.json --access secrets/agent-n9.json --access secrets/recorder.json
 """
+# The duration of a replay is estimated after this many seconds, when its imports no longer dominate.
+_ESTIMATE_AFTER_SECONDS = 3.0
+_LONG_REPLAY_SECONDS = 90.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -42,6 +48,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
     parser.add_argument(
         "--no-code", action="store_true", help="skip the checks that run code stored with the run"
+    )
+    parser.add_argument(
+        "--skip-replay", action="store_true", help="leave out the check that runs the agents again"
     )
     parser.add_argument(
         "--tolerance",
@@ -86,13 +95,15 @@ def main(arguments: argparse.Namespace) -> int:
         )
 
     from vicinal.runner._blocking import run_blocking
-    from vicinal.runner._check.run_checks import build_check_report, run_all_checks
+    from vicinal.runner._check.run_checks import build_check_report
     from vicinal.runner._judge.recorded_run import load_recorded_run
     from vicinal.runner._record.stored_code import verify_archived_files
 
     recorded_run = load_recorded_run(arguments.run, code=not getattr(arguments, "no_code", False))
     verify_archived_files(arguments.run)
-    checks = run_all_checks(recorded_run)
+    checks = contextvars.copy_context().run(
+        _run_checks, recorded_run, getattr(arguments, "skip_replay", False)
+    )
     if arguments.probe:
         checks.append(run_blocking(_run_permission_probe(recorded_run, arguments)))
     report = build_check_report(
@@ -105,6 +116,46 @@ def main(arguments: argparse.Namespace) -> int:
 
         print_checks(report, Console(emoji=False))
     return 1 if report.failed else 0
+
+
+def _run_checks(recorded_run: RecordedRun, skips_replay: bool) -> list[Line]:
+    from vicinal.interface._replay_control import REPLAY_TRACKER, SKIPS_REPLAY
+    from vicinal.runner._check.run_checks import run_all_checks
+
+    SKIPS_REPLAY.set(skips_replay)
+    REPLAY_TRACKER.set(_show_replay)
+    return run_all_checks(recorded_run)
+
+
+@contextlib.contextmanager
+def _show_replay(steps: int, name: str) -> Iterator[Callable[[], None]]:
+    """Show the progress of a replay, and say once how to skip it if it will take minutes."""
+    from rich.console import Console
+
+    from vicinal.runner._show.progress_counter import ProgressCounter
+
+    console = Console(stderr=True, emoji=False)
+    began = time.monotonic()
+    done = 0
+    has_advised = False
+
+    def advance() -> None:
+        nonlocal done, has_advised
+        done += 1
+        counter.advance()
+        elapsed = time.monotonic() - began
+        remaining = elapsed / done * (steps - done)
+        if not has_advised and elapsed >= _ESTIMATE_AFTER_SECONDS and remaining >= _LONG_REPLAY_SECONDS:
+            has_advised = True
+            minutes = round(remaining / 60)
+            duration = f"{minutes} minutes" if minutes < 120 else f"{round(minutes / 60)} hours"
+            advice = (
+                f"at this pace, the replay takes {duration} more; to save that, stop and add --skip-replay"
+            )
+            console.print(advice, highlight=False, soft_wrap=True)
+
+    with ProgressCounter(console, f"{name} replayed", steps) as counter:
+        yield advance
 
 
 async def _run_permission_probe(recorded_run: RecordedRun, arguments: argparse.Namespace) -> Line:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface._default_evaluation import REPLAY_CHECK
 from vicinal.interface._generic.async_agents import Verdicts, judge_conditions
+from vicinal.interface._replay_control import REPLAY_TRACKER, SKIPPED_REASON, SKIPS_REPLAY
 from vicinal.interface.checks import measured, unchecked
 from vicinal.node._async.agent_function import describe_exception, to_json_data
 from vicinal.node._async.condition_checker import ConditionChecker
@@ -111,6 +113,7 @@ def run_async_agents_virtually(
     *,
     stopped: Callable[[], bool] = lambda: False,
     warn: Callable[[str], None] = log_notice,
+    on_second: Callable[[], None] = lambda: None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Run the agents until they return, their duration is over, or a condition under ``always`` fails.
 
@@ -119,6 +122,7 @@ def run_async_agents_virtually(
         output: where to record and report the run, or None.
         stopped: polled many times per second; True interrupts the run.
         warn: receives the notices of a run without ``output``.
+        on_second: called once for each virtual second that has passed.
     Returns:
         The final reports of the agents that are not down, and the virtual seconds. Each result has the
             ``verdicts`` on the conditions.
@@ -135,7 +139,13 @@ def run_async_agents_virtually(
         if agent is not None and kind in ("crash", "amnesia", "leave"):
             down_since[agent] = at
 
+    seconds = 0
+
     def stop_if_asked(_: int) -> None:
+        nonlocal seconds
+        while seconds + 1 <= world.clock.now:
+            seconds += 1
+            on_second()
         if stopped():
             raise Interrupted("stopped")
 
@@ -303,14 +313,18 @@ def check_by_replay(recorded_run: RecordedRun) -> Check:
     """Repeat a virtual run, and count the fields of the agents' results that differ."""
     if recorded_run.mode != "virtual":
         return unchecked(REPLAY_CHECK, "only a run with --virtual can be replayed")
+    if SKIPS_REPLAY.get():
+        return unchecked(REPLAY_CHECK, SKIPPED_REASON)
     reason, flaws = "reported fields that differ from a replay of the simulation", []
     try:
-        reports, _ = run_async_agents_virtually(
-            recorded_run.whole.parts(recorded_run.run),
-            recorded_run.whole.spec.faults,
-            MembershipLog(),
-            warn=lambda text: None,  # the run itself has given these notices
-        )
+        with REPLAY_TRACKER.get()(math.ceil(recorded_run.rules["duration"]), "virtual seconds") as advance:
+            reports, _ = run_async_agents_virtually(
+                recorded_run.whole.parts(recorded_run.run),
+                recorded_run.whole.spec.faults,
+                MembershipLog(),
+                warn=lambda text: None,  # the run itself has given these notices
+                on_second=advance,
+            )
     except RunFailed as error:
         return measured(REPLAY_CHECK, 1.0, 0.0, reason, f"the replay failed: {error}")
     reported = recorded_run.results

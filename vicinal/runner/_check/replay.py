@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 
 from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface._default_evaluation import REPLAY_CHECK
-from vicinal.interface.checks import measured
+from vicinal.interface._replay_control import SKIPPED_REASON, SKIPS_REPLAY, track_rounds
+from vicinal.interface.checks import measured, unchecked
 from vicinal.interface.mechanism import get_protocol_guarantees
 from vicinal.interface.registry import block_of
 from vicinal.node.protocol import lockstep
@@ -52,9 +53,11 @@ def can_replay_exactly(recorded_run: RecordedRun) -> bool:
 
 def check_exact_replay(recorded_run: RecordedRun) -> Check:
     """Count the result fields that differ from a replay. See ``can_replay_exactly`` for the conditions."""
-    with limit_to_one_thread(recorded_run.had_one_thread):
+    if SKIPS_REPLAY.get():
+        return unchecked(REPLAY_CHECK, SKIPPED_REASON)
+    with limit_to_one_thread(recorded_run.had_one_thread), track_rounds(recorded_run) as advance:
         replayed = lockstep.run_block(
-            block_of(recorded_run.whole.game().parts(recorded_run.run)), lambda round_, messages: None
+            block_of(recorded_run.whole.game().parts(recorded_run.run)), lambda round_, messages: advance()
         )
     reported, flaws = recorded_run.results, []
     for agent, result in replayed.results.items():

@@ -1,0 +1,28 @@
+"""Let ``vicinal check`` follow or skip a replay, which a mechanism may start among its own checks."""
+
+from __future__ import annotations
+
+import contextlib
+from contextvars import ContextVar
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+    # Given the number of steps and their name, it provides a function to call after each step.
+    ReplayTracker = Callable[[int, str], contextlib.AbstractContextManager[Callable[[], None]]]
+
+SKIPPED_REASON = "--skip-replay was given"
+SKIPS_REPLAY: ContextVar[bool] = ContextVar("skips_replay", default=False)
+REPLAY_TRACKER: ContextVar[ReplayTracker] = ContextVar(
+    "replay_tracker", default=lambda steps, name: contextlib.nullcontext(lambda: None)
+)
+
+
+def track_rounds(recorded_run: RecordedRun) -> contextlib.AbstractContextManager[Callable[[], None]]:
+    """Return a context for a replay in lockstep, which provides the function to call after each round."""
+    counts = (report.get("rounds") for report in recorded_run.accounts.values())
+    rounds = max((count for count in counts if type(count) is int), default=0)
+    return REPLAY_TRACKER.get()(rounds, "rounds")
