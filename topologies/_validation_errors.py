@@ -243,15 +243,17 @@ def fields_by_key(model: type[BaseModel]) -> dict[str, FieldInfo]:
     return {info.alias or name: info for name, info in model.model_fields.items()}
 
 
-def list_settable_keys() -> list[str]:
+def list_settable_keys(needed: str | None = None) -> list[str]:
     """Return all dotted keys that ``--set`` accepts, sorted.
 
     Sections with several models contribute the keys of all of them. Tables with user-defined names, such as
-    agents or links, are not expanded.
+    agents or links, are not expanded. If only one section is ``needed``, the plugins of the others are not
+    imported, and their keys are left out.
     """
     tables: dict[str, list[type[BaseModel]]] = {name: [model] for name, model in SECTIONS.items()}
     tables["utilities"] = [*FAMILY_SECTIONS.values(), AgentTableFile]
-    tables |= {name: list(plugins.section_models(name)) for name in MODEL_SELECTOR_KEYS}
+    for name in MODEL_SELECTOR_KEYS:
+        tables[name] = list(plugins.section_models(name)) if needed in (None, name) else []
     tables["topology"] = [*GENERATORS.values(), ExplicitTopology, FileTopology, SharedLinkTopology]
     keys = {name for name in fields_by_key(Scenario) if name not in tables}
     for name, models in tables.items():

@@ -87,7 +87,6 @@ def parse_grid(
         UserError: if an option is malformed or a key is unknown. The message suggests the nearest key.
     """
     grid: Grid = {}
-    known = scenario_format_keys()
     for option in options:
         key, equals, text = option.partition("=")
         key = ".".join(part.strip() for part in key.split("."))
@@ -99,7 +98,9 @@ def parse_grid(
         if key.partition(".")[0] == "notices":
             raise UserError(f"--grid {key}: applies to the whole sweep; use --set")
         section_key = ".".join(key.partition("[")[0].split(".")[:2])
-        if section_key not in known and not _is_custom_key(section_key, source, overrides, options):
+        is_known = section_key in scenario_format_keys(section_key.partition(".")[0])
+        if not is_known and not _is_custom_key(section_key, source, overrides, options):
+            known = scenario_format_keys()
             hint = did_you_mean(key, known) or did_you_mean(key.rpartition(".")[2], known)
             raise UserError(f"--grid {key}: not a scenario key; see docs/guides/scenarios.md{hint}")
         if key in grid:
@@ -125,9 +126,9 @@ def _is_custom_key(
         return True  # The class may require this key. Other errors are reported when the grid is validated.
 
 
-def scenario_format_keys() -> set[str]:
-    """Return all section names and ``section.key`` names of the scenario format."""
-    return {*list_settable_keys(), *Scenario.model_fields}
+def scenario_format_keys(needed: str | None = None) -> set[str]:
+    """Return all section names and ``section.key`` names, or at least those of the section ``needed``."""
+    return {*list_settable_keys(needed), *Scenario.model_fields}
 
 
 def plugin_setting_keys(source: SweepSource, overrides: Sequence[str]) -> set[str]:

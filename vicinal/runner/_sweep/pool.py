@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import time
 from functools import partial
 from typing import TYPE_CHECKING
 
 from vicinal.runner._pool_worker import is_stopping, map_in_processes
 from vicinal.runner._sweep.cell import METRICS, STATUS_COLUMNS, run_cell
 from vicinal.runner._sweep.worker_code import WorkerCode
+from vicinal.runner.errors import Interrupted
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
+    from collections.abc import Generator, Iterable, Sequence
 
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
     from vicinal.runner._sweep.grid import SweepCell
+
+# About the CPU time that a worker needs for its imports. A shorter sweep is over before it could help.
+_WORKER_START_SECONDS = 1.5
 
 
 def run_all_cells(
@@ -25,6 +30,30 @@ def run_all_cells(
     code = code or WorkerCode()
     work = partial(_run_cell_in_worker, plan, code if jobs > 1 else WorkerCode(code.script))
     return map_in_processes(work, cells, jobs, if_killed=killed_worker_row)
+
+
+def run_here_while_short(
+    plan: SweepPlan, cells: Sequence[SweepCell], jobs: int, code: WorkerCode
+) -> Generator[tuple[SweepCell, MetricsRow], None, None]:
+    """Like ``run_all_cells``, but start workers only once it is clear that they will save time."""
+    quickest = _WORKER_START_SECONDS
+    deadline = time.process_time() + _WORKER_START_SECONDS
+    done = 0
+    while len(cells) - done > 1:
+        try:
+            row = run_cell(plan, cells[done], lambda: time.process_time() > deadline)
+        except Interrupted:
+            if time.process_time() <= deadline:
+                raise
+            break
+        yield cells[done], row
+        done += 1
+        quickest = min(quickest, row["cpu_seconds"])
+        saved = quickest * (len(cells) - done) * (1 - 1 / jobs)
+        # The first run is no guide, because it includes imports.
+        if time.process_time() > deadline or (done > 1 and saved > _WORKER_START_SECONDS):
+            break
+    yield from run_all_cells(plan, cells[done:], max(1, min(jobs, len(cells) - done)), code)
 
 
 def _run_cell_in_worker(plan: SweepPlan, code: WorkerCode, cell: SweepCell) -> MetricsRow:
