@@ -36,8 +36,8 @@ JITTER = 0.2
 # If a process runs more agents than this, its heartbeat and timer intervals grow in proportion to the number
 # of agents.
 UNSTRETCHED_AGENT_LIMIT = 500
-# The rate at which large retransmissions to one neighbour begin. It is a plain choice, slow enough for TLS in
-# a container with half a core. On a slower link, the backoff reduces it.
+# The highest rate of large retransmissions to one neighbour. It is a plain choice, slow enough for TLS in a
+# container with half a core. On a slower link, the backoff of the neighbour's requests reduces it.
 LARGE_BYTES_PER_SECOND = 16 << 20
 
 
@@ -135,28 +135,3 @@ class RetransmissionTimer:
         if self._jitter is None:
             self._jitter = random.Random(self._seed)
         self.deadline = now + self.pause * (1.0 + JITTER * self._jitter.uniform(-1.0, 1.0))
-
-
-class LargeRetransmissionThrottle:
-    """Spaces out retransmissions of messages above the standard size, for each neighbour.
-
-    The timer assumes that a retransmission is cheap. One of many megabytes takes longer to arrive than the
-    timer waits, so its repeats would fill the link, and the answer would never get through.
-    """
-
-    def __init__(self) -> None:
-        self._round = 0
-        self._blocked_until: dict[str, float] = {}
-        self._pauses: dict[str, float] = {}
-
-    def admit(self, neighbour: str, round_: int, size: int, now: float) -> bool:
-        """Return whether ``size`` bytes may be sent to a neighbour now, and if so count them as sent."""
-        if round_ != self._round:  # the link has delivered, so forget the backoff
-            self._round = round_
-            self._pauses.clear()
-        if now < self._blocked_until.get(neighbour, -math.inf):
-            return False
-        backed_off = min(BACKOFF_FACTOR * self._pauses.get(neighbour, 0.0), TIMEOUT_CEILING)
-        pause = self._pauses[neighbour] = max(size / LARGE_BYTES_PER_SECOND, backed_off)
-        self._blocked_until[neighbour] = now + pause
-        return True

@@ -9,9 +9,7 @@ from tests.node.driver.scripted import ASYNCHRONOUS, CONFIG, ScriptedAgent
 from vicinal.broker import codec
 from vicinal.node._driver.rejections import MIN_REJECTIONS
 from vicinal.node._driver.retransmission_timer import (
-    LARGE_BYTES_PER_SECOND,
     LOSS_MEMORY_ROUNDS,
-    LargeRetransmissionThrottle,
 )
 from vicinal.node._driver.store import MemoryStore
 from vicinal.node._process.dispatcher import Dispatcher
@@ -282,21 +280,42 @@ def test_the_timeout_adapts_only_to_the_answer_to_a_single_request(requests, ask
     assert (agent.driver.synchroniser.deadline > agent.now + 2) == adapts
 
 
-def test_a_large_message_is_not_repeated_while_it_may_be_on_its_way():
+def start_with_large_messages():
     config = replace(CONFIG, _wire_format=codec.WireFormat(2 * codec.SIZE_LIMIT))
-    agent = ScriptedAgent(config, say={"to": {"a": bytes(codec.SIZE_LIMIT)}}).start()
+    return ScriptedAgent(config, say={"to": {"a": bytes(codec.SIZE_LIMIT)}}).start()
+
+
+def test_a_request_leaves_out_large_messages_and_does_not_pass_for_one():
+    agent = start_with_large_messages()
     agent.status_from("a", words=1)
-    for receivers in ({"a", "c"}, {"c"}):
+    agent.out.clear()
+    agent.driver.synchroniser.tick(agent.now)
+    [request] = {payload for topic, payload in agent.out if topic.endswith("/to/a")}
+    assert len(request) < 100
+    other = ScriptedAgent().start()
+    other.now += 1
+    prefix, [message] = codec.Prefix("test", "a", 0), codec.decode_all_checked(request)
+    request = codec.encode_retransmission(True, [codec.encode(prefix, 0, 0, message.kind, None)])
+    Dispatcher("test", [other.driver]).deliver("test/a/to/b", request)
+    assert (other.driver.waiting_for(), other.driver.traffic.resent) == (("a", "c"), 1)
+    assert other.driver.synchroniser.deadline < other.now + 1  # it has learnt that its own message is lost
+
+
+@pytest.mark.parametrize(("asked", "sent"), [(3, 3), (2, 2), (1, 3)])
+def test_only_the_missing_large_message_is_repeated_and_not_while_it_is_on_its_way(asked, sent):
+    agent = start_with_large_messages()
+    agent.status_from("a", incarnation=1)
+    for round_ in range(3):
+        agent.message_from("a", round_, incarnation=1)
+        agent.message_from("c", round_)
+    answers = []
+    for seconds in (1, 0.06, 0.06):  # a mebibyte takes 0.0625 s at the highest rate
+        agent.now += seconds
         agent.out.clear()
-        agent.driver.synchroniser.tick(agent.now)
-        assert {receiver for receiver, _ in agent.take_messages()} == receivers
-
-
-def test_large_repeats_slow_down_within_a_round():
-    throttle = LargeRetransmissionThrottle()
-    size = 4 * LARGE_BYTES_PER_SECOND
-    sent = [now for now in range(45) if throttle.admit("a", 1 if now < 35 else 2, size, now)]
-    assert sent == [0, 4, 10, 19, 29, 39, 43]  # pauses grow by half, up to 10 s
+        agent.message_from("a", asked, incarnation=1, asks=True)
+        messages = [codec.decode_all_checked(x) for topic, x in agent.out if topic.endswith("/to/a")]
+        answers.append([message.round for bundle in messages for message in bundle])
+    assert answers == [[sent], [], [sent]]
 
 
 @pytest.mark.parametrize(

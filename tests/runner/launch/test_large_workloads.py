@@ -10,7 +10,6 @@ import vicinal
 from tests.runner.launch import workloads
 from vicinal.agents import Failure, Simulation, launch
 from vicinal.broker.workload import Workload
-from vicinal.node._driver.retransmission_timer import LARGE_BYTES_PER_SECOND, LargeRetransmissionThrottle
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.runner._launch.preloading import list_modules_to_preload
 from vicinal.runner.testing import Network, parts_of
@@ -86,14 +85,6 @@ def test_large_messages_survive_loss():
     result = run(PAIR, workloads.average_and_crash, large | slow_and_lossy, rules=rules, virtual=True)
     assert result.values == expected.values
     assert result.retransmissions > 0
-
-
-def test_large_retransmissions_back_off_for_each_neighbour_until_the_next_round():
-    throttle, size = LargeRetransmissionThrottle(), LARGE_BYTES_PER_SECOND
-    sent = [now / 4 for now in range(24) if throttle.admit("a", 0, size, now / 4)]
-    assert sent == [0, 1, 2.5, 4.75]
-    assert throttle.admit("b", 0, size, 6)
-    assert [throttle.admit("a", 1, size, now) for now in (9, 9.5, 10)] == [True, False, True]
 
 
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
