@@ -73,6 +73,6 @@ def test_a_skipped_replay_is_not_checked(tmp_path, monkeypatch, capsys, mechanis
     monkeypatch.setattr(progress_counter, "LINE_EVERY", 0)
     assert main(["check", run, "--skip-replay", "--json"]) == 0
     output = capsys.readouterr()
-    [replay] = [check for check in json.loads(output.out)[] if check["name"] == "replay"]
+    [replay] = [check for check in json.loads(output.out)["lines"] if check["name"] == "replay"]
     assert (replay["verdict"], replay["reason"]) == ("not checked", "--skip-replay was given")
     assert "replayed" not in output.err
