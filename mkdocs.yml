@@ -121,6 +121,7 @@ nav:
           - Write and test a protocol in rounds: guides/protocol.md
           - Debug your algorithm: guides/debug.md
           - Compare algorithms for a paper: guides/experiments.md
+          - Control a plant: guides/plant.md
           - Data sets and large models: guides/large-workloads.md
           - Protocol functions: reference/protocol-functions.md
       - Async protocols:

@@ -159,7 +159,10 @@ class Simulation:
 
     @property
     def states(self) -> dict[str, dict[str, Any]]:
-        """Agent id -> its ``node.state``, without the agents that are down."""
+        """Agent id -> its ``node.state``, without the agents that are down.
+
+        These are the agents' own dicts, so a loop that steps a plant may write readings into them.
+        """
         return self._world.snapshot.states
 
     @with_short_traceback
