@@ -184,6 +184,8 @@ def _recompute_result(recorded_run: RecordedRun, stored: Mapping[str, Any]) -> A
 
 def _list_compared_keys(recorded_run: RecordedRun, expected: Mapping[str, Any]) -> list[str]:
     outcome_keys = sorted(recorded_run.loaded.family.plugin_hooks.outcome_keys)
+    if recorded_run.whole._worlds:
+        outcome_keys += ["world", "acting_rounds"]
     candidates = dict.fromkeys([*_COUNTS, *outcome_keys, *list_convergence_keys(recorded_run)])
     keys = [key for key in candidates if key in expected]
     # The verdict of a run with the defaults of version 0.1 rested on other tolerances. If results are

@@ -7,6 +7,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import numpy as np
 from rich import box
 from rich.cells import cell_len
 from rich.table import Table
@@ -254,6 +255,8 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
         if check.name == ROUNDS_TO_TOLERANCE and "expected" in result.numbers:
             rows += _list_costs_to_tolerance(result)
     yield from sections.items()
+    if has_world(result):
+        yield "world", list_world_rows(result)
     rows = _async_agent_rows(result) if result._tick_seconds else _communication_rows(result)
     yield f"{result.scenario}: network", rows
     if result.dropped or result.retransmissions or result.restarts:
@@ -279,6 +282,28 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
         )
 
 
+def has_world(result: Result) -> bool:
+    """Return whether a run had a world. A mechanism may have a number of its own that is called so."""
+    return result.mechanism == "protocol" and "acting_rounds" in result.numbers
+
+
+def list_world_rows(result: Result) -> list[ResultRow]:
+    """Return the rows for the world's steps, its last measurements and its restarts."""
+    rows = []
+    for name, value in result.world.items():
+        numbers = np.array(value, float).ravel()
+        if numbers.size and np.isfinite(numbers).all():
+            extremes = dict.fromkeys((numbers.min(), numbers.max()))
+            text = " to ".join(f"{x:.9g}" if numbers.size == 1 else f"{x:.4g}" for x in extremes)
+        else:
+            text = "no finite number"
+        remark = f"{numbers.size:,} entries, as last recorded" if numbers.size > 1 else "as last recorded"
+        rows.append(ResultRow(replace_control_characters(name), text, "" if name == "steps" else remark))
+    if result.world_restarts:
+        rows.append(ResultRow("restarts", f"{result.world_restarts:,}"))
+    return rows
+
+
 def _list_costs_to_tolerance(result: Result) -> Iterator[ResultRow]:
     """Yield the bytes and seconds to the tolerance. They are kept out of the checks, which modes share."""
     if (size := result.numbers.get("bytes_to_tolerance")) is not None:
@@ -301,6 +326,8 @@ def _communication_rows(result: Result) -> list[ResultRow]:
     rounds_remark = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
     if counts_decisions(result):
         rounds_remark = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
+    if has_world(result):
+        rounds_remark = f"{result.acting_rounds} of them for acting"
     is_asynchronous = result.synchrony == "free"
     unit = "tick" if is_asynchronous else "round"
     rounds_per_second = result.rounds / result.seconds if result.seconds else 0.0

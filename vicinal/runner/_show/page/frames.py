@@ -16,6 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from vicinal.interface._generic.measurements import INITIAL_PREFIX
+from vicinal.node.protocol._world import WORLD_PREFIX
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -403,6 +404,6 @@ def _to_float32(values: Vector) -> NDArray[np.float32]:
 
 @lru_cache(maxsize=4096)
 def _rank(name: str) -> tuple[int, str, int]:
-    head, _, good = name.partition(".")
+    head, _, good = name.removeprefix(WORLD_PREFIX).partition(".")
     priority = _PREFERRED_SERIES.index(head) if head in _PREFERRED_SERIES else len(_PREFERRED_SERIES)
     return priority, head, int(good) if good.isdecimal() else 0

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.protocol._evidence import NOT_CHECKED
+from vicinal.node.protocol._world import WORLD_PREFIX
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._show.declared_tables import list_tables_after_outcome
 from vicinal.runner._show.outcome_summary import summarise_amounts
@@ -17,7 +18,7 @@ from vicinal.runner._show.outcome_text import (
     format_outcome,
     list_payment_summary,
 )
-from vicinal.runner._show.result_table import result_sections
+from vicinal.runner._show.result_table import has_world, list_world_rows, result_sections
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from vicinal.interface.legend import Legend, Quantity
     from vicinal.runner._judge.result import Result
     from vicinal.runner._record.parquet import Record
+    from vicinal.runner._show.page.frames import FrameBuffer
 
 # The maximum number of recorded link loads or prices sent to a browser. Longer series are subsampled.
 MAX_LINK_VALUES = 200_000
@@ -53,9 +55,15 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         "notices": _list_notices(result, verdict.details),
         "converged": result.has_passed() or isinstance(result.numbers.get("infeasible"), str),
         "text": result.verdict,
-        "summary": table.common
+        "summary": [*table.common, *_world_line(result)]
         if lines is None
-        else [*_efficiency_line(result), *lines, *list_payment_summary(result), *_welfare_gap_line(result)],
+        else [
+            *_efficiency_line(result),
+            *lines,
+            *list_payment_summary(result),
+            *_welfare_gap_line(result),
+            *_world_line(result),
+        ],
         "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
         "table": asdict(table),
         **({"more_table": asdict(format_declared_table(result, names[0], None))} if names else {}),
@@ -84,6 +92,30 @@ def _list_notices(result: Result, details: str) -> list[str]:
         notice
         for notice in dict.fromkeys(result.list_notices())
         if not (notice.startswith(NOT_CHECKED) and notice.removeprefix(NOT_CHECKED) in details)
+    ]
+
+
+def _world_line(result: Result) -> Iterator[str]:
+    """Yield a summary line with the world's steps and last measurements, if the run had a world."""
+    if has_world(result):
+        numbers = ", ".join(f"{row.name} {row.value}" for row in list_world_rows(result))
+        yield f"world: {numbers}; {result.acting_rounds:,} of {result.rounds:,} rounds were for acting"
+
+
+def list_world_curves(frames: FrameBuffer) -> list[dict[str, object]]:
+    """Return the ``name``, ``rounds`` and ``lines`` of each measurement in the world's frames.
+
+    A vector has one line for each entry. Missing values are None.
+    """
+    used = np.flatnonzero(~np.isnan(frames.times[: frames.used, 0]))
+    rounds = np.minimum((used + 1) * frames.stride - 1, frames.latest[0]).tolist()
+    lines: dict[str, list[list[float | None]]] = {}
+    for name in frames.names:
+        stem = name.rpartition(".")[0]
+        measurement = stem if f"{stem}.0" in frames.values else name
+        lines.setdefault(measurement, []).append(_plain(frames.values[name][used, 0].tolist()))
+    return [
+        {"name": name.removeprefix(WORLD_PREFIX), "rounds": rounds, "lines": x} for name, x in lines.items()
     ]
 
 

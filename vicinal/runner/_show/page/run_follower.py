@@ -93,6 +93,7 @@ class RunFollower:
         self._result_summary: dict[str, Any] = {}
         self._diagram: list[DiagramEvent] = []
         self.frames = self._create_frame_buffer()
+        self._world_frames = FrameBuffer(scene.loaded._worlds) if scene.loaded._worlds else None
         self.states = [UNKNOWN] * len(scene.agents)
         self.events: list[dict[str, Any]] = []
         self.live = False
@@ -230,9 +231,15 @@ class RunFollower:
             if all(chunk.path.exists() for chunk in new):
                 self._last_chunk_read = new[-1].last
                 self.frames.load(rows)
+                self._load_world(rows)
         events = self._indexed_events()
         if len(events) != len(self.events):
             self.events = events
+            self.version += 1
+
+    def _load_world(self, rows: record.Record) -> None:
+        if self._world_frames is not None:
+            self._world_frames.load(rows)
             self.version += 1
 
     def _is_file_read_due(self) -> bool:
@@ -272,12 +279,13 @@ class RunFollower:
             self.links = result_summary.link_loads_and_prices(
                 self.result, run_record, self.scene.loaded.game()
             )
-            if not len(run_record):
+            if not len(run_record) or run_record.agents == self.scene.loaded._worlds:
                 self._load_final_values(frames, self.result)
         # Read the full measurements from disk only if the run has finished. During a run, use those already
         # loaded, because the Parquet files may be merged at any moment.
         for chunk in [run_record] if self.outcome is None else chunks:
             frames.load(chunk)
+            self._load_world(chunk)
         if self.result is not None:
             numbers = self.result.numbers
             frames.is_never_finite = NEVER_FINITE in numbers
@@ -400,6 +408,7 @@ class RunFollower:
             "outcome": _shown_outcome(self.outcome),
             "verdict": self._result_summary or None,
             **({"diagram": self._diagram} if self._diagram else {}),
+            **({"world": result_summary.list_world_curves(self._world_frames)} if self._world_frames else {}),
             "series": result_summary.series_display_settings(self.result.quantities)
             if self.result is not None
             else self.scene.series,

@@ -1,6 +1,6 @@
 // Entry point of the page: loads the run, subscribes to updates and coordinates the views.
 
-import { Above, Below } from "./curves.js";
+import { Above, Below, WorldChart } from "./curves.js";
 import { Data, followTheme, number, setWords, titleOf, verbOf } from "./data.js";
 import { Details } from "./details.js";
 import { showDiagram } from "./diagram.js";
@@ -43,6 +43,7 @@ class Page {
     this.details = new Details($("details"), run, this.data, choose);
     this.above = new Above($("above"), $("above-keys"), this.data, run);
     this.below = new Below($("below"), $("below-keys"), this.data, run);
+    this.world = new WorldChart($("world"), run);
     this.timeline = new Timeline($("timeline"), $("events"), this.data, (frame) => this.seek(frame));
     this.table = new Table(document.querySelector(".table"), run, this.data, choose);
     this.data.watchers.push((begin, end) => this.changed(begin, end));
@@ -235,6 +236,7 @@ class Page {
     $("home").hidden = !run.several;
     showVerdict($("verdict"), sketch);
     showDiagram($("diagram"), sketch.diagram);
+    this.world.show(sketch.world ?? []);
     if (run.tick) $("slider").ariaLabel = "time shown";
     this.timeline.setEvents(sketch.events);
     this.fetchLinks();
@@ -267,6 +269,7 @@ class Page {
     const at = this.following && this.sketch.live ? null : round;
     this.above.mark(at);
     this.below.mark(at);
+    this.world.mark(at);
     if (data.tick) return void ($("where").textContent = `${round.toFixed(2)} s of ${data.positionOf(data.last).toFixed(2)} s`);
     const total = this.sketch.outcome?.rounds;
     const where = this.showsResult() ? `result after ${count(total)} rounds` : `round ${count(round)} of ${count(total ?? data.round)}`;
@@ -386,6 +389,7 @@ class Page {
       const looks = [[1, "●"], [-1, "◆"]].filter(([way]) => ways.has(way)).map(([way, sign]) => `${sign} ${verbOf(size, way)}`);
       parts.push(span([`area: ${titleOf(size)}`, ...looks].join("  ")));
     }
+    if (this.graph.oneWay.length) parts.push(span("arrows: from sender to listener"));
     if (!this.data.tick) parts.push(span("moving dashes: messages"));
     parts.push(span("click an agent or an edge for details"));
     $("legend").replaceChildren(...parts);
@@ -410,7 +414,8 @@ class Page {
     } else {
       const sent = sketch.verdict?.sent_messages; // null if a protocol function's costs are unknown
       const differs = sent !== undefined && sent !== outcome.messages;
-      if (outcome.messages !== undefined) shown.push([differs ? "messages, including empty ones" : "messages", count(outcome.messages)]);
+      const total = this.frame === data.last ? "messages" : "messages in all";
+      if (outcome.messages !== undefined) shown.push([differs ? `${total}, including empty ones` : total, count(outcome.messages)]);
       if (differs && sent !== null) shown.push(["sent by the function", count(sent)]);
       if (outcome.restarts) shown.push(["restarts", count(outcome.restarts)]);
       const time = outcome.mode === "virtual" ? "virtual time" : "wall time";
@@ -497,6 +502,7 @@ class Page {
     this.graph.backdrop = null;
     this.above.plot?.redraw(false, true);
     this.below.plot?.redraw(false, true);
+    this.world.plot?.redraw(false, true);
     this.timeline.draw();
     this.graph.draw();
     this.slow();

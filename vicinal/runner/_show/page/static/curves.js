@@ -1,4 +1,4 @@
-// Two charts against rounds: overall convergence, and one selected series for all agents.
+// Charts against rounds: overall convergence, one selected series for all agents, and one of the world's.
 
 import uPlot from "./vendor/uPlot.js";
 import { aboutOf, axisOf, colour, number } from "./data.js";
@@ -331,6 +331,32 @@ export class Below extends Chart {
       this.columns[top][at] = this.chosen >= 0 ? keep(row[this.chosen]) : null;
     }
     this.plot.setData(this.columns);
+  }
+}
+
+// The chart of one of the world's measurements, with a line for each entry and a tab for each measurement.
+export class WorldChart extends Chart {
+  constructor(card, run) {
+    super(card.querySelector(".plot"), null, run);
+    this.card = card;
+  }
+
+  show(curves, name = this.name) {
+    this.card.hidden = curves.length === 0;
+    if (curves.length === 0) return;
+    const chosen = curves.find((curve) => curve.name === name) ?? curves[0];
+    this.name = chosen.name;
+    this.card.querySelector(".tabs").replaceChildren(...curves.map((curve) => {
+      const tab = document.createElement("button");
+      Object.assign(tab, { type: "button", role: "tab", textContent: curve.name, ariaSelected: String(curve === chosen) });
+      tab.addEventListener("click", () => this.show(curves, curve.name));
+      return tab;
+    }));
+    const { lines, rounds } = chosen;
+    const line = (_, k) => ({ stroke: () => shade(k / Math.max(1, lines.length - 1), false), width: 1.6, points, spanGaps: true });
+    const entries = lines.length > 1 ? `, entries 0 to ${lines.length - 1}` : "";
+    this.make(false, lines.map(line), {}, null, chosen.name + entries);
+    this.plot.setData([rounds, ...lines]);
   }
 }
 
