@@ -112,6 +112,8 @@ def explain_result(result: object, snapshot: Snapshot, *, explain: bool = True) 
         return None
     if not explain:
         return ""
+    if snapshot.results and not snapshot.states:
+        return f"it does not hold for the results {snapshot.results!r:.600}"
     results = f" and the results {snapshot.results!r:.600}" if snapshot.results else ""
     return f"it does not hold for the states {snapshot.states!r:.600}{results}"
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 # Name -> when a notice of that name is given. The reference is generated from this table.
 NOTICE_NAMES = {
     "changed-types": "A message or snapshot holds a type that arrives as another, such as a list as a tuple.",
+    "departed-inputs": "The expected answer comes from all inputs, although some agents left or died.",
     "doubtful-file": "A file or table could also be read in another way.",
     "doubtful-record": "A curve, or a number that comes from it, covers less than it seems to.",
     "faults": "An agent or the broker was restarted, an agent left, or the network split.",

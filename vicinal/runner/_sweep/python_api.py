@@ -58,7 +58,13 @@ from vicinal.topologies._python_api.graph_file_overrides import (
     is_usable_as_saved,
 )
 from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object
-from vicinal.topologies._sections.overrides import Overrides, key_of, parse_toml_value, to_builtin_types
+from vicinal.topologies._sections.overrides import (
+    Overrides,
+    key_of,
+    make_reusable,
+    parse_toml_value,
+    to_builtin_types,
+)
 from vicinal.topologies._user_code.user_objects import is_local_function
 
 if TYPE_CHECKING:
@@ -101,7 +107,8 @@ def sweep(
 
     Args:
         source: a scenario or a graph as for ``run``, or a run directory.
-        grid: dotted scenario key -> its values. Those of ``mechanism.function`` may be functions.
+        grid: dotted scenario key -> its values. Those of ``mechanism.function`` may be functions, which
+            then replace ``protocol``.
             ``mechanism.rules.NAME`` varies ``config.rules["NAME"]`` of your own protocol.
         seeds: the seeds, or their number. By default only seed 0.
         overrides: as for ``run``; they apply to every run.
@@ -154,6 +161,10 @@ def sweep(
     if is_local_function(problem.get("expected")):
         # `run` would compute its answer once, but the grid and the seeds may change the inputs.
         problem["expected"] = named.add_function("mechanism.expected", problem["expected"])
+    overrides = make_reusable(overrides)
+    functions = named.values.get("mechanism.function")
+    if isinstance(functions, list) and functions and _lacks_function(source, overrides, problem):
+        problem["protocol"] = functions[0]
     if "utilities" in problem:
         problem["utilities"], overrides = apply_table_overrides(problem["utilities"], overrides)
     given = ArrayArguments(source, overrides, problem, named.values).with_references()
@@ -194,6 +205,15 @@ def _make_warn_once() -> Callable[[str], None]:
             log_notice(text)
 
     return warn_once
+
+
+def _lacks_function(source: object, overrides: Overrides, problem: Mapping[str, object]) -> bool:
+    """Return whether nothing but the grid can say what the agents run."""
+    keys = set(overrides if isinstance(overrides, Mapping) else map(key_of, _format_overrides(overrides)))
+    is_given = (
+        problem.get("protocol") or problem.get("mechanism") or keys & {"mechanism", "mechanism.function"}
+    )
+    return not is_given and (is_graph_object(source) or is_graph_file(source))
 
 
 def _list_literal_texts(overrides: Overrides, grid: Mapping[str, Sequence[object]]) -> frozenset[str]:

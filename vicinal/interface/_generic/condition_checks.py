@@ -1,0 +1,70 @@
+"""The conditions that a scenario names as ``always`` and ``eventually``, as checks of a run."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Annotated, Any
+
+from pydantic import Field
+
+from vicinal.interface._generic.expected_answer import ValuesByAgent
+from vicinal.interface.checks import Check
+from vicinal.node._arrays.references import bind_references, list_files, load_arrays
+from vicinal.node._async.agent_function import describe_exception
+from vicinal.node._async.condition_checker import ConditionChecker
+from vicinal.node._async.conditions import Snapshot, require_conditions
+from vicinal.node.protocol._evidence import GAPS_KEY
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+FUNCTION_NAME = r"^[\w.]+:\w+$"
+ConditionNames = list[Annotated[str, Field(pattern=FUNCTION_NAME, description='"module:function"')]]
+
+
+def explain_unusable_conditions(rules: Mapping[str, Any]) -> str | None:
+    """Return why one of a scenario's conditions cannot be imported or could never fail, or None."""
+    try:
+        for kind in ("always", "eventually"):
+            require_conditions(f"mechanism.{kind}", [import_object(name) for name in rules.get(kind, ())])
+    except (TypeError, ValueError) as error:
+        return str(error)
+    return None
+
+
+def find_flaw(name: str, snapshot: Snapshot, checker: ConditionChecker) -> str | None:
+    """Return why the condition ``module:function`` fails, or None. One that raises an exception fails."""
+    try:
+        return checker.find_violation(import_object(name), snapshot)
+    except Exception as error:
+        return f"it raised {describe_exception(error)}"
+
+
+def copy_as_json(by_agent: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a sorted copy of reported data that is the same in every mode, with any kept arrays loaded."""
+    # Lists that travelled over the broker arrive as tuples.
+    plain: dict[str, Any] = json.loads(json.dumps(dict(sorted(by_agent.items()))))
+    if files := list_files(by_agent):
+        plain = load_arrays(bind_references(plain, files))
+    return plain
+
+
+def judge_return_values(names: list[str], values: Mapping[str, Any]) -> dict[str, Any]:
+    """Evaluate conditions on what the agents of a protocol function returned, as numbers for a result."""
+    results = ValuesByAgent(str)
+    results.update(copy_as_json(values))
+    snapshot, checker = Snapshot(results=results), ConditionChecker()
+    conditions = [
+        {"name": name, "kind": "eventually", "checked": True, "flaw": find_flaw(name, snapshot, checker)}
+        for name in dict.fromkeys(names)
+    ]
+    gaps = checker.count_evidence(snapshot).list_gaps()
+    return {"conditions": conditions, **({GAPS_KEY: gaps} if gaps else {})}
+
+
+def condition_to_check(condition: Mapping[str, Any]) -> Check:
+    """Return the check for an entry of a result's ``conditions`` that has been evaluated."""
+    name, flaw = condition["name"].partition(":")[2], condition["flaw"]
+    reason = f"must hold {'after every step' if condition['kind'] == 'always' else 'at the end'}"
+    return Check(name, "fail" if flaw else "pass", None, None, reason, flaw, "fails" if flaw else "holds")
