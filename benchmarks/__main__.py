@@ -17,6 +17,7 @@ PARTS = {
     "start": "peers.whole_jobs",
     "runs": "whole_runs",
     "launchers": "launchers",
+    "long": "long_runs",
     "own": "own_protocol",
     "data": "real_data",
     "scale": "scale",
@@ -29,6 +30,7 @@ PARTS = {
     "large": "growth summary --agents 100000",
     "standing": "standing --only steady crashes --seconds 30 --crashes 1",
     "faults": "chaos --what all --repeats 1 --seconds 5",
+    "lost": "large_messages",
 }
 
 
