@@ -52,8 +52,8 @@ not_in_nav: |
 
 plugins:
   - search:
-      # Also split at _ and . and around code, so that "timeout" finds synchrony.step_timeout.
-      separator: '[\s\-_.,:=/"`()\[\]]+'
+      # Split synchrony.step_timeout at the dot. docs/generate/search_words.py adds the words around _.
+      separator: '[\s\-.,:=/"`()\[\]]+'
   - offline                         # search works from the file system, too
   - mkdocstrings:
       handlers:
@@ -105,7 +105,7 @@ validation:
     absolute_links: warn
     unrecognized_links: warn
 
-# The first three tabs are the books of the manual.
+# The first three tabs are the books of the manual. A page index.md stands for its section, so each has its own.
 nav:
   - Manual:
       - index.md
@@ -115,8 +115,9 @@ nav:
           - Run your own algorithm: guides/your-algorithm.md
           - Run in containers with Docker Compose: operation/docker.md
           - Test an async protocol: guides/async-agents.md
-          - Examples: examples/index.md
-          - Recipes: recipes.md
+      - Examples:
+          - examples/index.md
+      - Recipes: recipes.md
       - Algorithms in rounds:
           - Write and test a protocol in rounds: guides/protocol.md
           - Debug your algorithm: guides/debug.md
@@ -166,7 +167,8 @@ nav:
           - The driver: design/driver.md
           - Alternatives: design/alternatives.md
   - Mechanisms:
-      - Tutorial: tutorial/index.md
+      - Tutorial:
+          - tutorial/index.md
       - Which mechanism for my problem?: mechanisms/which.md
       - Study and extend:
           - Study a mechanism: guides/study-a-mechanism.md

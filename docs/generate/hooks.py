@@ -15,6 +15,7 @@ import commands
 import formulas
 import reference_links
 import scenario_keys
+import search_words
 import size_limits
 import sources
 from mkdocs.structure.files import File
@@ -67,7 +68,7 @@ def on_page_markdown(markdown: str, page: Page, **_: Any) -> str:
 
 
 def on_page_content(html: str, page: Page, config: MkDocsConfig, **_: Any) -> str:
-    """Inline SVG images, so that their text is machine-readable and they use the theme's colours."""
+    """Add words for the search, and inline SVG images, so that they use the theme's colours."""
     folder = (Path(config.docs_dir) / page.file.src_uri).parent
 
     def inlined(match: re.Match[str]) -> str:
@@ -77,4 +78,4 @@ def on_page_content(html: str, page: Page, config: MkDocsConfig, **_: Any) -> st
         drawing = path.resolve().read_text("utf-8")
         return f'<div class="drawing" role="img" aria-label="{match[1]}">{drawing}</div>'
 
-    return _DRAWING.sub(inlined, html)
+    return _DRAWING.sub(inlined, search_words.add_hidden_words(html))

@@ -38,7 +38,13 @@ if TYPE_CHECKING:
 
     from pydantic import BaseModel
 
-_HEAD = """# Scenario file: every key
+# The search ranks long sections low, so without the boost a key's definition comes after its mentions.
+_HEAD = """---
+search:
+  boost: 4
+---
+
+# Scenario file: every key
 
 Generated from the models that read scenario files. [Scenario files](../guides/scenarios.md) explains them
 with examples, and [network mechanisms](../mechanisms/networks.md#scenarios) covers networks.
