@@ -2,10 +2,12 @@
 
 from types import SimpleNamespace
 
+import pyarrow as pa
 import pytest
 
 from vicinal._cli import entry_point, sweep_command
 from vicinal.interface import plugins
+from vicinal.runner._record.arrow import nullable_column
 from vicinal.runner._sweep import pool
 from vicinal.runner._sweep.grid import parse_grid
 from vicinal.runner.errors import Interrupted
@@ -78,3 +80,21 @@ def test_a_grid_needs_only_the_plugins_of_its_sections(monkeypatch):
     monkeypatch.setattr(plugins, "section_models", lambda name: sections.append(name) or section_models(name))
     parse_grid(["topology.agents=3,4", "environment.eta=1.0,2.0"])
     assert sections == ["environment"]
+
+
+@pytest.mark.parametrize(
+    ("values", "kind"),
+    [
+        ([2**63 - 1, None, 0], pa.int64()),
+        ([0.1, None, -0.0, 3, float("inf")], pa.float64()),
+        ([True, None, False] * 4, pa.bool_()),
+        (["größe", None, "", "x"], pa.string()),
+        ([], pa.string()),
+    ],
+)
+def test_a_plain_column_is_built_without_the_function_that_imports_pandas(monkeypatch, values, kind):
+    expected = pa.array(values, kind)
+    monkeypatch.delattr(pa, "array")
+    column = nullable_column(values, kind)
+    column.validate(full=True)
+    assert (column.type, repr(column.to_pylist())) == (kind, repr(expected.to_pylist()))

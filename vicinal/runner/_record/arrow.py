@@ -209,6 +209,25 @@ def category_column(strings: Sequence[str], codes: Integers) -> pa.DictionaryArr
     return pa.DictionaryArray.from_arrays(number_column(codes.astype(np.int32)), dictionary)
 
 
+def nullable_column(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
+    """Return ``pyarrow.array(values, kind)``, but for plain numbers and strings without importing pandas."""
+    import pyarrow as pa
+
+    plain_types = {"int64": {int}, "double": {int, float, np.float64}, "bool": {bool}, "string": {str}}
+    name = str(kind)
+    if name not in plain_types or not {type(x) for x in values if x is not None} <= plain_types[name]:
+        return pa.array(values, kind)
+    data: list[bytes]
+    if name == "string":
+        texts = [(x or "").encode() for x in values]
+        data = [np.cumsum([0, *map(len, texts)], dtype=np.int32).tobytes(), b"".join(texts)]
+    else:
+        numbers = np.array([0 if x is None else x for x in values], name)
+        data = [(np.packbits(numbers, bitorder="little") if name == "bool" else numbers).tobytes()]
+    is_valid = np.packbits(np.array([x is not None for x in values], bool), bitorder="little")
+    return pa.Array.from_buffers(kind, len(values), [pa.py_buffer(x) for x in (is_valid, *data)])
+
+
 def _to_table(record: Record) -> pa.Table:
     import pyarrow as pa
 

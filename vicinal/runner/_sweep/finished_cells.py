@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 from vicinal.broker._system.portability import lock_file
 from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
-from vicinal.runner._record.arrow import to_arrow_file
+from vicinal.runner._record.arrow import nullable_column, to_arrow_file
 from vicinal.runner._record.files import replace_atomically
 from vicinal.runner._sweep.cell import (
     CONVERGENCE_NOTICES_KEY,
@@ -490,7 +490,7 @@ class FinishedCells:
             for name in extra_columns
             if name.startswith(CURVE_PREFIXES)
         ]
-        columns = {name: pa.array([row.get(name) for row in rows], kind) for name, kind in schema}
+        columns = {name: nullable_column([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with report_write_errors(self.directory), replace_atomically(path) as temporary:
             pq.write_table(pa.table(columns), to_arrow_file(temporary, "w"), write_page_checksum=True)

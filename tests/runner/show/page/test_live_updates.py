@@ -231,3 +231,18 @@ def test_the_frames_numbers_are_aligned_after_a_header_of_any_length(follower, n
     start = 4 + int.from_bytes(body[:4], "little")
     assert start % 4 == 0
     assert json.loads(body[4:start])["names"] == [name]
+
+
+async def test_rows_reach_the_page_although_their_files_are_joined(follower, tmp_path, monkeypatch):
+    monkeypatch.setattr("vicinal.runner._record.chunks._JOIN_FROM", 3)
+    monkeypatch.setattr("vicinal.runner._record.chunks._JOINED_AT_ONCE", 3)
+    recorder, read = Recorder(tmp_path), run_follower.record.read_record_files
+    recorder.record(0, 0.5)
+    recorder.record(1, 1.5)
+    with monkeypatch.context() as patch:  # the files are joined between their listing and their reading
+        patch.setattr(
+            run_follower.record, "read_record_files", lambda files: recorder.record(2, 2.5) or read(files)
+        )
+        await follower._poll_directory()
+    await follower._poll_directory()
+    assert read_shown(follower) == {0: 0.5, 1: 1.5, 2: 2.5}
