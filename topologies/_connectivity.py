@@ -42,7 +42,7 @@ def describe_missing_paths(graph: nx.DiGraph) -> list[str]:
         return []
     if nx.is_empty(graph):
         return [Notice("islands", f"{_NOT_CONNECTED}: it has no edges, so each agent runs alone")]
-    notices = []
+    notices: list[str] = []
     islands = list(nx.weakly_connected_components(graph))
     if len(islands) > 1:
         notice = f"{_NOT_CONNECTED}: no message passes between its {len(islands):,} islands "

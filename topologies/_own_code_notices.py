@@ -24,7 +24,7 @@ def list_own_code_notices(loaded: LoadedScenario) -> list[str]:
     spec = loaded.spec
     if not runs_on_any_graph(dict(spec.mechanism)):
         return []
-    notices = []
+    notices: list[str] = []
     for key, reason in _list_ignored_keys(loaded):
         name, _, field = key.partition(".")
         section = getattr(spec, name)

@@ -30,7 +30,7 @@ def test_a_notice_gives_the_options_that_include_earlier_runs(capsys):
     main([*SWEEP, "--seeds", "1", "--grid", "stopping.tolerance=0.2"])
     notice, _, options = capsys.readouterr().err.partition("to include them, sweep with ")
     assert "also holds 2 finished runs" in notice
-    main([*SWEEP, *shlex.split(options)])
+    main([*SWEEP, *shlex.split(options.partition(" [stored-runs]")[0])])
     assert "also holds" not in capsys.readouterr().err
     assert pq.read_table("out/sweep.parquet").num_rows == 4
 
