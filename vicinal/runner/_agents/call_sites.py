@@ -13,7 +13,7 @@ from vicinal.node._async.package_frames import format_package_location
 from vicinal.node.protocol._user_code import format_location, is_user_file
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator
     from types import FrameType
 
 
@@ -63,10 +63,19 @@ def list_calling_modules() -> list[str]:
     return [module for module in modules if module != __name__]
 
 
-def list_imports_in_progress() -> list[tuple[str, str]]:
-    """Return the name and file of each module that the running agent is importing."""
-    frames = (frame for frame in _agent_frames() if frame.f_code.co_name == "<module>")
-    return [(f.f_globals["__name__"], f.f_code.co_filename) for f in frames if f.f_globals.get("__spec__")]
+def is_outside_program(tools: Collection[str], is_own: Callable[[str, str], bool]) -> bool:
+    """Return whether the running thread is in one of these modules, or imports one that is not its own.
+
+    ``is_own`` takes a module's name and file.
+    """
+    for frame in _agent_frames():
+        name = frame.f_globals.get("__name__", "")
+        if name in tools:
+            return True
+        is_import = frame.f_code.co_name == "<module>" and frame.f_globals.get("__spec__")
+        if is_import and not is_own(name, frame.f_code.co_filename):
+            return True
+    return False
 
 
 def read_argument(frame: FrameType, name: str) -> object:

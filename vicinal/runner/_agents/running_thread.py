@@ -11,6 +11,9 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.programs.threads import ProgramThread
 
 
+RAN_PROGRAM = "run_program"  # is in `Setup.noticed` once a search has started a program
+
+
 class _Running(threading.local):
     thread: ProgramThread | None = None
     is_switching = False  # a program's globals are being exchanged, so signal handlers must not raise

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from vicinal.node._async.linearizability import Undecided
 from vicinal.node.protocol._evidence import Evidence
 from vicinal.runner._agents.errors import Failure, Nondeterministic
+from vicinal.runner._agents.running_thread import RAN_PROGRAM
 from vicinal.runner._agents.setup import notice_once
 from vicinal.runner._agents.shrinking import shrink_failure
 from vicinal.runner._agents.watchdog import StepTooLong
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.trace import TraceEvent
     from vicinal.topologies.faults import FaultsSection
 
+_PROGRAM_STATE = ". With run_program, name a library that keeps state in `fresh`"
 _LIBRARY_STATE = (
     ". A library's files and class attributes also outlast a run; reset them at the start. "
     "If it makes ids with uuid.uuid1, which reads the real clock, pass it your own. "
@@ -133,6 +135,7 @@ def advise_on_differences(setup: Setup) -> str:
         "Look for state that is kept in a module or a closure, for NumPy's global generator, and for "
         "iteration over a set of objects, such as asyncio.all_tasks(), which you can sort by get_name()"
         + (_LIBRARY_STATE if setup.intercept else "")
+        + (_PROGRAM_STATE if RAN_PROGRAM in setup.noticed else "")
     )
 
 

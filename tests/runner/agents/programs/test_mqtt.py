@@ -87,7 +87,13 @@ def test_a_broker_with_another_name_than_localhost_is_pointed_out(caplog):
     assert "is its own machine and has no broker" in caplog.text
 
 
-@pytest.mark.further_cases(core=["False"])
+def test_a_failure_says_where_the_threads_of_a_deaf_program_wait():
+    options = {"broker": COMMAND, "duration": 20, "faults": crash(3, "broker"), "eventually": [obeys]}
+    failure = fail(lambda: paho_lamp(resubscribes=False), audit=False, **options)
+    assert f"thread MainThread waits ({__file__}" in str(failure)
+
+
+@pytest.mark.extended("a search takes a second")
 @pytest.mark.parametrize("threaded", [False, True])
 def test_a_search_finds_a_lost_subscription(threaded):
     with pytest.raises(Failure, match=r"(?s)obeys.*thread MainThread waits \(.*test_mqtt.py"):

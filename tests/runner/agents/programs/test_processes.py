@@ -3,6 +3,7 @@
 import asyncio
 import atexit
 import builtins
+import concurrent.futures
 import contextlib
 import datetime
 import importlib
@@ -23,7 +24,7 @@ from pathlib import Path
 import pytest
 
 from tests.runner.agents.programs.running import call, crash, fail, simulate, write
-from vicinal.agents import Simulation, run_program
+from vicinal.agents import Nondeterministic, Simulation, explore, run_program
 
 COUNTER = """
     import sys, time
@@ -118,7 +119,7 @@ def test_restart_does_not_hide_a_program_that_cannot_start():
     assert fail("no_such_module", restart=1).check == "ImportError"
 
 
-@pytest.mark.parametrize("where", ["thread", "task", "kept task", "callback"])
+@pytest.mark.parametrize("where", ["main", "thread", "task", "kept task", "callback"])
 def test_a_program_survives_an_exception_that_its_process_would_survive(where, caplog):
     async def divide():
         return 1 / 0
@@ -127,6 +128,9 @@ def test_a_program_survives_an_exception_that_its_process_would_survive(where, c
         kept = []
         if where == "thread":
             threading.Thread(target=lambda: 1 / 0).start()
+        elif where == "main":
+            threading.Thread(target=time.sleep, args=[100]).start()
+            await divide()
         elif where == "callback":
             asyncio.get_running_loop().call_soon(lambda: 1 / 0)
         else:
@@ -135,10 +139,9 @@ def test_a_program_survives_an_exception_that_its_process_would_survive(where, c
             kept.clear()
         await asyncio.Event().wait()
 
-    failure = fail(main, eventually=[lambda net: False])
-    assert failure.time == 10
-    assert "raised ZeroDivisionError" in str(failure)
+    simulate(main).run()
     assert "goes on after" in caplog.text
+    assert "raised ZeroDivisionError" in str(fail(main, eventually=[lambda net: False]))
 
 
 def test_threads_have_their_own_event_loops_and_coroutines_may_block():
@@ -176,6 +179,37 @@ def test_blocking_sockets_and_selectors_wait():
     assert call(main) == ([0, 1, 600_000], 3)
 
 
+def test_time_passes_for_a_thread_that_only_polls():
+    def main():
+        done = threading.Event()
+        threading.Timer(0.5, done.set).start()
+        while not done.is_set():
+            time.sleep(0)
+        return time.monotonic()
+
+    assert call(main) == pytest.approx(0.5, abs=0.02)
+
+
+def test_a_set_of_futures_has_the_same_order_in_each_run():
+    def main():
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            done = concurrent.futures.wait([pool.submit(int, k) for k in range(8)]).done
+        return [future.result() for future in done]
+
+    assert call(main) == call(main) == list(range(8))
+
+
+def test_a_search_says_what_to_do_about_a_library_that_keeps_state():
+    starts = []
+
+    async def agent(node):
+        node.state["starts"] = starts
+        await run_program(lambda: (starts.append(1), time.sleep(100)))
+
+    with pytest.raises(Nondeterministic, match="name a library that keeps state in `fresh`"):
+        explore([("a", "b")], agent, intercept=True, duration=1)
+
+
 def test_a_crash_unwinds_threads_and_tasks_and_frees_a_shared_lock():
     unwound = []
 
@@ -203,7 +237,7 @@ def describe_interpreter():
     owners += [subprocess.Popen, logging.Logger, asyncio, asyncio.events, selectors.SelectSelector]
     loggers = [logging.root, logging.getLogger("vicinal"), logging.getLogger("library")]
     return (
-        [dict(vars(owner)) for owner in owners],
+        [socket.getdefaulttimeout(), *(dict(vars(owner)) for owner in owners)],
         [(list(one.handlers), one.level, one.disabled, one.parent) for one in loggers],
         (list(sys.argv), list(sys.path), sys.modules["__main__"], Path.cwd(), threading.enumerate()),
         (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM), datetime.date.today().year),
@@ -216,6 +250,7 @@ def test_the_interpreter_is_as_it_was_between_steps_and_afterwards():
         logging.basicConfig(filename="log", level=logging.DEBUG)
         logging.getLogger("library").addHandler(logging.StreamHandler())
         signal.signal(signal.SIGTERM, print)
+        socket.setdefaulttimeout(1)
         sys.argv.append("more")
         sys.path.append("more")
         os.chdir("..")

@@ -68,8 +68,8 @@ def _select_in_program(
     real_files = [[file for file in files if find(file) is None] for files in (readers, writers)]
     ready: list[list[_File]] = [*real(*real_files, [], 0)] if any(real_files) else [[], [], []]
     sockets = [(sock, bool(writing)) for _, sock, writing in watched if sock is not None]
-    if not any(ready) and timeout != 0:
-        if any(real_files):
+    if not any(ready):
+        if any(real_files) and timeout != 0:
             thread.loop.refuse("a wait for a real file or pipe (select)")
         thread.wait_for_sockets(sockets, timeout)
     for file, sock, writing in watched:
@@ -108,7 +108,7 @@ class WatchedPoll:
 
     def poll(self, timeout: float | None = None) -> object:
         if (thread := RUNNING.thread) is not None:
-            if timeout != 0 and not self._list_ready():
+            if not self._list_ready():
                 self._wait(thread, None if timeout is None or timeout < 0 else timeout / 1000)
             return self._list_ready()
         if not self._masks:
@@ -119,7 +119,7 @@ class WatchedPoll:
         return ready
 
     def _wait(self, thread: ProgramThread, seconds: float | None) -> None:
-        if self._has_real_files:
+        if self._has_real_files and seconds != 0:
             self._loop.refuse("a wait for a real file or pipe (poll)")
         sockets = [
             (sock, event == select.POLLOUT)

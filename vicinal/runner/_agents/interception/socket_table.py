@@ -71,6 +71,8 @@ class SocketTable:
             return None
         sock = self.open_socket(kind)
         sock.setblocking(not type & _NON_BLOCKING)
+        if RUNNING.thread is not None and sock.getblocking():
+            sock.settimeout(RUNNING.thread.program.process.socket_timeout)
         return sock
 
     def open_socket(self, kind: type[_Socket]) -> _Socket:

@@ -54,7 +54,7 @@ class ProgramLoop(SocketLoop):
             self.run_ready()
             while not self._finish_turn():
                 if self.ready:
-                    thread.suspend(0)
+                    thread.end_turn()
                     VirtualLoop.run_ready(self)  # which lets idle writers rest
                 else:
                     self._idle_thread = thread

@@ -12,6 +12,7 @@ import logging
 import queue
 import select
 import selectors
+import sys
 import threading
 import weakref
 from typing import TYPE_CHECKING, Any
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
 Variable = tuple[object, str, object]  # an owner, the name of its attribute, and a value
 _POOL: Any = concurrent.futures.thread
+_future_numbers = itertools.count()
 _REAL_LOCAL = _thread._local
 _real_monotonic = vars(threading)["_time"]
 # The modules of the standard library that have bound what a program needs replaced
@@ -37,6 +39,17 @@ STANDARD_MODULES = frozenset(
 PYTHON_CLASSES = {_REAL_LOCAL: _threading_local.local, queue.SimpleQueue: vars(queue)["_PySimpleQueue"]}
 
 setattr(Lock, "_at_fork_reinit", Lock.__init__)  # noqa: B010
+
+
+class _NumberedFuture(concurrent.futures.Future[object]):
+    """A pool's future. ``as_completed`` and ``wait`` use sets, whose order must not depend on addresses."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._number = next(_future_numbers)
+
+    def __hash__(self) -> int:
+        return self._number
 
 
 def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]:
@@ -57,6 +70,8 @@ def list_process_variables(loop_policy: object) -> Iterator[Variable]:
     yield asyncio.events, "_event_loop_policy", loop_policy
     yield _POOL, "_threads_queues", weakref.WeakKeyDictionary()
     yield _POOL, "_shutdown", False
+    yield _POOL._base, "Future", _NumberedFuture
+    yield sys.modules[__name__], "_future_numbers", itertools.count()
     yield logging.getLogger("vicinal"), "_cache", {}
 
 

@@ -16,7 +16,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._user_code import is_user_file
-from vicinal.runner._agents.call_sites import list_calling_modules, list_imports_in_progress
+from vicinal.runner._agents.call_sites import is_outside_program
 from vicinal.runner._agents.programs.internals import list_process_variables
 
 if TYPE_CHECKING:
@@ -72,7 +72,11 @@ class Command:
 
 
 class Process:
-    """The globals of one start of a program. They are in place only between ``enter`` and ``leave``."""
+    """The globals of one start of a program. They are in place only between ``enter`` and ``leave``.
+
+    Attributes:
+        socket_timeout: that of ``socket.setdefaulttimeout``.
+    """
 
     def __init__(self, command: Command, loop_policy: object) -> None:
         self._packages = set(command.packages)
@@ -82,8 +86,9 @@ class Process:
         self._names: list[str] = []  # of the modules to move aside next
         self._hidden_names: list[str] = []
         self._module_count = self._outer_module_count = 0  # the names are listed only if these change
+        self.socket_timeout: float | None = None
         self._directory = Path.cwd()
-        self._loggers = [logging.root]  # those whose handlers are its own
+        self._loggers: list[logging.Logger] = [logging.root]  # those whose handlers are its own
         self._handlers_to_close: list[logging.Handler] = []
         callers_root = logging.RootLogger(logging.root.level)  # for notices
         callers_root.handlers = logging.root.handlers
@@ -126,9 +131,7 @@ class Process:
 
     def is_in_outside_code(self) -> bool:
         """Return whether the running thread is in a tool, or imports a library, which outlasts the run."""
-        if any(module in _TOOLS for module in list_calling_modules()):
-            return True
-        return not all(self._is_own(name, file) for name, file in list_imports_in_progress())
+        return is_outside_program(_TOOLS, self._is_own)
 
     def own_handlers(self, logger: logging.Logger) -> None:
         """Keep the changes to a logger's handlers in this process, which must have been entered."""

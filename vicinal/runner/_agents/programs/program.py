@@ -147,8 +147,6 @@ class Program:
             self._exit(self._main_result, _ADVICE_ON_RESTART)
         elif thread.is_in_cycle() or self._is_stuck():
             self._exit(Deadlock("the program's threads wait for each other"), self.describe_threads())
-        elif has_finished and thread is self.main and isinstance(self._main_result, Exception):
-            self.report_exception("thread MainThread", self._main_result)
 
     def _is_stuck(self) -> bool:
         """Return whether all threads wait for locks, and the agent has no other task that could free one."""
@@ -169,10 +167,16 @@ class Program:
 
     def report_exception(self, where: str, error: BaseException) -> None:
         """Give a notice about an exception that the program survives."""
-        if not self.has_ended:
+        if not self._is_over:
             text = f"{where} raised {describe_exception(error)}"
             self._exceptions[text] = None
             self.notice(type(error).__name__, f"goes on after {text}")
+
+    def _report_silent_exceptions(self) -> None:
+        for loop in self.loops:
+            loop.report_failed_tasks()
+        if isinstance(self._main_result, Exception) and not all(one.public.daemon for one in self.threads):
+            self.report_exception("thread MainThread", self._main_result)
 
     def notice(self, subject: str, text: str) -> None:
         """Give one notice in a search for each agent and subject."""
@@ -183,8 +187,7 @@ class Program:
         """Return the lines of a failure that say where each thread waits, or "" if the program has ended."""
         if self.has_ended:
             return ""
-        for loop in self.loops:
-            loop.report_failed_tasks()
+        self._report_silent_exceptions()
         lines = [thread.describe() for thread in self.threads[:_SHOWN_THREADS]]
         if len(self.threads) > _SHOWN_THREADS:
             lines.append(f"and {len(self.threads) - _SHOWN_THREADS} more threads")
@@ -220,6 +223,7 @@ class Program:
 
     def end_connections(self) -> None:
         """Close the program's sockets, as the system would. Nothing that it does from now on gets out."""
+        self._report_silent_exceptions()
         self._is_over = True
         for loop in self.loops:
             loop.silence_transports()

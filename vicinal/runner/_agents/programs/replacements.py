@@ -160,6 +160,10 @@ def _build_functions() -> Iterator[tuple[object, object]]:
         signal.signal: lambda thread, number, handler: signal.SIG_DFL,
         getattr(signal, "pause", None): lambda thread: thread.suspend(),
         input: lambda thread, prompt="": thread.suspend(),  # nobody types
+        socket.getdefaulttimeout: lambda thread: thread.program.process.socket_timeout,
+        socket.setdefaulttimeout: lambda thread, seconds: setattr(
+            thread.program.process, "socket_timeout", seconds
+        ),
         asyncio.set_event_loop_policy: lambda thread, policy: None,
     }
     for real, simulated in always.items():

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from vicinal.broker._system.installation import install_extra_command
 from vicinal.node._async.agent_function import describe_exception
 from vicinal.runner._agents.interception.socket_loop import SocketLoop
-from vicinal.runner._agents.running_thread import RUNNING
+from vicinal.runner._agents.running_thread import RAN_PROGRAM, RUNNING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -71,7 +71,9 @@ async def run_program(
             "run_program: runs only in a simulation with intercept=True; elsewhere, start a process"
         )
     _check_arguments(program, args, fresh, restart)
-    command = Command(program if callable(program) else os.fspath(program), [*map(os.fspath, args)], fresh)
+    words = [os.fspath(word) for word in args]
+    command = Command(program if callable(program) else os.fspath(program), words, fresh)
+    loop._world.setup.noticed.add(RAN_PROGRAM)
     await asyncio.sleep(_START_SECONDS)
     while True:
         if RUNNING.thread is not None or (loop.program is not None and not loop.program.has_ended):

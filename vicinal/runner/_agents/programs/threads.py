@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.programs.program import Program
 
 _KILL_ATTEMPTS = 20  # a thread may catch `Killed`, or wait in `finally`
+_MAX_EMPTY_WAITS = 100  # after so many waits of zero seconds, each takes the following time; plain choices
+_POLLING_SECONDS = 0.01
 _allocate_real_lock = _thread.allocate_lock
 _idents = itertools.count(1)  # not for each run, because a library's RLock remembers its owner
 _abandoned: list[object] = []  # freeing a greenlet would run it once more
@@ -57,6 +59,7 @@ class ProgramThread:
         self.alive.hand_to(self)
         self._sockets: list[tuple[SimulatedSocket, bool]] = []  # those awaited, and whether for writing
         self._kills = 0
+        self._empty_waits = 0  # in a row
         self._greenlet = greenlet.greenlet(function)
         self._resumption = self.loop.call_soon(self._resume)
 
@@ -68,6 +71,8 @@ class ProgramThread:
 
     def suspend(self, seconds: float | None = None, lock: Lock | None = None) -> None:
         """Let others run until ``wake`` is called or the time is over. ``lock`` is the reason, if any."""
+        if seconds != 0:
+            self._empty_waits = 0
         if not self.program.has_ended:
             self.program.check_before_waiting(self)
             if seconds is None or seconds == math.inf:
@@ -86,19 +91,39 @@ class ProgramThread:
     def sleep(self, seconds: float) -> None:
         if not seconds >= 0:
             raise ValueError("sleep length must be non-negative")
-        self.suspend(seconds)
+        self.wait_for_sockets([], seconds)
+
+    def end_turn(self) -> None:
+        """Do as ``suspend(0)``, but save the switch if nothing else could happen meanwhile."""
+        loop = self.loop
+        if loop.ready or loop.after_turn or loop.error or self.program.has_ended:
+            self.suspend(0)
+        else:
+            loop.callbacks_run += 1  # so that garbage is collected at the same points
 
     def wait_for_sockets(
         self, sockets: Sequence[tuple[SimulatedSocket, bool]], seconds: float | None
     ) -> None:
         """Wait until a socket is ready or the time is over. Each has a flag that says whether for writing."""
-        deadline = math.inf if seconds is None else self.loop.time() + seconds
         try:
             self._sockets = list(sockets)
-            while not self._has_ready_socket() and self.loop.time() < deadline:
+            if self._has_ready_socket():
+                return
+            if seconds == 0:
+                self._poll_again()
+                return
+            deadline = math.inf if seconds is None else self.loop.time() + seconds
+            self.suspend(seconds)
+            while sockets and not self._has_ready_socket() and self.loop.time() < deadline:
                 self.suspend(deadline - self.loop.time())
         finally:
             self._sockets = []
+
+    def _poll_again(self) -> None:
+        """Let others run. If the thread does nothing but poll, let time pass, as it would in a process."""
+        count = self._empty_waits + 1
+        self.suspend(_POLLING_SECONDS if count > _MAX_EMPTY_WAITS else 0)
+        self._empty_waits = count
 
     def abandon(self) -> NoReturn:
         """Leave this thread for good, because it has caught the exception that should have ended it."""
