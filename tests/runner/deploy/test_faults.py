@@ -25,6 +25,7 @@ def test_run_survives_message_loss_kills_pauses_and_state_loss(mosquitto, compos
         # Cut the link between a01 and a00, so that the run cannot finish before the other faults have
         # occurred.
         {"kind": "cut", "at": 0, "links": [["a01", "a00"]], "lasts": 1.2},
+        {"kind": "join", "at": 0.1, "agents": ["a02"]},
         {"kind": "crash", "at": 0.2, "agents": ["a01"], "down": 0.3},
         {"kind": "amnesia", "at": 0.4, "agents": ["a02"], "down": 0.1},
         {"kind": "pause", "at": 0.5, "agents": ["a00"], "lasts": 0.2},
@@ -40,6 +41,7 @@ def test_run_survives_message_loss_kills_pauses_and_state_loss(mosquitto, compos
     expected = run(TREE, overrides=[SMALL], virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
     for key in ("allocation", "prices", "taxes", "play_rounds"):
         assert found[key] == json.loads(json.dumps(expected[key])), key
+    assert list(found["joined"]) == ["a02"]
     befell = [(event["kind"], event["agents"]) for event in journal.read_events(run_dir)]
     assert befell.count(("down", ["a01"])) == befell.count(("back", ["a02"])) == 1
     assert [kind for kind, _ in befell if kind not in ("down", "back")] == [one["kind"] for one in kinds]

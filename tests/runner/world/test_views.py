@@ -15,6 +15,7 @@ from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.runner._show.page.scene import read_scene
 from vicinal.runner._show.result_table import print_result
 
+SCENARIO = Path(__file__).parents[3] / "docs" / "examples" / "volt-var" / "volt_var.toml"
 TOPS = [max(gather_in_a_loop(steps).values()) for steps in range(STEPS + 1)]
 
 
@@ -81,6 +82,23 @@ def test_a_sweep_has_the_worlds_last_measurements_and_curves():
     table = vicinal.sweep(LINE, grid, protocol=gather, world=arena, lockstep=True, curves=True)
     assert list(table["world.top"]) == [TOPS[1], TOPS[3]]
     assert list(table["curve.value.world.top"][1]) == TOPS[:4]
+
+
+@pytest.mark.extended("takes over a quarter of a second")
+def test_the_sweep_command_prints_the_worlds_measurements(capsys):
+    command = [
+        "sweep",
+        str(SCENARIO),
+        "--lockstep",
+        "--set",
+        "record.plot=false",
+        "--set",
+        "mechanism.rules.steps=2",
+    ]
+    assert main(command) == 0
+    assert "world.highest_voltage" in capsys.readouterr().out
+    assert main([*command, "--metric", "world.top"]) == 2
+    assert "no such number; expected world.steps, world.highest_voltage" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("files", [("accounts.jsonl", "result.json"), ("result.json",)], ids="+".join)

@@ -31,6 +31,7 @@ class Member:
         self.down_until = 0.0
         self.stored: dict[str, bytes] = {}
         self._measurements: dict[str, float] = {}
+        self._first_measurements: dict[str, float] = {}
         self._first_estimate: list[float] = []
         self._traffic = MessageCounters()
         self._dropped: Counter[str] = Counter()
@@ -39,6 +40,13 @@ class Member:
     def measurements(self) -> dict[str, float]:
         """The latest values that the current incarnation has recorded, or else the last one."""
         return self._measurements if self.incarnation is None else self.incarnation.port.measurements
+
+    @property
+    def first_measurements(self) -> dict[str, float]:
+        """The ``Port.first_measurements`` of the first incarnation that has any."""
+        if self._first_measurements or self.incarnation is None:
+            return self._first_measurements
+        return self.incarnation.port.first_measurements
 
     @property
     def first_estimate(self) -> list[float]:
@@ -83,6 +91,7 @@ class Member:
         if (incarnation := self.incarnation) is not None:
             self._traffic = self.count_traffic()
             self._dropped = self.count_dropped()
+            self._first_measurements = self.first_measurements
             self._first_estimate = self.first_estimate
             self.incarnation = None
             incarnation.close()

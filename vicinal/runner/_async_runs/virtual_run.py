@@ -35,6 +35,7 @@ from vicinal.runner._agents.world import World
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._notices import log_notice
 from vicinal.runner._record.events import RunEventLog
+from vicinal.runner._record.final_reports import START_VALUES
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._threads.agent_thread import save_even_if_blocked
 from vicinal.runner._virtual.virtual_time import TELEMETRY_EVERY, WATCH_EVERY, DirectRecorder
@@ -118,7 +119,7 @@ def run_async_agents_virtually(
     """Run the agents until they return, their duration is over, or a condition under ``always`` fails.
 
     Args:
-        membership: filled in with the agents that are down at the end.
+        membership: filled in with the agents that have joined late, have left, or are down at the end.
         output: where to record and report the run, or None.
         stopped: polled many times per second; True interrupts the run.
         warn: receives the notices of a run without ``output``.
@@ -132,12 +133,17 @@ def run_async_agents_virtually(
     """
     rules = next(iter(configs.values())).rules
     down_since: dict[str, float] = {}
+    leavers: set[str] = set()
     warn = output.warn if output else warn
     setup = build_scenario_setup(configs, warn)
 
     def note(at: float, kind: str, agent: str | None, text: str) -> None:
         if agent is not None and kind in ("crash", "amnesia", "leave"):
             down_since[agent] = at
+            if kind == "leave":
+                leavers.add(agent)
+        elif agent is not None and kind == "join":
+            membership.joined[agent] = round(at, 3)
 
     seconds = 0
 
@@ -174,9 +180,12 @@ def run_async_agents_virtually(
     elif output:
         write_diagram(output.directory, world.summarise(), output.warn)
     reports = _collect_reports(world, configs, verdicts, down_since, membership)
+    membership.left.update({name: membership.died.pop(name) for name in leavers})
     for name, report in reports.items():
         if place := waits.get(name):
             report["waits_in"] = place
+        if recording and (start := recording.start_values.get(name)):
+            report[START_VALUES] = start
     return reports, world.clock.now
 
 
@@ -244,6 +253,9 @@ class _Recording:
     """Sample the measurements of a simulation, report its progress and log its faults.
 
     Rows and faults are dated as if the run had started now and took its virtual time.
+
+    Attributes:
+        start_values: agent -> the first value of each name that it recorded before the first sample.
     """
 
     def __init__(self, world: World, configs: Mapping[str, AgentConfig], output: RunOutput) -> None:
@@ -262,11 +274,13 @@ class _Recording:
         self._watched_at = time.monotonic()
         self._sampled = -1  # the number of the last sample
         self._returned: set[str] = set()
+        self.start_values: dict[str, dict[str, float]] = {}
         world.call_every(self._tick, self._sample)
         self._collected_at = 0.0
 
     def _sample(self, number: int) -> None:
         world = self._world
+        self._keep_start_values()
         self._sampled = number
         for name, agent in self._agents.items():
             member = world.members[name]
@@ -293,9 +307,14 @@ class _Recording:
                 }
                 self._output.watch(name, progress | {"rejected": dict(member.count_dropped())})
 
+    def _keep_start_values(self) -> None:
+        if self._sampled < 0:
+            self.start_values = {i: dict(self._world.members[i].first_measurements) for i in self._agents}
+
     def close(self) -> None:
         """Take the last sample, and write what is still buffered."""
         world, now = self._world, self._world.clock.now
+        self._keep_start_values()
         number = max(sample_number(now, self._tick), self._sampled + 1)
         for name, agent in self._agents.items():
             measurements = world.members[name].measurements

@@ -368,7 +368,7 @@ async def _start_fault_injection(
 
     event_log = RunEventLog(run_dir, warn)
     injection = container_faults.start_agents_and_inject_faults(
-        loaded, access.faults, broker, event_log, warn, listening.set, moved
+        loaded, access.faults, broker, event_log, warn, listening.set, moved, collector.roll.joined
     )
     injection_task = asyncio.create_task(injection, name="faults")
     stack.push_async_callback(_cancel_and_wait, injection_task)

@@ -72,6 +72,7 @@ async def start_agents_and_inject_faults(
     warn: Callable[[str], None],
     listening: Callable[[], None],
     moved: Callable[[], None],
+    joined: dict[str, float] | None = None,
 ) -> None:
     """Wait until every agent process has connected, and start the agents. Then inject the scenario's faults
     until this task is cancelled.
@@ -84,6 +85,7 @@ async def start_agents_and_inject_faults(
         warn: called with non-fatal warnings.
         listening: called when the ports accept connections.
         moved: called on progress that the agents do not report themselves.
+        joined: receives the second at which each late agent starts.
     """
     endpoints = FaultEndpoints(**told)
     hosts = RemoteHosts(
@@ -92,6 +94,12 @@ async def start_agents_and_inject_faults(
     injector = FaultInjector(
         loaded, endpoints.broker, endpoints.shares, {}, warn, journal.log_fault, hosts.kill
     )
+
+    def start_late_host(host: int) -> None:
+        if joined is not None:
+            joined.update(dict.fromkeys(endpoints.shares[host], round(injector.elapsed_seconds(), 3)))
+        hosts.start(host)
+
     async with AsyncExitStack() as stack:
         context = endpoints.create_tls_context()
         await injector.start_proxy_if_needed(
@@ -115,7 +123,7 @@ async def start_agents_and_inject_faults(
             for host in range(len(endpoints.shares)):
                 if host not in injector.late_hosts:
                     hosts.start(host)
-            injector.start_injecting(stack, hosts, set(), _reject_permanent_loss, hosts.start)
+            injector.start_injecting(stack, hosts, set(), _reject_permanent_loss, start_late_host)
 
 
 def fault_stall_seconds(loaded: LoadedScenario) -> float:

@@ -113,7 +113,9 @@ def _place_in_time(run: PlottedRun) -> PlottedRun:
     record = run.record
     if not len(record):
         return run
-    if run.result.synchrony == "free" and not clock.tick:
+    if tick := clock.tick:
+        return replace(run, locate=lambda samples: (samples * tick).round(6))
+    if run.result.synchrony == "free":
         record, seconds = clock.resample(record)
         numbers = np.arange(seconds.size)
     else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -27,13 +28,13 @@ from vicinal.runner._record.directory import (
     read_meta,
     refuse_deviation_output,
 )
+from vicinal.runner._record.final_reports import REPORTS_FILE, START_VALUES, read_all_final_reports
 from vicinal.runner._record.stored_code import load_for_display
 from vicinal.runner._record.timeline import find_record_clock
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
-    from pathlib import Path
 
     from numpy.typing import NDArray
 
@@ -137,6 +138,15 @@ class PlottedRun:
     def cache(self) -> dict[str, ErrorSeries]:
         """The errors that have been computed from this run. One figure asks for them several times."""
         return {}
+
+    @cached_property
+    def start_values(self) -> dict[str, dict[str, float]]:
+        """What each simulated async agent recorded first, if it did so before the first sample."""
+        folder = self.directory or self.result.run_dir
+        if not (folder and self.loaded._has_async_agents and Path(folder, REPORTS_FILE).is_file()):
+            return {}
+        reports = read_all_final_reports(Path(folder), self.loaded.agents, some=True)
+        return {agent: report[START_VALUES] for agent, report in reports.items() if START_VALUES in report}
 
     @cached_property
     def clock(self) -> RecordClock | None:

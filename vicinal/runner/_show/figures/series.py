@@ -79,6 +79,11 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
     """
     if quantity.read is None:
         rounds, values, names = run.record.goods(quantity.name)
+        if rounds.size and rounds[0] == 1 and run.start_values:
+            start = _tabulate_start_values(run, quantity.name, values.shape[2])
+            # An agent that has departed left no report, so its first sample must serve.
+            start = np.where(np.isnan(start), values[:1], start)
+            rounds, values = np.append(0, rounds), np.concatenate([start, values])
     else:
         recorded = quantity.read(run.record, run.loaded.game(), run.largest_component)
         if recorded is None:
@@ -122,6 +127,13 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
         )
         for k in range(count)
     ]
+
+
+def _tabulate_start_values(run: PlottedRun, name: str, count: int) -> Vector:
+    """Return the values at second 0, with shape (1, agents, entries)."""
+    entries = [f"{name}.{k}" for k in range(count)] if count > 1 else [name]
+    starts = (run.start_values.get(agent, {}) for agent in run.record.agents)
+    return np.array([[[start.get(entry, math.nan) for entry in entries] for start in starts]])
 
 
 def series_by_key(run: PlottedRun, key: str) -> list[QuantitySeries]:
