@@ -14,7 +14,6 @@ which the runner sends over the host's own socket.
 
 from __future__ import annotations
 
-import atexit
 import contextlib
 import gc
 import json
@@ -212,12 +211,10 @@ if __name__ == "__main__":
             from vicinal.node._process import fault_target
 
             sys.exit(fault_target.main(sys.argv[1:]))
-        from vicinal.node._process.unclosed_files import complete_files_if_user_code_ran
-
-        atexit.register(complete_files_if_user_code_ran)  # the first handler runs last
-        from vicinal.node._process import ending, standalone
+        from vicinal.node._process import ending, standalone, unclosed_archives
 
         ending.prepare_process()
+        unclosed_archives.close_archives_at_exit()
         code = standalone.main(sys.argv[1:])
         ending.postpone_sigterm(SHUTDOWN_GRACE_SECONDS)
         sys.exit(code)

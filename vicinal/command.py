@@ -32,7 +32,8 @@ def main() -> int:
 
 def _complete_users_files() -> None:
     """Complete the files of the user's code, which the skipped garbage collections would have closed."""
-    if "vicinal.node.protocol.imports" in sys.modules:
-        from vicinal.node._process.unclosed_files import complete_files_if_user_code_ran
+    if getattr(sys.modules.get("vicinal.node.protocol.imports"), "requested_user_modules", None):
+        from vicinal.node._process.unclosed_files import complete_files
 
-        complete_files_if_user_code_ran()
+        complete_files()
+        gc.freeze()

@@ -5,13 +5,15 @@ from __future__ import annotations
 import gc
 import io
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._user_code import is_user_file
-from vicinal.node.protocol.imports import requested_user_modules
 
-# What these packages close is no output: temporary files, generators, event loops and their transports.
-_LEFT_ALONE = ("tempfile", "builtins", "asyncio", "uvloop")
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+# What these packages close is no output: temporary files, event loops and their transports.
+_LEFT_ALONE = ("tempfile", "asyncio", "uvloop")
 # The garbage collector lists this object until somebody calls ``gc.freeze``.
 _marker: list[object] | None = None
 
@@ -22,23 +24,26 @@ def skip_frozen_objects() -> None:
     _marker = []
 
 
-def complete_files_if_user_code_ran() -> None:
-    """Call ``complete_files`` as the last exit handler of a process that has imported the user's code."""
-    if requested_user_modules:
-        complete_files()
-        gc.freeze()  # skip the full garbage collections at interpreter exit
-
-
 def complete_files() -> None:
-    """Flush files and close archives, each before the file that it writes to. Print what fails."""
+    """Complete all files of a process that is about to end."""
     objects = gc.get_objects()
     if id(_marker) not in map(id, objects):
         gc.unfreeze()
         objects = gc.get_objects()
+    complete_in_order(select_files(objects))
+
+
+def select_files(objects: Sequence[object]) -> list[object]:
+    """Return those objects that a library's finalizer would close."""
     kinds = {id(kind): kind for kind in map(type, objects)}  # a class need not be hashable
     closable = {key for key, kind in kinds.items() if _closes_itself(kind)}
+    return [x for x in objects if id(type(x)) in closable]
+
+
+def complete_in_order(files: Iterable[object]) -> None:
+    """Flush files and close archives, each before the file that it writes to. Print what fails."""
     failures = set()
-    for file in sorted((x for x in objects if id(type(x)) in closable), key=_count_layers, reverse=True):
+    for file in sorted(files, key=_count_layers, reverse=True):
         try:
             _complete(file)
         except (ValueError, BrokenPipeError):
@@ -46,7 +51,7 @@ def complete_files() -> None:
         except Exception as error:
             name = getattr(file, "name", type(file).__name__)
             failures.add(f"vicinal: an agent could not complete {name}: {error}\n")
-    if sys.stderr is not None:
+    if failures and sys.stderr is not None:
         sys.stderr.write("".join(sorted(failures)))
 
 
@@ -62,18 +67,22 @@ def _complete(file: Any) -> None:
 
 
 def _closes_itself(kind: type) -> bool:
-    """Return whether a library's finalizer would close such an object. The user's may do anything else."""
-    bases = kind.__mro__
-    owner = next((base for base in bases if "__del__" in vars(base)), None)
-    if owner is None or not any("close" in vars(base) for base in bases) or issubclass(kind, io.RawIOBase):
+    if not (_find_method(kind, "__del__") and _find_method(kind, "close")) or has_users_finalizer(kind):
         return False
-    package = owner.__module__.partition(".")[0]
-    if package in _LEFT_ALONE or kind.__module__ in _LEFT_ALONE:
-        return False
-    if package in sys.stdlib_module_names:
-        return True
-    file = getattr(sys.modules.get(owner.__module__), "__file__", None)
-    return owner.__module__ != "__main__" and file is not None and not is_user_file(file)
+    is_generator = _find_method(kind, "throw") is not None
+    package = str(kind.__module__).partition(".")[0]
+    return not (is_generator or package in _LEFT_ALONE or issubclass(kind, io.RawIOBase))
+
+
+def has_users_finalizer(kind: type) -> bool:
+    """Return whether the user has written the ``__del__`` of a class, which may then do anything."""
+    code = getattr(_find_method(kind, "__del__"), "__code__", None)
+    return code is not None and is_user_file(code.co_filename)
+
+
+def _find_method(kind: type, name: str) -> object:
+    """Look a method up without running any code of the class."""
+    return next((vars(base)[name] for base in kind.__mro__ if name in vars(base)), None)
 
 
 def _count_layers(file: object) -> int:

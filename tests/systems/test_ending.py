@@ -209,3 +209,22 @@ def test_the_script_of_the_readme_leaves_its_files_whole(writer, name):
         assert sorted(stem.with_suffix(".log").read_text().split()) == sorted(values * runs)
         packed = gzip.decompress(stem.with_suffix(".gz").read_bytes())
         assert sorted(packed.decode().split()) == sorted(values * runs)
+
+
+WRITES_UNTIL_THE_END = """
+import atexit, gzip, vicinal
+from vicinal.mechanisms import Say
+
+def greet(config):
+    yield Say(0)
+
+diary = gzip.open("diary.gz", "wt")
+atexit.register(diary.write, "handler")
+vicinal.run([("a", "b")], protocol=greet, lockstep=True, plot=False)
+"""
+
+
+def test_the_callers_own_exit_handler_can_still_write_to_its_archive(writer):
+    (writer.folder / "study.py").write_text(WRITES_UNTIL_THE_END)
+    writer.run("python", "study.py")
+    assert gzip.decompress((writer.folder / "diary.gz").read_bytes()) == b"handler"

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.registry import protocol_of
+from vicinal.node._process.unclosed_archives import close_archives_at_exit
+from vicinal.node._shared_state.entry_points import list_agent_code
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._notices import log_notice
@@ -69,6 +71,8 @@ def run_in_this_process(
     """
     scenario = loaded.spec
     membership = MembershipLog()
+    if list_agent_code(next(iter(configs.values())).rules, ()) or loaded._user_code_paths():
+        close_archives_at_exit()
     watch_steps = watch_for_slow_step(scenario.synchrony.step_timeout, sys._getframe().f_code, observers.warn)
     with nullcontext() if loaded._has_async_agents else watch_steps:  # async agents fail instead
         if lockstep:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from vicinal.node._process import last_words, unclosed_files
+from vicinal.node._process import last_words, unclosed_archives, unclosed_files
 
 
 @pytest.fixture
@@ -52,6 +52,23 @@ def test_neither_a_temporary_file_nor_the_users_own_object_is_finalized(complete
         complete(workspace, file, file._closer)
         assert Path(file.name).exists()
     assert finalized == []
+
+
+def test_a_script_keeps_its_archive_open_for_a_finalizer_of_its_own(tmp_path, monkeypatch):
+    class Diary:
+        def __del__(self):
+            """This might write to the archive."""
+
+    def exit_with(*objects):
+        with monkeypatch.context() as patch:
+            patch.setattr("gc.get_objects", lambda: objects)
+            unclosed_archives._AfterExitHandlers()()
+
+    with gzip.open(tmp_path / "diary.gz", "w") as archive:
+        exit_with(archive, Diary())
+        assert not archive.closed
+        exit_with(archive)
+        assert archive.closed
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs /dev/full")

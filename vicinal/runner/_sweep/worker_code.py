@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.interface import plugins
+from vicinal.node._process.unclosed_archives import free_archives_last
+from vicinal.node.protocol._script_objects import script_objects
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._user_state import digest_agent_variables, list_scenario_agent_code
 from vicinal.runner.errors import UserError
@@ -75,12 +77,14 @@ class WorkerCode:
                 if len(self.script.data) > _LARGE_COPY_BYTES:
                     gc.collect()
                 stack.enter_context(_script_lock)
+                discard = stack.enter_context(free_archives_last())
                 try:
                     stack.enter_context(self.script.install_temporarily())
                 except ValueError as error:
                     raise UserError(str(error)) from None
                 _forget_plugins()
                 stack.callback(_forget_plugins)
+                stack.callback(lambda: discard(script_objects.values()))
             yield self._compare_variables() if self.uncompared else {}
 
     def _compare_variables(self) -> dict[str, list[str]]:
