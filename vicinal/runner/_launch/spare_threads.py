@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.broker._system.thread_limit import THREAD_LIMIT_ADVICE, count_missing_threads
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._launch.platform_support import uses_fork
 from vicinal.runner.errors import UserError
 
@@ -31,7 +32,7 @@ def require_spare_threads(processes: int, warn: Callable[[str], None], *, embedd
     text = f"the run needs about {wanted:,} processes and threads, and the limit allows {spare:,} more"
     if spare < processes + (_LEAST_FOR_BROKER if embedded else 0):
         raise UserError(f"{text}; {THREAD_LIMIT_ADVICE}")
-    warn(f"{text}; if it fails, {THREAD_LIMIT_ADVICE}")
+    warn(Notice("slow", f"{text}; if it fails, {THREAD_LIMIT_ADVICE}"))
 
 
 def _estimate_threads(processes: int) -> int:
