@@ -277,8 +277,14 @@ def test_names_that_hold_the_separator_are_named(keys):
     assert "double quotes" not in notices
 
 
+@pytest.mark.parametrize("twin", ["Köln.", "\uff2b\u00f6ln"])
+def test_names_that_only_look_alike_are_doubted(twin):
+    assert "but are two nodes" in read(f"Köln Bonn\nBonn {twin}\n")[1]
+
+
 def test_names_with_blanks_between_commas_get_no_notice():
     assert "double quotes" not in read("New York,Los Angeles\nLos Angeles,Reno\n", "g.csv")[1]
+    assert not read("New York;Los Angeles\nLos Angeles;Reno\n", "g.csv")[1]
 
 
 @pytest.mark.parametrize("keys", [{}, {"format": "edges"}])
@@ -316,6 +322,7 @@ PIPES = "P1,North,Mid,100\nP2,Mid,South,200\n"
     [
         ("pipe,up,down,km\n" + PIPES, "topology.columns"),
         ("1,1,2,0.5\n2,1,3,0.7\n3,3,4,0.1\n", "topology.columns"),
+        ("1;1;2\n2;1;3\n3;3;4\n4;4;5\n", "topology.columns"),
         ("from,to,status\na,b,1\nb,c,0\n", "topology.columns"),
         ("from,to,start,end\n8,9,a,b\n9,10,b,c\n", "topology.columns"),
         ("1,2,3,4\n2,5,6,7\n3,8,9,10\n", 'topology.format = "adjacency"'),
@@ -336,6 +343,11 @@ def test_a_doubtful_table_gets_one_remedy(text, remedy):
 def test_ignoring_islands_or_unused_input_hides_no_other_doubt(text, name):
     Path("g.txt").write_text(text)
     assert [notice.name for notice in scenario_from_arguments("g.txt", protocol=silent).notes] == [name]
+
+
+def test_a_row_that_is_longer_than_a_known_header_is_named():
+    assert 'Line 2, "L1 Bus 0 Bus 1", has more cells' in read("line from to\nL1 Bus 0 Bus 1\n")[1]
+    assert read('line from to\nL1 "Bus 0" "Bus 1"\n') == ({"Bus 0 Bus 1"}, "")
 
 
 def test_named_columns_settle_a_table_that_begins_with_ids():

@@ -6,6 +6,7 @@ No function here changes the graph. ``key`` is the scenario table that names the
 from __future__ import annotations
 
 import re
+import unicodedata
 from dataclasses import dataclass
 from itertools import takewhile
 from typing import TYPE_CHECKING, Literal
@@ -38,6 +39,7 @@ _MIN_EDGES_FOR_LOOSE_COUNT = 5  # in a shorter list, a first edge often fits a l
 _PLACEHOLDER_FACTOR = 10  # an entry so much larger than all others probably stands for infinity
 _PLAIN_NUMBER = re.compile(r"-?[0-9]+(\.[0-9]*)?([eE][-+]?[0-9]+)?")
 _CUT_WORD = re.compile(r"([^\s#]+)#\S*")
+_SEVERAL_CELLS = re.compile(r"[,;|]| \S+ ")  # another separator, or three words
 _SECTION_COUNTS = re.compile(r"\s*[#%]?\s*([0-9]{1,9})[ \t,;|]+([0-9]{1,9})[ \t,;|]*\r?\n")
 
 
@@ -126,7 +128,12 @@ def _describe_header(table: TableReading, key: str, *, has_columns: bool) -> str
         is_like_header = len(cells) > 2 and all(len(row) == len(cells) for _, row in table.rows)
         has_words = not any(map(is_number, cells))
         return _describe_lone_first_line(table, key) if is_like_header and has_words else None
-    unread = list_unread_columns(table.rows[columns.row][1], columns)
+    header = table.rows[columns.row][1]
+    unread = list_unread_columns(header, columns)
+    if unread and (
+        line := next((k for k, cells in table.rows[columns.row :] if any(cells[len(header) :])), None)
+    ):
+        return f"{_quote_line(table, line)} has more cells than the header. Put each name in double quotes"
     if has_columns or not unread or (columns.is_recognised and not has_unread_edge_columns(unread)):
         return None
     names = format_name_list(unread)
@@ -150,11 +157,15 @@ def _describe_lone_first_line(table: TableReading, key: str) -> str | None:
 def _describe_ignored_cells(graph: GraphData, table: TableReading, key: str) -> str | None:
     """Name the first line of an edge list that holds more than an edge with weights or with attributes."""
     lengths = {len(cells) for _, cells in table.rows}
-    if max(lengths) < 3 or (lengths == {3} and all(all(row) for _, row in table.rows)):
+    # Semicolons and bars come from spreadsheets and databases, whose tables often begin with a column of ids.
+    usual_width = 2 if graph.separator in ";|" else 3
+    if max(lengths) < 3 or (lengths == {usual_width} and all(all(row) for _, row in table.rows)):
         return None  # the usual case, decided quickly
     filled = {line: _list_filled_cells(cells) for line, cells in table.rows}
     is_uneven = len({len(cells) for cells in filled.values()} - {0, 1}) > 1
-    link = next((link for link in graph.links if len(filled[link.line]) > (2 if is_uneven else 3)), None)
+    link = next(
+        (link for link in graph.links if len(filled[link.line]) > (2 if is_uneven else usual_width)), None
+    )
     has_only_weights = all(
         _is_fractional(cell) == (k > 1) for row in filled.values() for k, cell in enumerate(row)
     )
@@ -268,20 +279,19 @@ def _describe_full_matrix(graph: GraphData, key: str, *, is_stated: bool) -> str
 
 
 def _describe_second_separator(graph: GraphData, table: TableReading) -> str | None:
-    """Name a node that holds a blank or a comma, if most lines could as well be split there."""
+    """Name a node that holds another separator, if most lines could as well be split there."""
     mark = graph.separator
-    node = next((node for node in graph.nodes if " " in node or "," in node), None)
-    if node is None or mark in ("", " ", "\t"):
+    node = next((node for node in graph.nodes if " " in node or _SEVERAL_CELLS.search(node)), None)
+    if node is None or mark in (" ", "\t"):
         return None
     lines = table.text.split("\n")
     body = table.rows[table.columns.row + 1 :]
     header = table.rows[table.columns.row][1] if table.columns.is_recognised else []
     doubted = [lines[k - 1] for k, cells in body if '"' not in lines[k - 1] and len(cells) != len(header)]
-    if mark == ",":  # names with blanks are usual between commas, unless the commas are inside the words
-        doubted = [line for line in doubted if all("," in word[1:-1] for word in line.split()[:2])]
+    # Names of two words are usual, unless the separator stands inside the words.
+    if mark == "," or header or not any(map(_SEVERAL_CELLS.search, graph.nodes)):
+        doubted = [line for line in doubted if all(mark in word[1:-1] for word in line.split()[:2])]
         doubted = doubted if len(doubted) == len(body) else [line for line in doubted if " " in line]
-    elif header:
-        return None
     if 2 * len(doubted) <= len(body):
         return None
     return (
@@ -380,18 +390,21 @@ def _describe_cut_name(graph: GraphData, table: TableReading) -> str | None:
 
 
 def _describe_twin_names(graph: GraphData) -> str | None:
-    """Name two nodes that differ only in letter case, as a slip in a typed file does.
+    """Name two nodes that differ only in letter case or the like, as a slip in a typed file does.
 
     A file means both if it joins them, if they are single letters, or if every name has such a twin.
     """
     first_spellings: dict[str, str] = {}
-    spellings = ((first_spellings.setdefault(node.casefold(), node), node) for node in graph.nodes)
+    spellings = ((first_spellings.setdefault(_fold(node), node), node) for node in graph.nodes)
     twins = [(first, node) for first, node in spellings if first != node and len(node) > 1]
     if not twins or len(twins) >= len(first_spellings):
         return None
-    if any(link.a != link.b and link.a.casefold() == link.b.casefold() for link in graph.links):
+    if any(link.a != link.b and _fold(link.a) == _fold(link.b) for link in graph.links):
         return None
     names = " and ".join(map(format_for_error, twins[0]))
-    return (
-        f"{names} differ only in letter case, and are read as two nodes. If they are one, spell it in one way"
-    )
+    return f"{names} differ only in letter case or form, but are two nodes. If they are one, spell them alike"
+
+
+def _fold(name: str) -> str:
+    """Remove letter case, a final period, and the forms of a letter that look alike."""
+    return unicodedata.normalize("NFKC", name).casefold().removesuffix(".")
