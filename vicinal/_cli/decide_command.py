@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from vicinal._cli import run_command
 from vicinal._cli.scenario_arguments import print_notes
-from vicinal.node.protocol._notice import with_name
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -158,6 +157,7 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
     """
     from vicinal.interface import plugins
     from vicinal.interface.errors import ScenarioError
+    from vicinal.node.protocol._notice import with_name
     from vicinal.topologies._sections.overrides import apply_overrides
     from vicinal.topologies.scenario import as_scenario_errors, resolve_scenario
 

@@ -1,7 +1,5 @@
 """Defaults, limits and notices that ``vicinal sweep`` and ``vicinal.sweep`` share."""
 
-from vicinal.node.protocol._notice import Notice
-
 # The whole numbers that a sweep copies from each run's result, with their descriptions.
 COUNTS = {
     "rounds": "all rounds, including discovery and agreement",
@@ -55,8 +53,7 @@ CURVE_COUNTS = ("curve.rounds", "curve.messages", "curve.bytes")
 CURVE_MEASUREMENTS = ("curve.seconds", CURVE_ERROR, CURVE_ERROR_IN_TIME)
 CURVE_COLUMNS = (*CURVE_COUNTS, *CURVE_MEASUREMENTS, CURVE_LABEL, CURVE_TOLERANCE, CURVE_ENDING)
 MAX_JOBS = 256
-SEEDS_IRRELEVANT_NOTICE = Notice(
-    "unused-input",
+SEEDS_IRRELEVANT_NOTICE = (
     "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "
-    "meaningless; use one seed (--seeds 0, or seeds=1 in Python), or a random graph or environment",
+    "meaningless; use one seed (--seeds 0, or seeds=1 in Python), or a random graph or environment"
 )

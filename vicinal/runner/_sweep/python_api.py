@@ -16,7 +16,7 @@ from vicinal.interface.suggestions import did_you_mean
 from vicinal.node._arrays.array_file import copy_arrays_for_one_job
 from vicinal.node._arrays.references import list_files
 from vicinal.runner._agent_traceback import with_short_traceback
-from vicinal.runner._notices import is_ignored, log_notice, skip_ignored
+from vicinal.runner._notices import log_notice, skip_ignored
 from vicinal.runner._record.arrow import open_with_checksums
 from vicinal.runner._show.figures import canvas
 from vicinal.runner._show.figures.horizontal_axis import X_AXES, parse_axes
@@ -35,7 +35,6 @@ from vicinal.runner._sweep.options import (
     DEFAULT_METRICS,
     EXPECTED_COLUMN,
     MAX_JOBS,
-    SEEDS_IRRELEVANT_NOTICE,
     SENT_METRICS,
 )
 from vicinal.runner._sweep.prepared_sweep import prepare_sweep
@@ -187,8 +186,7 @@ def sweep(
     for note in prepared.notes:
         warn_once(note)
     rows, path = prepared.run(jobs, again=again, progress=progress, warn=log_notice, workers=workers)
-    if prepared.repeats_runs(rows) and not is_ignored(prepared.loaded, SEEDS_IRRELEVANT_NOTICE):
-        log_notice(SEEDS_IRRELEVANT_NOTICE)
+    prepared.warn_of_repeated_runs(rows, log_notice)
     if failed := [row for row in rows if not row["kept"]]:
         reason = failed[0]["error"] or failed[0].get(PRINTED_VERDICT_KEY, failed[0]["verdict"])
         log_notice(f"{len(failed)} of {len(rows)} runs failed; the first: {reason}")
