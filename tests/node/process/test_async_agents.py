@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import signal
+import time
 
 import numpy as np
 import pytest
@@ -13,7 +14,7 @@ from vicinal.node._arrays.references import load_arrays
 from vicinal.node._async import limits
 from vicinal.node._driver.status import AgentStatus, decode_status
 from vicinal.node._process.async_agents import history_log
-from vicinal.node._process.async_agents.clock import RunClock
+from vicinal.node._process.async_agents.clock import LabClock, RunClock
 from vicinal.node._process.async_agents.greeting import GREETING_SECONDS, REPEAT_SECONDS
 from vicinal.node._process.async_agents.outbox import Outbox
 from vicinal.node._process.async_agents.reports import report_estimate, sample_number
@@ -109,6 +110,33 @@ async def test_without_a_runner_the_neighbours_status_decides_the_start(
     assert statuses_of_a(broker)[0][1].nonce == ""
     if began is not None:
         assert float(statuses_of_a(broker)[-1][1].nonce) == pytest.approx(UNIX_START + began, abs=0.1)
+
+
+@pytest.mark.parametrize("jump", [-3000.0, 3000.0])
+@in_virtual_time
+async def test_the_clock_of_a_lab_goes_on_after_a_reboot_with_any_time(tmp_path, monkeypatch, jump):
+    start = {"began_file": str(tmp_path / "began")}
+    clock = LabClock(start, "launch")
+    clock.begin_at(time.time())
+    await asyncio.sleep(10)
+    before = clock()
+    monkeypatch.setattr(time, "time", lambda: UNIX_START + jump)
+    assert before == pytest.approx(10)
+    assert before <= LabClock(start, "launch")() <= before + 1.001  # it saves one second ahead
+
+
+@in_virtual_time
+async def test_a_rebooted_agent_of_a_lab_takes_the_present_time_from_its_neighbour():
+    async def ask_after_reboot():
+        rebooted = RunningHost("a", async_configs(tell_the_time), start_hops=2, life=1, released=True)
+        assert await rebooted.ends_within(2)
+        return rebooted.host.outlets["a"][0].final_report("a")["result"]["ended_at"]
+
+    neighbour = RunningHost("b", async_configs(tell_the_time), start_hops=2)
+    assert await RunningHost("a", async_configs(tell_the_time), start_hops=2, released=True).ends_within(1)
+    await asyncio.sleep(30)
+    assert await ask_after_reboot() == pytest.approx(neighbour.host.clock(), abs=0.3)
+    assert neighbour.host.clock() > 30
 
 
 @in_virtual_time

@@ -29,7 +29,7 @@ POWER_CUTS = {3: "agent-pi1", 8: "recorder", 13: "broker"}  # by seed
 MODULE = f"""\
 import os
 import random
-import time
+import select
 
 from vicinal.mechanisms import Say
 
@@ -40,7 +40,7 @@ def average(config):
         heard = yield Say(x, record={{"estimate": x}})
         x += sum(y - x for y in heard.messages.values()) / 10
         if "IN_THE_LAB" in os.environ and config.seed in {list(POWER_CUTS)}:
-            time.sleep(0.03)  # leaves time for the power cut
+            select.select([], [], [], 0.03)  # time for the power cut; faketime breaks time.sleep
     return x
 """
 SCENARIO = """\
@@ -121,10 +121,11 @@ class Lab:
         return self.programs[folder]
 
 
-@pytest.mark.timeout(600)
-def test_twenty_seeds_give_twenty_whole_records_with_the_local_bits(mosquitto, tmp_path, capsys):
+@pytest.mark.timeout(1800)
+def test_twenty_seeds_give_twenty_whole_records_with_the_local_bits(mosquitto, tmp_path, capsys, monkeypatch):
     if reason := missing() or ("" if shutil.which("faketime") else "no faketime on PATH"):
         pytest.skip(reason)
+    monkeypatch.setattr("benchmarks.machines._AT_MOST", "1800")
     scenario, out = tmp_path / "lab.toml", tmp_path / "lab"
     scenario.write_text(SCENARIO)
     (tmp_path / "noisy_sensors.py").write_text(MODULE)

@@ -33,6 +33,8 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
     """
     if not is_posix():
         raise UserError(f"an agent without a runner {NEEDS_POSIX}, because signals control it")
+    # NumPy reads these variables when it is imported. With more threads, it would round sums differently.
+    os.environ.update(ONE_THREAD_ENVIRONMENT)
     turns = folders.list_turns(folder, folders.AGENTS_FILE, name)
     with folders.occupy_folder(folder):
         if turns[0].seeds:
@@ -42,8 +44,6 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
 
 def run_turn_of_series(folder: Path, name: str, position: int, announce: Callable[[str], None]) -> int:
     """Play one run of a series as a child of ``run_agents``, and return the exit code."""
-    # As in ``_play_run``, this must precede the import of NumPy.
-    os.environ.update(ONE_THREAD_ENVIRONMENT)
     from vicinal.node._process.standalone import exit_with_parent
 
     threading.Thread(target=exit_with_parent, daemon=True).start()
@@ -83,8 +83,6 @@ def _play_series(folder: Path, turns: list[folders.Turn], name: str, announce: C
 
 
 def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None]) -> int:
-    # NumPy reads these variables when it is imported. With more threads, it would round sums differently.
-    os.environ.update(ONE_THREAD_ENVIRONMENT)
     from vicinal.node._process import control_socket, ending, standalone
     from vicinal.node.protocol.errors import AgentError, DuplicateAgent
     from vicinal.runner._deploy.machines.host import MachineHost, MustNotRun, NoRecorder, RunClosed
