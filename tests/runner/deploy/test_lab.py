@@ -53,7 +53,7 @@ def seeded(config):
 
 def until_told(config):
     for k in range(10**6):
-        is_told = os.path.exists(config.rules["flag"])
+        is_told = config.agent == "b" and os.path.exists(config.rules["flag"])
         heard = yield Say(is_told, record={"k": float(k)})
         if is_told or any(heard.messages.values()):
             return k
@@ -269,7 +269,7 @@ def test_agents_that_begin_anew_do_not_continue_an_unfinished_directory(lab, sce
     recorder, host = programs.start_recorder(), programs.start("host-0")
     recorder.wait_until(lambda: len(list(out.glob("recorder/runs/*/.recording/*.json"))) == 2)
     for program in (recorder, host):
-        program.process.terminate()
+        program.process.kill()
         program.process.wait()
     shutil.rmtree(out / "host-0/state")
     scenario.with_name("flag").touch()

@@ -116,8 +116,10 @@ def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None])
         code = 0
     except (BadCertificate, BrokerRefused) as error:
         raise UserError(folders.explain_refusal(error)) from None
-    except (standalone.InvalidStartFile, MustNotRun, DuplicateAgent) as error:
+    except (standalone.InvalidStartFile, MustNotRun) as error:
         raise UserError(f"{folder}: {error}") from None
+    except DuplicateAgent as error:
+        raise UserError(f"{folder}: {error}; if you have deleted state/, name a new run with --run") from None
     except (NoRecorder, BrokerError) as error:
         raise RunFailed(str(error)) from None
     except AgentError as error:
