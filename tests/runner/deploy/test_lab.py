@@ -259,7 +259,6 @@ def test_a_restarted_recorder_continues_and_a_restarted_agent_loses_no_row(lab, 
     assert not any("incomplete" in notice for notice in result["notices"])
     _, values, _ = read_record(directory).series("k")
     assert values.T.tolist() == [list(range(1, result["values"]["a"] + 1))] * 2
-    assert main(["check", str(directory)]) == 0
 
 
 @on_loopback

@@ -126,6 +126,7 @@ def test_twenty_seeds_give_twenty_whole_records_with_the_local_bits(mosquitto, t
     if reason := missing() or ("" if shutil.which("faketime") else "no faketime on PATH"):
         pytest.skip(reason)
     monkeypatch.setattr("benchmarks.machines._AT_MOST", "1800")
+    monkeypatch.setattr("tests.runner.deploy.lab.WAIT", 180.0)  # a wait may span a whole run
     scenario, out = tmp_path / "lab.toml", tmp_path / "lab"
     scenario.write_text(SCENARIO)
     (tmp_path / "noisy_sensors.py").write_text(MODULE)

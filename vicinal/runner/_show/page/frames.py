@@ -266,7 +266,7 @@ class FrameBuffer:
         if self.began is None:
             self.began = float(np.floor(times[0]))
         if self._clock_offsets is not None and self._tick:
-            times = self.began + rounds * self._tick
+            times = np.asarray(self.began + rounds * self._tick, np.float64)
         elif self._clock_offsets is not None:
             times = times + self._clock_offsets.setdefault(agent, self.began - times[0])
         if self._target_name in columns or f"{self._target_name}.0" in columns:
