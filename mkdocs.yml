@@ -154,7 +154,7 @@ nav:
           - Check this machine: operation/doctor.md
           - Windows and macOS: operation/systems.md
           - Compose projects: reference/containers.md
-          - Machines, brokers and large workloads: reference/deployment.md
+          - Brokers and large workloads: reference/deployment.md
       - Limits and formats:
           - Limits: reference/limits.md
           - Privacy and isolation: design/privacy.md
