@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -63,6 +63,7 @@ def draw_series(axes: Axes, series: QuantitySeries, inches: float, scale: str = 
     )
     if (
         count > MAX_LABELLED_LINES
+        and not series.departures
         and axes.get_yscale() != "log"
         and np.ptp([label.y for label in labels]) < _SHARED_LABEL_TOLERANCE * np.nanmax(np.abs(values))
     ):
@@ -123,6 +124,7 @@ def _draw_individual_lines(
     rounds, count = series.rounds, len(series.names)
     ends = [_line_end(rounds, values[:, k]) for k in range(count)]
     order = sorted(range(count), key=lambda k: (np.nan_to_num(ends[k][1]), k))
+    remaining = [k for k in order if series.names[k] not in series.departures]
     colours = dark_to_light_colours(count)
     labels: list[CurveLabel] = []
     for rank, k in enumerate(order):
@@ -137,17 +139,25 @@ def _draw_individual_lines(
             alpha=1.0 if few else 0.85,
             drawstyle=series.drawstyle,
         )
-        if few or rank in (0, count - 1):
+        if departure := series.departures.get(series.names[k]):
+            # A label at the edge would come with a line to it, as though the agent's values went on.
+            _mark_departure(axes, ends[k], f"{series.names[k]} {departure}" if few else "", colour)
+        elif few or k in (remaining[0], remaining[-1]):
             labels.append(CurveLabel(*ends[k], series.names[k], colour if few else "#333333"))
     # Drop the labels of lines that have no plotted point, such as an all-zero line on a logarithmic axis.
     labels = [label for label in labels if np.isfinite(label.y)]
     if count > MAX_LABELLED_LINES and len(labels) == 2:
         first, last = labels[0], labels[-1]
         labels = [
-            CurveLabel(first.x, first.y, f"{first.text}\n(lowest of {count})", first.colour),
-            CurveLabel(last.x, last.y, f"{last.text}\n(highest of {count})", last.colour),
+            CurveLabel(first.x, first.y, f"{first.text}\n(lowest of {len(remaining)})", first.colour),
+            CurveLabel(last.x, last.y, f"{last.text}\n(highest of {len(remaining)})", last.colour),
         ]
     return labels
+
+
+def _mark_departure(axes: Axes, end: tuple[float, float], text: str, colour: Any) -> None:
+    axes.scatter(*end, marker="x", s=25, color=colour, zorder=4)
+    axes.annotate(text, end, (6, 0), textcoords="offset points", va="center", color=colour, parse_math=False)
 
 
 def _line_end(rounds: NDArray[np.int64], line: NDArray[np.float64]) -> tuple[float, float]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
@@ -12,10 +12,11 @@ from numpy.typing import NDArray
 from vicinal.interface.errors import format_name_list
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
+from vicinal.runner._judge.departures import find_departed_agents
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.interface.legend import Quantity
     from vicinal.runner._show.figures.plotted_run import PlottedRun
@@ -40,6 +41,7 @@ class QuantitySeries:
             ``all`` agents combined.
         target: description of the targets.
         drawstyle: how matplotlib joins the points. An async agent's value holds until its next sample.
+        departures: agent -> "left" or "died", if its line ends for that reason.
     """
 
     title: str
@@ -52,6 +54,7 @@ class QuantitySeries:
     of: str = "agent"
     target: str = "the optimum"
     drawstyle: Literal["default", "steps-post"] = "default"
+    departures: Mapping[str, str] = field(default_factory=dict)
 
     def restrict_to_agents(self, names: Sequence[str], where: str) -> QuantitySeries:
         """Return the series restricted to these agents. A series of links is returned unchanged.
@@ -107,6 +110,7 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
     if quantity.log:  # a logarithmic axis cannot show a target of zero
         matching = {name: target for name, target in matching.items() if any(target)}
     targets = np.array([matching.get(name, unknown) for name in names], float).reshape(-1, count)
+    departures = {i: "left" if i in run.result.left else "died" for i in find_departed_agents(run.result)}
     entries = run.result.get_presentation().get("names", {}).get(quantity.each, ())
     if len(entries) != count:
         entries = [f"{quantity.each} {k} of {count}" for k in range(count)]
@@ -123,6 +127,7 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
                 quantity.of,
                 quantity.target,
                 "steps-post" if run.loaded._has_async_agents else "default",
+                departures if quantity.of == "agent" else {},
             )
         )
         for k in range(count)
@@ -189,6 +194,7 @@ def _combine_agents(series: QuantitySeries, combine: str) -> QuantitySeries:
         names=(combine,),
         targets=np.full(1, np.nan),
         of="all",
+        departures={},
     )
 
 
