@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.interception.collector import SeededCollector
     from vicinal.runner._agents.interception.tcp import TcpNetwork
     from vicinal.runner._agents.setup import Setup
+    from vicinal.topologies.faults import AnyEvent, FaultsSection
 
 # Beyond this, equal hashes of the agents' tasks cost much time. Smaller networks keep them, because their
 # released digests can depend on the order of `asyncio.all_tasks()`.
@@ -38,6 +39,8 @@ class Surroundings(Protocol):
 
     setup: Setup
     seed: int
+    faults: FaultsSection
+    events: list[AnyEvent]
     clock: VirtualClock
     history: History
     snapshot: Snapshot

@@ -50,6 +50,8 @@ def watch_for_endless_steps(step_timeout: float | None = None) -> Iterator[None]
             return
         step = (loop, loop.callbacks_run)
         last_step, repeats = step, repeats + 1 if step == last_step else 0
+        if repeats and RUNNING.thread is not None and isinstance(loop.error, KeyboardInterrupt):
+            loop.interrupt(loop.error)  # the program has swallowed it, and never waits
         if repeats < TICKS or postpone_if_warning(frame):
             return
         where = locate_agent_code()

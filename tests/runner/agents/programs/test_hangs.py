@@ -1,5 +1,6 @@
 """Deadlocks, refusals and Ctrl-C: nothing hangs in silence."""
 
+import asyncio
 import contextlib
 import importlib
 import multiprocessing
@@ -108,6 +109,11 @@ def test_what_is_not_simulated_is_refused_even_if_the_program_swallows_that(acti
     assert not Path("made").exists()
 
 
+def test_another_event_loop_is_refused_before_it_exists():
+    with pytest.raises(Nondeterministic, match=f"an event loop from {__name__}"):
+        simulate(lambda: asyncio.Runner(loop_factory=tick)).run()
+
+
 def test_a_library_cannot_start_a_real_thread_during_its_import(monkeypatch):
     write("site-packages/eager.py", "import threading\nthreading.Thread(target=print).start()")
     monkeypatch.syspath_prepend("site-packages")
@@ -157,12 +163,15 @@ def test_the_watchdog_ends_a_busy_loop_that_swallows_exceptions(audit):
 
 
 @posix
-def test_ctrl_c_ends_a_program_that_swallows_it():
+@pytest.mark.parametrize("is_busy", [False, pytest.param(True, marks=pytest.mark.extended("computes"))])
+def test_ctrl_c_ends_a_program_that_swallows_it(is_busy):
     steps = []
 
     def main():
         while True:
             with contextlib.suppress(BaseException):
+                while steps and is_busy:
+                    abs(1)
                 time.sleep(1)
                 steps.append(time.monotonic())
                 INTERRUPT(signal.SIGINT)
@@ -170,7 +179,7 @@ def test_ctrl_c_ends_a_program_that_swallows_it():
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):
-            simulate(main).run()
+            simulate(main, step_timeout=2).run()
     finally:
         signal.signal(signal.SIGINT, previous)
     assert len(steps) == 1

@@ -112,7 +112,13 @@ def test_restart_starts_it_again_after_the_delay(caplog):
 
     simulate(main, restart=3).run()
     assert starts == [0, 4, 8]
-    assert "is restarted after SystemExit: 3" in caplog.text
+    assert "is restarted without any fault, after SystemExit: 3" in caplog.text
+    caplog.clear()
+    assert (
+        "exit with SystemExit (3)"
+        in fail(main, restart=3, faults=crash(2), eventually=[lambda net: False]).diagram
+    )
+    assert "is restarted" not in caplog.text
 
 
 def test_restart_does_not_hide_a_program_that_cannot_start():
@@ -177,6 +183,19 @@ def test_blocking_sockets_and_selectors_wait():
         return counts, round(time.monotonic())
 
     assert call(main) == ([0, 1, 600_000], 3)
+
+
+def test_a_socket_stays_open_until_its_file_is_closed():
+    def main():
+        left, right = socket.socketpair()
+        with right.makefile("rb") as file:
+            right.close()
+            left.sendall(b"late\n")
+            line = file.readline()
+        with left:
+            return line, left.recv(1)
+
+    assert call(main) == main() == (b"late\n", b"")
 
 
 def test_time_passes_for_a_thread_that_only_polls():

@@ -176,7 +176,10 @@ class ProgramLoop(SocketLoop):
             self._handler(self, context)
 
     def default_exception_handler(self, context: dict[str, object]) -> None:
-        if isinstance(error := context.get("exception"), Exception):
+        error = context.get("exception")
+        if (
+            isinstance(error, Exception) and error.__traceback__
+        ):  # libraries also leave unraised ones in futures
             self._owner.report_exception("a task or callback", error)
 
     def report_failed_tasks(self) -> None:
@@ -201,9 +204,7 @@ class LoopPolicy:
 
     def set_event_loop(self, loop: object) -> None:
         if not isinstance(loop, ProgramLoop | None):
-            self._program.loop.refuse(
-                f"an event loop of the class {type(loop).__module__}.{type(loop).__name__}"
-            )
+            self._program.loop.refuse(f"an event loop from {type(loop).__module__}")
         self._loops[RUNNING.thread] = loop
 
     def get_event_loop(self) -> object:

@@ -17,6 +17,7 @@ import threading
 import weakref
 from typing import TYPE_CHECKING, Any
 
+from vicinal.runner._agents.interception.sockets import SimulatedSocket
 from vicinal.runner._agents.programs.threads import Lock
 from vicinal.runner._agents.running_thread import RUNNING
 
@@ -29,6 +30,7 @@ Variable = tuple[object, str, object]  # an owner, the name of its attribute, an
 _POOL: Any = concurrent.futures.thread
 _future_numbers = itertools.count()
 _REAL_LOCAL = _thread._local
+_close_socket = SimulatedSocket.close
 _real_monotonic = vars(threading)["_time"]
 # The modules of the standard library that have bound what a program needs replaced
 STANDARD_MODULES = frozenset(
@@ -59,6 +61,8 @@ def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]
     yield queue, "time", _read_monotonic
     for name in ("start_new_thread", "allocate_lock", "interrupt_main"):
         yield _thread, name, replace(getattr(_thread, name))
+    yield SimulatedSocket, "close", _close_after_files
+    yield SimulatedSocket, "_decref_socketios", _forget_file
     if hasattr(select, "poll"):  # not on Windows, whose selector keeps no function
         yield selectors.SelectSelector, "_select", select.select
         yield selectors.PollSelector, "_selector_cls", select.poll
@@ -77,6 +81,20 @@ def list_process_variables(loop_policy: object) -> Iterator[Variable]:
 
 def _read_monotonic() -> float:
     return _real_monotonic() if RUNNING.thread is None else RUNNING.thread.loop.time()
+
+
+def _close_after_files(sock: SimulatedSocket) -> None:
+    """Keep a socket open for the files of its ``makefile``, as ``http.client`` expects."""
+    if sock._io_refs and RUNNING.thread is not None and not RUNNING.thread.program.has_ended:
+        vars(sock)["is_closing"] = True
+    else:
+        _close_socket(sock)
+
+
+def _forget_file(sock: SimulatedSocket) -> None:
+    sock._io_refs -= 1
+    if not sock._io_refs and "is_closing" in vars(sock):
+        sock.close()
 
 
 def mark_started(public: Any, thread: ProgramThread) -> None:

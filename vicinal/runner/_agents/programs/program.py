@@ -47,7 +47,7 @@ _REMEDIES = {
     "a wait for a thread": "wait in the program, or poll with asyncio.sleep",
     "a socket that is not simulated": f"if it was opened before the program or by an import, {_FRESH}",
     "a socket with TLS": "only TLS to mqtt_broker is skipped, so turn it off for this connection",
-    "an event loop": "let the program use asyncio.run or asyncio.new_event_loop",
+    "an event loop": "patch the function that makes it with asyncio.run or asyncio.new_event_loop",
     "time.": f"if a class or a default argument has kept this clock, {_FRESH}; otherwise {_FAKE}",
 }
 
@@ -170,7 +170,7 @@ class Program:
         if not self._is_over:
             text = f"{where} raised {describe_exception(error)}"
             self._exceptions[text] = None
-            self.notice(type(error).__name__, f"goes on after {text}")
+            self._notice(type(error).__name__, f"goes on after {text}")
 
     def _report_silent_exceptions(self) -> None:
         for loop in self.loops:
@@ -178,7 +178,18 @@ class Program:
         if isinstance(self._main_result, Exception) and not all(one.public.daemon for one in self.threads):
             self.report_exception("thread MainThread", self._main_result)
 
-    def notice(self, subject: str, text: str) -> None:
+    def report_restart(self, error: BaseException) -> None:
+        """Trace the exit, and give a notice if it is an error that no fault explains."""
+        world = self._world
+        name = type(error).__name__
+        world.note("exit", self.loop.sockets.host, f"with {name}", f"{error!s:.100}")
+        has_faults = world.events or world.faults.model_fields_set - {"event", "until"}
+        if not has_faults and not (isinstance(error, SystemExit) and not error.code):
+            self._notice(
+                f"exits {name}", f"is restarted without any fault, after {describe_exception(error)}"
+            )
+
+    def _notice(self, subject: str, text: str) -> None:
         """Give one notice in a search for each agent and subject."""
         name = f"the program of agent {self.loop.sockets.host}"
         notice_once(self._world.setup, f"{name} {subject}", Notice("unfinished-work", f"{name} {text}"))

@@ -137,10 +137,16 @@ def _change_own_handlers(real: Callable[..., object]) -> object:
     return _in_program(real, change)
 
 
-def _ignore_loop_factory(real: Callable[..., object]) -> object:
-    return _in_program(
-        real, lambda thread, runner, *, debug=None, loop_factory=None: real(runner, debug=debug)
-    )
+def _check_loop_factory(real: Callable[..., object]) -> object:
+    def initialise(
+        thread: ProgramThread, runner: object, *, loop_factory: Any = None, **options: object
+    ) -> None:
+        module = getattr(loop_factory, "__module__", "asyncio")
+        if module.partition(".")[0] != "asyncio":
+            thread.loop.refuse(f"an event loop from {module}")
+        real(runner, **options)
+
+    return _in_program(real, initialise)
 
 
 def _build_functions() -> Iterator[tuple[object, object]]:
@@ -197,7 +203,7 @@ def _build_attributes() -> Iterator[internals.Variable]:
     yield ssl.SSLContext, "wrap_socket", _skip_tls_to_broker(ssl.SSLContext.wrap_socket)
     yield logger_class, "addHandler", _change_own_handlers(logger_class.addHandler)
     yield logger_class, "removeHandler", _change_own_handlers(logger_class.removeHandler)
-    yield asyncio.Runner, "__init__", _ignore_loop_factory(asyncio.Runner.__init__)
+    yield asyncio.Runner, "__init__", _check_loop_factory(asyncio.Runner.__init__)
     yield sched.scheduler.__init__, "__defaults__", (time.monotonic, time.sleep)
 
 

@@ -9,7 +9,6 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 from vicinal.broker._system.installation import install_extra_command
-from vicinal.node._async.agent_function import describe_exception
 from vicinal.runner._agents.interception.socket_loop import SocketLoop
 from vicinal.runner._agents.running_thread import RAN_PROGRAM, RUNNING
 
@@ -94,10 +93,7 @@ async def run_program(
                 "\nThe program has exited before it waited for anything, so it is not restarted."
             )
             raise error
-        name = type(error).__name__
-        loop._world.note("exit", loop.sockets.host, f"with {name}")
-        if not (isinstance(error, SystemExit) and not error.code):
-            running.notice(f"exits {name}", f"is restarted after {describe_exception(error)}")
+        running.report_restart(error)
         await asyncio.sleep(restart)
 
 
