@@ -44,6 +44,7 @@ def test_eventually_judges_all_results():
     assert "it does not hold for the results {'0': 0, '1': 1, '2': 1, '3': 0}" in improper.verdict
 
 
+@pytest.mark.further_cases(core=["ring"])
 @pytest.mark.parametrize("graph", [RING, nx.Graph([(0, 1), (2, 3)])], ids=["ring", "islands"])
 def test_check_evaluates_the_condition_again(graph, capsys):
     for colours, code in (([0, 1, 0, 1], 0), ([0, 1, 1, 0], 1)):
@@ -77,6 +78,7 @@ def test_a_comparison_can_draw_the_sum_or_the_mean_of_the_latest_values(runs, co
     assert axes.get_title(loc="left") == f"Cost: {combine or 'median and range'} over agents"
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_bands_and_the_command_take_a_combination_too(runs, capsys):
     (axes,) = vicinal.plot({"skewed": [runs["skewed"]] * 2}, "cost", combine="sum").axes
     assert axes.lines[0].get_ydata()[-1] == 40
@@ -84,12 +86,14 @@ def test_bands_and_the_command_take_a_combination_too(runs, capsys):
     assert "--combine total: expected mean or sum" in capsys.readouterr().err
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_graph_shows_the_last_value_of_a_recorded_name(runs):
     axes = vicinal.plot(runs["skewed"], "graph", nodes="cost").axes
     assert axes[1].get_ylabel() == "cost (as recorded)"
     assert axes[1].get_ylim() == (0, 40)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_takes_its_function_from_the_grid():
     private = dict.fromkeys(RING, 2.0)
     table = vicinal.sweep(

@@ -33,6 +33,7 @@ def run_async(*events, **options):
     )
 
 
+@pytest.mark.further_cases(core=["leaves"])
 @pytest.mark.parametrize(
     ("event", "returns", "load", "own"),
     [(LEAVE, False, 3.0, None), (CRASH, False, 3.0, None), (LEAVE | {"agents": ["b"]}, True, 46.5, 1.0)],

@@ -58,6 +58,7 @@ def test_the_page_has_the_worlds_curve_and_draws_only_agents(result):
     assert (follower.scene.agents, follower.scene.facts["recorded"]) == (tuple("abcd"), 2)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_vector_has_one_panel_and_what_cannot_be_recorded_gets_a_notice():
     def weather(actions):
         return Say(to=actions, record={"wind": [1.0, 2.0, 3.0], "sky": "blue"})
@@ -77,6 +78,7 @@ def test_a_vector_has_one_panel_and_what_cannot_be_recorded_gets_a_notice():
     assert follower.frames.names == ["value"]  # although no agent has recorded anything
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_has_the_worlds_last_measurements_and_curves():
     grid = {"mechanism.rules.steps": [1, 3]}
     table = vicinal.sweep(LINE, grid, protocol=gather, world=arena, lockstep=True, curves=True)
