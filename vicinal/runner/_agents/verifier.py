@@ -17,6 +17,7 @@ from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.conditions import is_misled_by_json
 from vicinal.node._async.linearizability import CAUSE_TIME, Undecided
 from vicinal.node._async.waiting import describe_waits
+from vicinal.node.protocol._error_advice import advise_on_error
 from vicinal.node.protocol._notice import Notice
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
@@ -80,7 +81,8 @@ class Verifier:
             except Undecided as error:
                 self._fail("undecided", str(error), error.with_traceback(None))  # its frames are large
             except Exception as error:
-                origin = f"The condition {function_name(condition)} raised this at {world.clock.now:.3f} s."
+                origin = f"The condition {function_name(condition)} raised this at {world.clock.now:.3f} s"
+                origin += f"{advise_on_error(error)}."
                 error.add_note(f"{origin}\n{self._describe_replay()}")
                 raise
             if reason is not None:
