@@ -7,6 +7,8 @@ import os
 import sys
 from pathlib import Path
 
+from vicinal.broker._system.portability import is_posix
+
 THREAD_LIMIT_ADVICE = "raise ulimit -u or the container's limit on pids, or use --hosts 2 or --lockstep"
 OUT_OF_THREADS = f"the limit on processes and threads is reached; {THREAD_LIMIT_ADVICE}"
 
@@ -22,18 +24,20 @@ def is_out_of_threads(error: BaseException) -> bool:
 
 def count_missing_threads(wanted: int) -> int:
     """Return how many of these new processes and threads Linux would refuse. Other systems give 0."""
-    if sys.platform != "linux":
+    if sys.platform != "linux" or not is_posix():
         return 0
     import resource
 
     spare = wanted
     with contextlib.suppress(OSError, ValueError):  # there is no such limit, or it is "max"
-        limit, used = (int(Path("/sys/fs/cgroup", f"pids.{name}").read_text()) for name in ("max", "current"))
+        limit, used = (
+            int(Path("/sys/fs/cgroup", f"pids.{name}").read_bytes()) for name in ("max", "current")
+        )
         spare = min(spare, limit - used)
     limit, _ = resource.getrlimit(resource.RLIMIT_NPROC)
     if limit != resource.RLIM_INFINITY and os.getuid() != 0:
         with contextlib.suppress(OSError, ValueError, IndexError):  # a sandbox may hide /proc
-            of_all_users = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
+            of_all_users = int(Path("/proc/loadavg").read_bytes().split()[3].partition(b"/")[2])
             if limit - of_all_users < wanted:  # this spares most runs the search
                 spare = min(spare, limit - sum(map(_count_own_threads, Path("/proc").glob("[0-9]*"))))
     return wanted - spare

@@ -38,7 +38,7 @@ def print_line_by_line() -> None:
     if getattr(stream, "line_buffering", True) or stream.write_through:
         return
     stream.reconfigure(line_buffering=True)
-    if stream is sys.__stdout__:
+    if sys.stdout is sys.__stdout__:
         output = io.BufferedWriter(_Output(stream.fileno(), "w", closefd=False))
         sys.stdout = io.TextIOWrapper(output, stream.encoding, stream.errors, line_buffering=True)
 
