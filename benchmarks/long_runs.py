@@ -104,13 +104,16 @@ def measure(mode: str, rounds: int) -> Costs:
         deadline = time.monotonic() + TIMEOUT
         while None in [process.poll() for process in awaited] and time.monotonic() < deadline:
             time.sleep(POLL_SECONDS)
-            with contextlib.suppress(OSError):  # a process has ended, or the chunks have been merged
-                for pid in (pid for process in started for pid in list_processes(process.pid)):
+            for pid in (pid for process in started for pid in list_processes(process.pid)):
+                with contextlib.suppress(OSError):  # the process has ended
                     if Path(f"/proc/{pid}/comm").read_text().strip() in BROKERS:
                         broker_bytes = max(broker_bytes, read_written_bytes(pid))
+            with contextlib.suppress(FileNotFoundError):  # the chunks have just been merged
                 most_chunks = max(most_chunks, len(list(folder.glob("**/runs/*/telemetry/*"))))
         if any(process.returncode != 0 for process in awaited):
             raise SystemExit(f"{mode} failed:\n{(folder / 'output.txt').read_text()}")
+        if not broker_bytes:
+            raise SystemExit(f"{mode}: the writes of {' or '.join(BROKERS)} could not be read from /proc")
         stack.close()
         written = read_written_bytes("self") - written_before - broker_bytes
         files_left = sum(path.is_file() for path in folder.glob("**/runs/*/**/*"))
