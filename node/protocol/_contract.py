@@ -91,8 +91,10 @@ def name_function(function: Callable[..., Any]) -> str:
 
 def _locate_yield(protocol: Any) -> tuple[str, str]:
     """Return the name of the function in which a protocol is suspended, and " (FILE, line N)"."""
-    while inspect.isgenerator(getattr(protocol, "gi_yieldfrom", None)):
-        protocol = protocol.gi_yieldfrom
+    while inspect.isgenerator(inner := getattr(protocol, "gi_yieldfrom", None)):
+        if inner.gi_code.co_name == "_exchange" and is_vicinal_file(inner.gi_code.co_filename):
+            break  # `config.world.act`, whose caller has chosen the message
+        protocol = inner
     frame = getattr(protocol, "gi_frame", None)
     if frame is None:
         return "the protocol", ""

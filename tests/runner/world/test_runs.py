@@ -121,6 +121,10 @@ def acts_alone(config):
         yield Say()
 
 
+def acts_with_an_object(config):
+    yield from config.world.act(object())
+
+
 def returns_early(config):
     for _ in range(1 if config.agent == "a" else 2):
         yield Say()
@@ -131,12 +135,13 @@ def returns_early(config):
     ("protocol", "graph", "text"),
     [
         (forgets_yield_from, LINE, "an action was never sent"),
+        (acts_with_an_object, LINE, r"agent a, round 1.*test_runs.py, line \d+"),
         (acts_alone, LINE, "'<act>'.*all agents must act in the same round"),
         (acts_alone, nx.empty_graph("ab"), "after step 0 of the world, a acted, and b did not"),
         (returns_early, nx.empty_graph("ab"), "after step 0 of the world, a returned, and b did not"),
     ],
 )
-def test_agents_that_do_not_act_together_are_named(protocol, graph, text, mode):
+def test_agents_that_act_wrongly_are_named(protocol, graph, text, mode):
     with pytest.raises(RunFailed, match=text):
         run(protocol, echo, graph, **mode)
 
@@ -170,7 +175,7 @@ def gives_an_object(config):
         (ends_early, r"the world, step 1: it returned before the agents.*test_runs.py, line \d+"),
         (omits_an_agent, "the world, step 0: .*no reading for agent b"),
         (records_steps, 'it recorded "steps"'),
-        (gives_an_object, "the world, round 0: "),
+        (gives_an_object, r"the world, round 0: .*test_runs.py, line \d+"),
     ],
 )
 def test_a_failing_world_is_named(world, text, mode):
