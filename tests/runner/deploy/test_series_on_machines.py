@@ -148,7 +148,8 @@ def test_twenty_seeds_give_twenty_whole_records_with_the_local_bits(mosquitto, t
                 machines.cut_power(FOLDERS.index(folder))
                 assert not any(runs.glob(f"*-seed{seed}/result.json"))
                 if folder == "recorder":  # it stays down until the agents have finished the run without it
-                    lab.programs["agent-pi2"].wait_for_text(f"-seed{seed}\nagent pi2: has its result")
+                    (directory,) = runs.glob(f"*-seed{seed}")
+                    lab.programs["agent-pi2"].wait_for_text(f"the recorder of the run {directory.name}")
                 if folder == "agent-pi1":  # its clock begins again
                     lab.clocks[folder] = 60 - int(time.time())
                 machines.boot(FOLDERS.index(folder))
