@@ -94,6 +94,7 @@ class MachineHost(StandaloneHost):
                 age = self._greeting.age or (time.monotonic() - self._started_at if losses else 0.0)
                 self._greeting = Greeting(self._turn.generation, self._greeting.process, losses, age)
                 self._connection.publish(self._own_topic, self._greeting.pack(), retain=True)
+                self._report_now()  # the recorder acknowledges nothing before it has a report
             await asyncio.sleep(_POLL_SECONDS)
 
     def _receive_greeting(self, topic: str, payload: bytes) -> None:
