@@ -213,7 +213,12 @@ def nullable_column(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
     """Return ``pyarrow.array(values, kind)``, but for plain numbers and strings without importing pandas."""
     import pyarrow as pa
 
-    plain_types = {"int64": {int}, "double": {int, float, np.float64}, "bool": {bool}, "string": {str}}
+    plain_types: dict[str, set[type]] = {
+        "int64": {int},
+        "double": {int, float, np.float64},
+        "bool": {bool},
+        "string": {str},
+    }
     name = str(kind)
     if name not in plain_types or not {type(x) for x in values if x is not None} <= plain_types[name]:
         return pa.array(values, kind)
