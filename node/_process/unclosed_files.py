@@ -67,11 +67,13 @@ def _complete(file: Any) -> None:
 
 
 def _closes_itself(kind: type) -> bool:
-    if not (_find_method(kind, "__del__") and _find_method(kind, "close")) or has_users_finalizer(kind):
+    if not (_find_method(kind, "__del__") and _find_method(kind, "close")):
         return False
     is_generator = _find_method(kind, "throw") is not None
     package = str(kind.__module__).partition(".")[0]
-    return not (is_generator or package in _LEFT_ALONE or issubclass(kind, io.RawIOBase))
+    if is_generator or package in _LEFT_ALONE or issubclass(kind, io.RawIOBase):
+        return False
+    return not has_users_finalizer(kind)  # last, because it reads the disk
 
 
 def has_users_finalizer(kind: type) -> bool:
