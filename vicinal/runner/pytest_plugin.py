@@ -63,6 +63,8 @@ def virtual_network() -> Callable[..., Network]:
 
     The factory creates a ``vicinal.runner.testing.Network``, which needs no cleanup. It takes the keyword
     arguments of that class and of ``vicinal.runner.testing.parts_of``.
+
+    ``config.seed`` is 0. For arrays other than float64, pass ``typed_arrays=True``.
     """
 
     def make(
@@ -126,6 +128,8 @@ def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
     It takes the keyword arguments of ``parts_of`` and ``run_in_processes`` in ``vicinal.runner.testing``.
     After all processes have exited, it returns node -> final report, with the protocol's return value under
     ``"result"``.
+
+    Crashes need ``recovery.restart``.
     """
 
     async def play(

@@ -63,7 +63,8 @@ class RunStatistics:
         components: the final connected components, the largest first; usually one. The statistics below are
             totals over all components where possible, and maxima otherwise.
         left, died, joined: the time in seconds at which agents left, died permanently or started late.
-        diameter: the largest distance between two agents of a component, as the agents measured it.
+        diameter: the largest distance between two agents of a component, as the agents measured it. With
+            islands it is the largest of theirs, and with a leader, directions are ignored.
         rounds: the rounds of the last epoch, including discovery and agreement. In asynchronous mode, the
             largest tick count of any agent.
         stopped_in_round: the round, from 0, after which all agents stopped. In asynchronous mode, the round

@@ -1,4 +1,7 @@
-"""Send each kept array once to each Dask worker that needs it."""
+"""Send each kept array once to each Dask worker that needs it.
+
+The scheduler holds a copy for each worker. Only an upload after a restart counts towards ``step_timeout``.
+"""
 
 from __future__ import annotations
 
