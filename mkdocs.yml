@@ -132,7 +132,7 @@ nav:
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
           - Running async agents: reference/async-runs.md
-          - Searching for bugs: reference/exploring.md
+          - The simulated network: reference/exploring.md
       - Describe and run:
           - Write scenario files: guides/scenarios.md
           - Read agents and graphs from files: guides/tables.md

@@ -78,6 +78,11 @@ def explore(
     that change the store and send a reply. Conditions in ``eventually`` see the live states. Without
     ``seconds`` and ``jobs``, the same arguments give the same result on any machine.
 
+    ``hold``, ``stall`` and ``short_reads`` each apply to half of the runs, and ``without`` does not turn
+    holds off. A seed is given up after 20 undecided runs, which are not shrunk. A condition of ``sometimes``
+    must not influence the agents, because a replay runs without it. To skip a long shrinking, pass
+    ``shrink=False`` with the seed that the progress shows.
+
     Args:
         graph: a networkx graph, a dict of neighbours or a list of edges, as for ``Simulation``.
         agent: a function ``async def agent(node)``, which gets a ``Node``.

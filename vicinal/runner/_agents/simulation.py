@@ -36,6 +36,9 @@ class Simulation:
     Call ``run``, or use the simulation as a context manager and control it step by step. The same arguments
     and calls give the same run in any process.
 
+    With ``intercept``, ``node.send`` still works. Between calls, the simulation then uses ``gc.freeze``,
+    which undoes a freeze of your own.
+
     Args:
         graph: a networkx graph, a dict of neighbours or a list of edges. Nodes become string ids. A directed
             edge (i, j) means that i receives from j.
@@ -248,6 +251,10 @@ class Simulation:
 
         A held message survives crashes of both ends. It is lost if the receiver is down when it is sent or
         when it arrives. With ``fifo``, later messages on its link queue behind it.
+
+        With ``intercept``, a string matches the word of ``datagram_kind``, or for TCP one of connect, accept,
+        data, close, reset, connected and window. A function gets (word, source port, destination port, bytes,
+        ...).
 
         Args:
             sender, receiver: the ends of the links; None stands for any agent.

@@ -2,6 +2,8 @@
 
 A *turn* runs the callbacks that were ready at its start. Without a stall, turns take no time, so no timer and
 no message can come between them.
+
+After a stall, the unfinished work runs, then the input, then the timers.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Decide whether a simulated run has failed, and explain the failure."""
+"""Decide whether a simulated run has failed, and explain the failure.
+
+In a connection's handler, a ConnectionError, an IncompleteReadError and the end of a TLS stream do not fail
+the test. An exception handler of the loop does not prevent a failure.
+"""
 
 from __future__ import annotations
 

@@ -43,6 +43,9 @@ async def mqtt_broker(
     of QoS, sessions, retained messages, wills and keep-alive, and it accepts any login. vicinal has its own
     broker for this because amqtt 0.12.1 neither redelivers at QoS 1 nor honours keep-alive.
 
+    Of MQTT 5 it has expiry, delayed wills, options and identifiers of subscriptions, shared subscriptions,
+    topic aliases from clients, and a client's limits.
+
     Args:
         node: the agent, whose id is the broker's host name.
         port: the TCP port at which it listens.

@@ -1,6 +1,9 @@
 """TCP over the simulated links. Like an operating system, it works while an agent is paused or down.
 
 Data needs no acknowledgements, because the simulation knows which segments a link has lost.
+
+Without a link in both directions, connecting gives EHOSTUNREACH. Bytes still flow if only the opposite
+direction is cut.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The datagram endpoints of a simulated agent. A host is an agent's id or its IP address."""
+"""The datagram endpoints of a simulated agent. A host is an agent's id or its IP address.
+
+255.255.255.255 reaches all neighbours, and localhost the agent itself. An endpoint shows IP addresses if it
+has ``sock=`` or was addressed by one, and otherwise ids.
+"""
 
 from __future__ import annotations
 
