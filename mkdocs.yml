@@ -140,7 +140,6 @@ nav:
           - Run from Python: guides/python.md
           - Inputs from Python: reference/python-inputs.md
           - Inject faults: guides/faults.md
-          - Faults: reference/faults.md
       - Analyse:
           - Read, plot and watch a run: guides/outcome.md
           - Sweep and compare: guides/sweep.md

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 DESCRIPTION = """\
 Cut or restore the link between two neighbours in an active run or Compose
 project. While the link is cut they receive no messages from each other, and
-react as the scenario's `recovery.on_down` specifies."""
+react as the scenario's `recovery.on_down` specifies. The run does not time out
+meanwhile."""
 EXAMPLES = """examples:
   vicinal cut a03 a07               # in the most recent run in runs/
   vicinal heal a03 a07

@@ -13,7 +13,6 @@ from types import SimpleNamespace
 import pytest
 
 import vicinal
-from tests.docs.blocks import DOCS
 from tests.runner.simulate.listening import measure_silence
 from vicinal.agents import Simulation, launch
 from vicinal.broker import topics
@@ -123,11 +122,6 @@ def test_only_an_event_silences_a_real_process(kind):
     snapshot = launch([("a00", "a01")], measure_silence, faults={"event": events}, duration=6)
     # The agents send 20 messages a second. Half of the event's length leaves room for a busy machine.
     assert (snapshot.states["a01"]["longest_silence"] > 2.0) == bool(events)
-
-
-def test_the_manual_lists_every_kind():
-    page = (DOCS / "reference/faults.md").read_text("utf-8")
-    assert [kind for kind in ALL_EVENTS if f"`{kind}`" not in page] == []
 
 
 def test_a_scenario_can_name_every_class_of_event():
