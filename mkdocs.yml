@@ -152,7 +152,6 @@ nav:
           - Use a broker of your own: operation/brokers.md
           - Check this machine: operation/doctor.md
           - Windows and macOS: operation/systems.md
-          - Compose projects: reference/containers.md
           - Brokers and large workloads: reference/deployment.md
       - Limits and formats:
           - Limits: reference/limits.md

@@ -32,6 +32,11 @@ EXAMPLES = """examples:
 
 Without --with-dockerfile, build the images once with `make images` in a source checkout,
 or pass --build CHECKOUT.
+
+The versions in --requirements take precedence over vicinal's, and each memory limit grows by 1 GiB.
+Only the recorder gets the whole scenario. The folder build-context holds no secrets.
+A guest's password is in secrets/guest-password, its certificate and key in secrets/guest.pem and
+secrets/guest-key.pem, and the authority in secrets/ca.pem.
 """
 
 
