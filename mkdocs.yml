@@ -150,7 +150,6 @@ nav:
       - Machines and brokers:
           - Run on several machines: operation/machines.md
           - Use a broker of your own: operation/brokers.md
-          - Check this machine: operation/doctor.md
           - Windows and macOS: operation/systems.md
           - Brokers and large workloads: reference/deployment.md
       - Limits and formats:
