@@ -131,7 +131,6 @@ nav:
           - Check a replicated store: guides/async-stores.md
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
-          - Running async agents: reference/async-runs.md
           - The simulated network: reference/exploring.md
       - Describe and run:
           - Write scenario files: guides/scenarios.md

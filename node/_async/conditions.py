@@ -21,6 +21,8 @@ class Snapshot:
     At the end of a run, ``states`` and ``results`` are JSON data: tuples, sets and arrays have become lists.
     Under ``explore`` and ``live_states``, conditions see ``states`` unconverted.
 
+    In JSON data, enums have become values, and integer keys strings.
+
     Attributes:
         now: seconds since the run began.
         states: agent id -> its ``node.state``, without the agents that are down.

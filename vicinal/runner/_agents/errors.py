@@ -11,6 +11,11 @@ class Failure(AssertionError):
 
     Its text gives the reason, a line that reproduces the failure, and the diagram.
 
+    The diagram shows the faults, the last 40 different events, and the lost, late and held messages however
+    early they were sent. A single lost message may appear as a ``cut`` of a few nanoseconds. If a rate has
+    disturbed many messages, it shows the longest delays and the rarest losses, which need not be the cause.
+    With ``hold=True``, shrinking usually finds the messages that are.
+
     Attributes:
         check: the name of the condition, the class name of the agent's exception, ``"spin"`` or
             ``"undecided"``.

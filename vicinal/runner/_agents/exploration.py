@@ -83,6 +83,11 @@ def explore(
     must not influence the agents, because a replay runs without it. To skip a long shrinking, pass
     ``shrink=False`` with the seed that the progress shows.
 
+    Steps are told apart by their messages and by the keys of ``state`` and ``store`` that they change, so
+    keep roles and phases in ``state``. With conditions in ``always``, most runs end soon after their last
+    fault, and only the others check ``eventually``. No store is ever emptied; for that, give ``search`` the
+    event ``amnesia``.
+
     Args:
         graph: a networkx graph, a dict of neighbours or a list of edges, as for ``Simulation``.
         agent: a function ``async def agent(node)``, which gets a ``Node``.

@@ -39,6 +39,11 @@ class Simulation:
     With ``intercept``, ``node.send`` still works. Between calls, the simulation then uses ``gc.freeze``,
     which undoes a freeze of your own.
 
+    The clock stands still while an agent computes, so a wait that is lost in rounding could last for ever.
+    After 1,000 such waits in a row, each further one therefore moves that agent's clock to the next float. An
+    exception from a signal handler, such as that of pytest-timeout, ends the simulation even if an agent
+    catches it.
+
     Args:
         graph: a networkx graph, a dict of neighbours or a list of edges. Nodes become string ids. A directed
             edge (i, j) means that i receives from j.
