@@ -128,7 +128,6 @@ nav:
       - Async protocols:
           - Rules for async agents: guides/async-rules.md
           - Find and debug rare bugs: guides/find-bugs.md
-          - Check a replicated store: guides/async-stores.md
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
           - The simulated network: reference/exploring.md

@@ -85,6 +85,8 @@ def launch(
     script or notebook, and ``rules`` and ``private`` must be JSON data. Crashes are real: they
     kill the agent's process, with any other agents in it.
 
+    A ``history`` does not count against the size of the store, and ``vicinal check`` checks it again.
+
     Args:
         graph, agent, seed, faults, duration, rules, private, eventually: as for ``Simulation``.
         directed, typed_arrays, max_message_mib: as for ``Simulation``.
