@@ -132,9 +132,7 @@ nav:
           - Test an MQTT program: guides/mqtt-programs.md
           - The simulated network: reference/exploring.md
       - Describe and run:
-          - Write scenario files: guides/scenarios.md
-          - Read agents and graphs from files: guides/tables.md
-          - Tables and graph files: reference/table-files.md
+          - Scenarios, tables and graph files: guides/scenarios.md
           - Run from Python: guides/python.md
           - Inputs from Python: reference/python-inputs.md
           - Inject faults: guides/faults.md

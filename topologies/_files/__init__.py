@@ -1,1 +1,1 @@
-"""Readers for graph file formats. docs/reference/table-files.md is the reference."""
+"""Readers for graph file formats. The scenario's reference lists them under ``[topology]``."""

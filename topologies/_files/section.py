@@ -12,7 +12,7 @@ from vicinal.topologies._files.reading import Format
 
 
 class GraphFileSection(Section):
-    """A graph file, with a path relative to the scenario file (docs/reference/table-files.md)."""
+    """A graph file, with a path relative to the scenario file."""
 
     file: str | None = Field(
         default=None,

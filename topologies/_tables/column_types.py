@@ -24,7 +24,22 @@ _TRUTH_CELLS = TRUTH_WORDS | {"1": True, "0": False}
 
 
 class AgentTableFile(TableFile):
-    """A table with one row per agent, and how to read it (docs/guides/tables.md)."""
+    """A table with one row per agent, and how to read it (docs/guides/scenarios.md).
+
+    Agents and columns are matched by name, ignoring case and accents unless that is ambiguous. Markdown
+    tables and the output of R's ``write.table`` are read too. The run stores the values, so checking it does
+    not need the file.
+
+    - For several goods, put a list such as ``[10, 12]`` in a cell, or use the columns ``sigma.0`` and
+      ``sigma.1``.
+    - A cell can name a meter file. The columns ``floor`` and ``ceiling`` bound each agent's share of private
+      goods.
+    - A unit after a parameter, as in ``sigma (EUR)``, is ignored, except for times and prices of devices.
+    - Numbers may have a decimal point or comma, and marks between the thousands. ``(0.5)`` is -0.5, as in
+      accounting.
+    - Without ``[topology]``, the agents are connected as a tree with four children each. With a generator,
+      the nodes take the table's names in order, unless the table uses the generator's ids.
+    """
 
     types: dict[str, ColumnType] | None = Field(
         default=None,

@@ -38,7 +38,7 @@ Records = list[tuple[str, dict[str, Any]]]
 
 
 class TableFile(Section):
-    """A table with one row per agent, and how to read it (docs/guides/tables.md)."""
+    """A table with one row per agent, and how to read it (docs/guides/scenarios.md)."""
 
     file: str = Field(
         min_length=1,

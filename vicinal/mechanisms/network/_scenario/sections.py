@@ -64,7 +64,16 @@ class LinkSection(Section):
 
 
 class BackboneSection(GraphFileSection):
-    """A physical network: edges with capacities, or a graph file whose edges may have a ``capacity``."""
+    """A physical network: edges with capacities, or a graph file whose edges may have a ``capacity``.
+
+    In a file, nodes keep their names. A capacity is the edge attribute ``capacity``, the column ``capacity``
+    or ``bandwidth``, or the third column of a table without a header. A unit in the header is ignored.
+    Parallel links are added, and the two directions of a link count once if they are equal.
+
+    A link of SNDlib has its installed capacity, or else that of its smallest module. Demands other than 0
+    become flows that are named by their ids. Their ``coefficient`` is the routing unit, and ``w`` is the
+    demand divided by the mean demand, unless ``valuations.w`` is given.
+    """
 
     edges: Annotated[tuple[Annotated[Any, PlainValidator(_parse_edge)], ...], Field(strict=False)] = Field(
         default=(),
