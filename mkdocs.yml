@@ -134,7 +134,6 @@ nav:
       - Describe and run:
           - Scenarios, tables and graph files: guides/scenarios.md
           - Run from Python: guides/python.md
-          - Inputs from Python: reference/python-inputs.md
           - Inject faults: guides/faults.md
       - Analyse:
           - Read, plot and watch a run: guides/outcome.md
