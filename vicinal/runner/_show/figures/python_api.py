@@ -52,6 +52,24 @@ def plot(
 ) -> Any:
     """Plot a run or compare several runs, as ``vicinal plot`` does.
 
+    The panels are:
+
+    - ``outcome``: allocations and payments as bars, and lotteries and actions as a grid.
+    - ``convergence``: the distance from the optimum or the expected answer. ``messages`` draws it against the
+      messages received, or those that a protocol function sent.
+    - ``prices``, ``allocations``, ``taxes``, ``residuals``, ``estimates`` and ``counts``: a line for each
+      agent. With more than 60 agents, the median, the 10th to 90th percentiles and the range.
+    - ``loads``: the fraction of each link's capacity in use.
+    - ``graph``: the communication graph, coloured by the allocation of the first good or by ``nodes``.
+
+    A comparison shows each run's largest error, largest residual and fullest link. A triangle marks the
+    optimum, and the grey area is the set-up phase. Only each component's last epoch is drawn. On a
+    logarithmic axis, zeros are gaps.
+
+    An error stands at what all agents had sent by the end of its round, or at the moment at which the last
+    agent ended that round. Virtual seconds count from the start of the run, and real seconds of a protocol
+    from its first measurement.
+
     Args:
         runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them. If a
             label has a sequence of runs, such as one per seed, their median is drawn inside their range.
