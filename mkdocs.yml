@@ -138,7 +138,6 @@ nav:
       - Analyse:
           - Read, plot and watch a run: guides/outcome.md
           - Sweep and compare: guides/sweep.md
-          - Figures and sweeps: reference/figures.md
           - Check a recorded run: guides/check.md
           - Know what a pass rests on: guides/verdicts.md
           - Checks and notices: reference/checks.md

@@ -71,6 +71,13 @@ def compare(
     ``DirectMechanism`` gets ``private``, or else each agent's utility parameters. Its attribute ``capacity``
     or ``capacities`` is set to the problem's.
 
+    With such a graph, private goods run with ``floor = 0`` and ``at_most = true``. ``maxmin`` and
+    ``trading-post`` do not see the utilities, but their shares are valued with them. A scenario's own
+    mechanism, given by name or class, keeps its settings. Any other entry starts from the defaults, also a
+    dict with the same name. The welfare of a ``DirectMechanism`` comes from its own ``utility``.
+
+    ``gini`` is the Gini index of the utilities before payments, and ``payments`` is the sum of the payments.
+
     Args:
         source: a scenario or a graph, as for ``run``.
         mechanisms: values for the ``mechanism`` argument of ``run``, or a mapping from row labels to them.

@@ -104,6 +104,23 @@ def sweep(
     The sweep is stored and resumes like one of ``vicinal sweep``. Errors go into the column ``error``.
     A sweep of code from a script or notebook never resumes.
 
+    A key of the grid may be a whole table. It is applied before the keys inside it, and the whole grid after
+    ``overrides``. Rows of an earlier version have nulls for newer metrics.
+
+    The folder holds ``sweep.png``, the means in ``summary.json``, and the frame as ``sweep.parquet``. Besides
+    keys and metrics, it has these columns:
+
+    - ``kept``, which is true if all checks passed, ``verdict`` and ``error``.
+    - ``recorded agents``: the size of the sample, if counts or curves rest on one.
+    - ``curve.error``: up to 1,000 errors, at ``curve.rounds``, ``curve.messages``, ``curve.bytes`` and
+      ``curve.seconds``. In asynchronous mode, ``curve.error_in_time`` has those at ``curve.seconds``.
+    - ``curve.label``, ``curve.tolerance``, ``curve.ending``: the kind of error, its limit, and ``passed``,
+      ``not converged`` or ``failed``.
+    - ``recorded.NAME``: the last value of a recorded number. ``curve.value.NAME`` has up to 1,000 of its
+      values, at ``curve.rounds.NAME`` and so on. The first 16 names are kept, without the entries of arrays.
+      In asynchronous mode, a mean is over the agents' ticks of the same number, and is dated by the slowest
+      agent.
+
     Args:
         source: a scenario or a graph as for ``run``, or a run directory.
         grid: dotted scenario key -> its values. Those of ``mechanism.function`` may be functions, which
@@ -344,6 +361,9 @@ def plot_sweep(
 ) -> Any:
     """Plot a sweep's metrics as means over seeds with 95 % confidence intervals, or its curves, and
     return the matplotlib figure.
+
+    A cross marks a mean that leaves out runs. A star marks one that is over 1e12, and over 1e12 times the
+    smallest mean in its panel.
 
     Args:
         runs: the frame from ``sweep``, some of its rows, or the sweep's directory.
