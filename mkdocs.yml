@@ -138,9 +138,7 @@ nav:
       - Analyse:
           - Read, plot and watch a run: guides/outcome.md
           - Sweep and compare: guides/sweep.md
-          - Check a recorded run: guides/check.md
-          - Know what a pass rests on: guides/verdicts.md
-          - Checks and notices: reference/checks.md
+          - Check a run: guides/check.md
       - Machines and brokers:
           - Run on several machines: operation/machines.md
           - Use a broker of your own: operation/brokers.md

@@ -70,7 +70,7 @@ def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeyp
     for block in blocks(page):
         reader.work_through(block)
     # Only the guide to these notices provokes one.
-    assert ("not checked: " in caplog.text) == (page.name == "verdicts.md")
+    assert ("not checked: " in caplog.text) == (page.name == "check.md")
     if reader.tests:
         pytest_passes(reader)
 
