@@ -143,7 +143,6 @@ nav:
           - Run on several machines: operation/machines.md
           - Use a broker of your own: operation/brokers.md
           - Windows and macOS: operation/systems.md
-          - Brokers and large workloads: reference/deployment.md
       - Limits and formats:
           - Limits: reference/limits.md
           - Privacy and isolation: design/privacy.md
