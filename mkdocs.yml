@@ -197,7 +197,6 @@ nav:
       - Commands: reference/commands.md
       - Scenario file: reference/scenario.md
       - Size limits: reference/sizes.md
-      - Glossary: reference/glossary.md
       - Python:
           - Running from Python: reference/runner.md
           - Scenarios from Python: reference/topologies.md
