@@ -144,8 +144,7 @@ nav:
           - Use a broker of your own: operation/brokers.md
           - Windows and macOS: operation/systems.md
       - Limits and formats:
-          - Limits: reference/limits.md
-          - Privacy and isolation: design/privacy.md
+          - Limits and privacy: reference/limits.md
           - Modes and exit codes: reference/runs.md
           - The run directory: reference/run-directory.md
           - Upgrading: upgrading.md

@@ -1,4 +1,4 @@
-"""Reconstruct all agents' utilities from one agent's inbox, for the figure in docs/design/privacy.md.
+"""Reconstruct all agents' utilities from one agent's inbox, for the figure in docs/reference/limits.md.
 
     python docs/checks/reconstruct.py
 

@@ -99,7 +99,7 @@ _PAGES = {
     ),
     "broker": (
         "Transport",
-        "See [Architecture](../design/architecture.md) and [Privacy](../design/privacy.md).",
+        "See [Architecture](../design/architecture.md) and [Privacy](limits.md#privacy).",
         "broker.transport broker.topics broker.codec broker.access broker.embedded broker.virtual broker.tls",
     ),
 }

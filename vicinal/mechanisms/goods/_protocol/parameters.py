@@ -5,7 +5,7 @@ prices. The protocol also yields a bound that shows whether repeated best respon
 
 Each agent contributes numbers computed from its routes and curvature bounds. Their minima and maxima are
 flooded, so all agents get identical values. In the default mode this reveals an agent's curvature to its
-neighbours, and the largest curvature to all agents (docs/design/privacy.md).
+neighbours, and the largest curvature to all agents (docs/reference/limits.md).
 
 ``choose_parameters`` defines the parameters in terms of network-wide minima and maxima.
 ``agree_on_parameters`` computes those by messages, and ``compute_parameters_centrally`` computes them
