@@ -145,8 +145,7 @@ nav:
           - Windows and macOS: operation/systems.md
       - Limits and formats:
           - Limits and privacy: reference/limits.md
-          - Modes and exit codes: reference/runs.md
-          - The run directory: reference/run-directory.md
+          - The run directory and exit codes: reference/run-directory.md
           - Upgrading: upgrading.md
           - Data of older versions: reference/older-versions.md
       - Design:

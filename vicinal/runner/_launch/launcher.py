@@ -2,6 +2,11 @@
 
 A launcher owns a server process, which is the parent of the hosts and ends them if the runner is killed. The
 fork server is faster and needs less memory. The spawn server works on every system.
+
+A spawned process connects to a loopback port that the runner opens for it alone, and presents a single-use
+secret that it has read from a pipe. Its imports do not count towards ``step_timeout``, and a second crash
+during them shows as no further restart. The agents of one run share a hash seed, unless the user sets
+``PYTHONHASHSEED``.
 """
 
 from __future__ import annotations
