@@ -147,7 +147,6 @@ nav:
           - Limits and privacy: reference/limits.md
           - The run directory and exit codes: reference/run-directory.md
           - Upgrading: upgrading.md
-          - Data of older versions: reference/older-versions.md
       - Design:
           - Architecture: design/architecture.md
           - The driver: design/driver.md
