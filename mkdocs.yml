@@ -149,7 +149,6 @@ nav:
           - Upgrading: upgrading.md
       - Design:
           - Architecture: design/architecture.md
-          - The driver: design/driver.md
           - Alternatives: design/alternatives.md
   - Mechanisms:
       - Tutorial:

@@ -7,7 +7,7 @@ crashes. An *async agent* is an ``async def`` function instead, which sends and 
 - ``protocol`` defines protocols, and steps them without a network. Start with ``protocol/protocol.py``.
 - ``consensus`` has gossip protocols to run or build on: averages, extremes, flooding and spanning trees.
 - ``utilities`` has the functions by which agents value what they get.
-- ``_driver`` synchronises rounds, retransmits and stores state; see docs/design/driver.md.
+- ``_driver`` synchronises rounds, retransmits and stores state; see docs/design/architecture.md.
 - ``_async`` has the ``Node`` through which an async agent sends and receives.
 - ``_process`` runs one or more agents in a process, and connects them through ``vicinal.broker``.
 """

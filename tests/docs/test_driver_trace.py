@@ -1,4 +1,4 @@
-"""Test that the trace in docs/design/driver.md is what the real driver does."""
+"""Test that the trace in docs/design/architecture.md is what the real driver does."""
 
 from __future__ import annotations
 
@@ -65,6 +65,6 @@ def test_the_trace_shows_what_three_agents_send_through_a_loss_and_a_restart():
     path.network.run_until(lambda: path.network.agents["b"].round > 0)
     path.network.kill("c", down=0.1)
     assert path.network.run() == {"a": 8, "b": 8, "c": 8}
-    (trace,) = blocks(DOCS / "design" / "driver.md")
+    (trace,) = blocks(DOCS / "design" / "architecture.md")
     _header, *lines = trace.text.splitlines()
     assert [line.partition("#")[0].split() for line in lines] == list(path.list_lines())

@@ -55,6 +55,20 @@ class RunReports:
 class RunStatistics:
     """The communication statistics of a finished run.
 
+    The reasons in ``dropped`` say that a message:
+
+    - was already received (``duplicate``), which is normal after a retransmission;
+    - is older than the last one in asynchronous mode (``overtaken``), or more than one round ``ahead``;
+    - comes from before a restart (``stale-incarnation``, ``stale-epoch``), or from a restart that was not yet
+      announced (``unannounced-life``);
+    - shows another process with this agent's id (``later-life``, ``impostor``);
+    - is too large, is not MessagePack, or holds NaN or infinity (``oversized``, ``undecodable``,
+      ``not-finite``);
+    - has an invalid ``header`` or ``status``, or a ``body`` that the protocol's validator rejected;
+    - belongs to another launch, does not match its topic, or is not from a neighbour (``foreign-run``,
+      ``forged-sender``, ``stranger``);
+    - is more than 2^20 epochs ahead, or would cause too many restarts (``far-epoch``, ``epoch-storm``).
+
     Attributes:
         run, scenario: the run's id and the scenario's name.
         mode: ``processes``, ``virtual``, ``lockstep``, ``workers``, or ``observed`` for ``vicinal record``.

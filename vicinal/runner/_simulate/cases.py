@@ -1,5 +1,8 @@
 """Generate a simulation test case from a seed: the problem instance, the faults, the kind of storage for the
 agents' state, and the speed of the simulated machine.
+
+The cases have 3 to 100 agents, up to 30 % loss, events of every kind, faulty stores and slow machines, but no
+hostile agents.
 """
 
 from __future__ import annotations
@@ -99,7 +102,7 @@ class SimulationCase:
         exits: whether an agent's process ends as soon as the agent has left.
         prompt: whether timers fire exactly at their deadlines instead of every 50 ms.
         spares: whether to suppress state loss once an agent may have left. A new epoch needs all agents, and
-            one that has left does not return (docs/design/driver.md).
+            one that has left does not return.
         members: whether agents leave, die permanently or join late.
         slow: the seconds per turn and the longest stall of the shared machine, or None if computing takes no
             time.
