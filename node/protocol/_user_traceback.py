@@ -65,10 +65,10 @@ def shorten_traceback(error: BaseException) -> None:
         return
     entries = [_list_user_entries(link) for link in chain]
     for link, kept in zip(chain, entries, strict=True):
-        link.__traceback__ = _link_entries(kept)
+        link.with_traceback(_link_entries(kept))  # a frozen dataclass would refuse an assignment
     if not entries[0]:  # debuggers open the outermost error, so it must end in the user's frame too
         failed: list[TracebackType] = next(filter(None, entries), [])
-        error.__traceback__ = _link_entries([entry for entry in failed if _is_users(entry.tb_frame)])
+        error.with_traceback(_link_entries([entry for entry in failed if _is_users(entry.tb_frame)]))
 
 
 def advise_on_breakpoint(error: BaseException) -> str:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import bdb
+import dataclasses
+import inspect
 import json
 import traceback
 from pathlib import Path
@@ -158,6 +160,25 @@ def test_a_bug_of_vicinal_keeps_its_whole_traceback(broken, monkeypatch):
     with pytest.raises((TypeError, vicinal.RunFailed), match="not callable") as raised:
         vicinal.run(PAIR, protocol=idle, lockstep=True, plot=False)
     assert "run_blocking" in list_frames(raised.value)
+
+
+@dataclasses.dataclass(frozen=True)
+class Overload(Exception):
+    amperes: int
+
+
+def test_an_exception_that_refuses_assignments_stays_the_cause():
+    async def overload(node):
+        raise Overload(17)
+
+    with pytest.raises(Failure, match="raised Overload: 17") as raised:
+        Simulation(PAIR, overload).run()
+    assert list_frames(raised.value.__cause__) == ["overload"]
+
+
+@pytest.mark.parametrize("function", [vicinal.run, vicinal.compare, launch, Simulation])
+def test_short_tracebacks_hide_no_arguments(function):
+    assert "private" in inspect.getfullargspec(function).kwonlyargs
 
 
 def test_the_switch_shows_every_frame(monkeypatch, capsys):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 import linecache
 import re
 from typing import TYPE_CHECKING, ParamSpec, TypeVar
@@ -38,6 +39,7 @@ def with_short_traceback(function: Callable[_Arguments, _Returned]) -> Callable[
             shorten_traceback(error)
             raise  # which, unlike `raise error`, does not add this frame again
 
+    vars(call)["__signature__"] = inspect.signature(function)  # getfullargspec ignores __wrapped__
     return call
 
 
