@@ -384,3 +384,12 @@ def test_names_that_differ_only_in_case_are_doubted_unless_the_file_means_both(e
 def test_a_line_of_too_many_cells_is_refused(gap):
     with pytest.raises(ScenarioError, match="line 1: more than 262144 cells"):
         read(f"1{gap}" * 300_000 + "\n1\n")
+
+
+@pytest.mark.parametrize("keys", [{}, {"format": "edges"}])
+@pytest.mark.parametrize("mark", ";|")
+def test_only_a_header_settles_further_cells_between_semicolons_or_bars(mark, keys):
+    text = "1;0;1;18;0.26\n2;0;2;10;0.73\n3;0;6;1;0.44\n".replace(";", mark)
+    edges, notice = read(text, **keys)
+    assert f'add the header "source{mark}target"' in notice
+    assert read(f"source{mark}target\n{text}", **keys) == (edges, "")

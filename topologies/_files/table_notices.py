@@ -38,6 +38,9 @@ _BRACKETS = (("(", ")"), ("[", "]"), ("{", "}"))
 _MIN_EDGES_FOR_LOOSE_COUNT = 5  # in a shorter list, a first edge often fits a loose count by chance
 _PLACEHOLDER_FACTOR = 10  # an entry so much larger than all others probably stands for infinity
 _PLAIN_NUMBER = re.compile(r"-?[0-9]+(\.[0-9]*)?([eE][-+]?[0-9]+)?")
+# Spreadsheets and databases write these, and often a column of ids first. They also occur inside names, so
+# only a header tells which cells are the ends.
+_EXPORT_SEPARATORS = (";", "|")
 _CUT_WORD = re.compile(r"([^\s#]+)#\S*")
 _SEVERAL_CELLS = re.compile(r"[,;|]| \S+ ")  # another separator, or three words
 _SECTION_COUNTS = re.compile(r"\s*[#%]?\s*([0-9]{1,9})[ \t,;|]+([0-9]{1,9})[ \t,;|]*\r?\n")
@@ -96,6 +99,7 @@ def find_doubt(graph: GraphData, key: str, *, has_format: bool, has_columns: boo
     if table.form == "matrix":
         return _describe_full_matrix(graph, key, is_stated=has_format)
     is_settled = has_format or table.columns.is_recognised
+    may_have_ids = table.form == "edges" and table.columns.row < 0 and graph.separator in _EXPORT_SEPARATORS
     describe_cells = _describe_ignored_cells if table.form == "edges" else _describe_odd_adjacency
     return (
         _describe_sections(table)
@@ -105,7 +109,7 @@ def find_doubt(graph: GraphData, key: str, *, has_format: bool, has_columns: boo
         or _describe_second_separator(graph, table)
         or (None if is_settled else _describe_matrix(graph, table, key))
         or _describe_header(table, key, has_columns=has_columns)
-        or (None if is_settled else describe_cells(graph, table, key))
+        or (None if is_settled and not may_have_ids else describe_cells(graph, table, key))
         or _describe_twin_names(graph)
         or _describe_lone_first_line(table, key)
     )
@@ -157,8 +161,8 @@ def _describe_lone_first_line(table: TableReading, key: str) -> str | None:
 def _describe_ignored_cells(graph: GraphData, table: TableReading, key: str) -> str | None:
     """Name the first line of an edge list that holds more than an edge with weights or with attributes."""
     lengths = {len(cells) for _, cells in table.rows}
-    # Semicolons and bars come from spreadsheets and databases, whose tables often begin with a column of ids.
-    usual_width = 2 if graph.separator in ";|" else 3
+    is_export = graph.separator in _EXPORT_SEPARATORS
+    usual_width = 2 if is_export else 3
     if max(lengths) < 3 or (lengths == {usual_width} and all(all(row) for _, row in table.rows)):
         return None  # the usual case, decided quickly
     filled = {line: _list_filled_cells(cells) for line, cells in table.rows}
@@ -171,9 +175,10 @@ def _describe_ignored_cells(graph: GraphData, table: TableReading, key: str) -> 
     )
     if link is None or (has_only_weights and not is_uneven):
         return None
+    remedy = f'add the header "source{graph.separator}target"' if is_export else f'set {key}.format = "edges"'
     return (
         f"{_quote_line(table, link.line)} is read as the edge {link.a} -- {link.b}, and its other cells are "
-        f'not read as nodes. If that is right, set {key}.format = "edges". '
+        f"not read as nodes. If that is right, {remedy}. "
         + _advise_other_layout(table, list(filled.values()), key, is_uneven=is_uneven)
     )
 
