@@ -222,7 +222,7 @@ def edit_and_crash(config):
 
 @pytest.mark.processes
 @pytest.mark.parametrize(("name", "start"), [("edited_mean.py", "fork"), ("edited_helper.py", "spawn")])
-def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, start, monkeypatch):
+def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, start, monkeypatch, capfd):
     monkeypatch.setenv("VICINAL_START", start)
     append("edited_mean.py", EDIT_AND_CRASH)
     overrides = {
@@ -231,8 +231,10 @@ def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, 
         "recovery.restart": True,
         "record.every": 0,
     }
-    with pytest.raises(RunFailed, match=f"{name} changed during the run"):
+    with pytest.raises(RunFailed, match=f"{name} changed during the run") as raised:
         vicinal.run("study.toml", overrides=overrides, hosts=1)
+    assert raised.value.__cause__ is None
+    assert "Traceback" not in capfd.readouterr().err
 
 
 def copy_calling(name, monkeypatch):
@@ -255,8 +257,9 @@ def copy_calling(name, monkeypatch):
 def test_a_restarted_agent_names_an_edited_module_that_copied_code_imports(monkeypatch):
     append("edited_mean.py", EDIT_AND_CRASH)
     problem = copy_calling("edit_and_crash", monkeypatch)
-    with pytest.raises(RunFailed, match=r"edited_mean\.py changed during the run"):
+    with pytest.raises(RunFailed, match=r"edited_mean\.py changed during the run") as raised:
         vicinal.run([(0, 1)], **problem, overrides={"recovery.restart": True, "record.every": 0}, hosts=1)
+    assert raised.value.__cause__ is None
 
 
 @pytest.mark.processes
