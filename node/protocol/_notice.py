@@ -6,6 +6,8 @@ of the machine causes has no name.
 
 from __future__ import annotations
 
+import sys
+
 # Name -> when a notice of that name is given. The reference is generated from this table.
 NOTICE_NAMES = {
     "changed-types": "A message or snapshot holds a type that arrives as another, such as a list as a tuple.",
@@ -43,10 +45,18 @@ class Notice(str):
     def __new__(cls, name: str | None, text: str) -> Notice:
         notice = super().__new__(cls, text)
         notice.name = name
+        _register_with_yaml()
         return notice
 
     def __reduce__(self) -> tuple[type[Notice], tuple[str | None, str]]:
         return Notice, (self.name, str(self))
+
+
+def _register_with_yaml() -> None:
+    """Let PyYAML write a notice as plain text, if the program uses it. It refuses subclasses of ``str``."""
+    for name in ("SafeDumper", "Dumper"):
+        representers = getattr(getattr(sys.modules.get("yaml"), name, None), "yaml_representers", {})
+        representers.setdefault(Notice, lambda dumper, notice: dumper.represent_data(str(notice)))
 
 
 def name_of(notice: str) -> str | None:

@@ -4,10 +4,12 @@ import json
 import logging
 import pickle
 import re
+import time
 from pathlib import Path
 
 import networkx as nx
 import pytest
+import yaml
 
 import vicinal
 from tests.package import list_source_files
@@ -15,6 +17,7 @@ from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
 from vicinal.node._async.none_results import NONE_AS_TRUE
 from vicinal.node.protocol._notice import NOTICE_NAMES, Notice
+from vicinal.runner import _unrecorded_run
 from vicinal.runner._notices import log_notice
 from vicinal.runner._sweep.cell import NOTICE_NAMES_KEY
 from vicinal.runner._sweep.finished_cells import digest_sections
@@ -68,6 +71,11 @@ def test_the_source_uses_each_defined_name_and_no_other():
 def test_a_notice_is_its_text_and_keeps_its_name_in_a_pickle():
     copy = pickle.loads(pickle.dumps(Notice("islands", "text")))
     assert (copy, copy.name, json.dumps(copy)) == ("text", "islands", '"text"')
+
+
+@pytest.mark.parametrize("dump", [yaml.dump, yaml.safe_dump])
+def test_yaml_writes_a_notice_as_its_text(dump):
+    assert dump([Notice("islands", "text")] * 2) == "- text\n- text\n"
 
 
 @pytest.mark.parametrize("ignored", BOTH)
@@ -170,6 +178,28 @@ def test_the_notice_on_max_rounds_comes_while_an_endless_function_runs(mode):
     options = {mode: True, "plot": False, "overrides": {"stopping.max_rounds": 5}}
     with pytest.raises(Exception, match="round-limit"):
         vicinal.run([("a", "b")], protocol=stay, warn=stop, **options)
+
+
+@pytest.mark.further_cases(core=["True-ignored0"])
+@pytest.mark.parametrize("ignored", [[], ["round-limit"]])
+@pytest.mark.parametrize("lockstep", [True, False])
+def test_a_sweep_gives_the_notice_on_max_rounds_during_a_long_run(lockstep, ignored, caplog, monkeypatch):
+    def wait_for_notice(config):
+        deadline = time.monotonic() + (1 if ignored else 30)
+        while not caplog.messages and time.monotonic() < deadline:
+            yield Say(1)
+        raise TimeoutError  # so that no notice comes with a result
+
+    monkeypatch.setattr(_unrecorded_run, "_LONG_RUN_SECONDS", 0.0)
+    monkeypatch.setitem(globals(), "stay", wait_for_notice)
+    scenario = {
+        "topology": {"edges": [["a", "b"]]},
+        "mechanism": {"name": "protocol", "function": f"{__name__}:stay"},
+        "stopping": {"max_rounds": 5},
+        "notices": {"ignore": ignored},
+    }
+    vicinal.sweep(scenario, lockstep=lockstep, jobs=1, library="pyarrow")
+    assert ("seed=0: the run has passed stopping.max_rounds = 5" in caplog.text) == (not ignored)
 
 
 def test_unused_weights_are_no_notice_for_a_users_function():

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import logging
 import sys
+import time
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
 
 # The key of a result's numbers that says why ``notices.strict`` has failed the run. Other runs lack it.
 FORBIDDEN_NOTICES = "forbidden_notices"
+# A sweep shows a run's notices only afterwards. It sets this receiver for those on a run that may never end.
+WARN_AT_ONCE: ContextVar[Callable[[str], None] | None] = ContextVar("warn_at_once", default=None)
 
 
 def log_notice(text: str) -> None:
@@ -67,15 +71,20 @@ class NoticeCollector:
         self.forward(text)
 
 
-def watch_round_limit(loaded: LoadedScenario, watch: Watch, warn: Callable[[str], None]) -> Watch:
-    """Return ``watch``, extended to give the notice on ``stopping.max_rounds`` while the run goes on."""
+def watch_round_limit(
+    loaded: LoadedScenario, watch: Watch, warn: Callable[[str], None], delay: float = 0.0
+) -> Watch:
+    """Return ``watch``, extended to give the notice on ``stopping.max_rounds`` while the run goes on, but not
+    in its first ``delay`` seconds.
+    """
     from vicinal.topologies._own_code_notices import describe_passed_round_limit
 
     limit = loaded.spec.stopping.max_rounds
     pending = describe_passed_round_limit(loaded, sys.maxsize)
+    earliest = time.monotonic() + delay
 
     def watch_rounds(agent: str, progress: dict[str, Any]) -> None:
-        if pending and progress.get("round", 0) > limit:
+        if pending and progress.get("round", 0) > limit and time.monotonic() >= earliest:
             warn(pending.pop())
         watch(agent, progress)
 

@@ -13,10 +13,11 @@ from vicinal.node.utilities import UtilityError
 from vicinal.runner._engines import RunObservers, run_in_this_process
 from vicinal.runner._judge import precheck
 from vicinal.runner._judge.conclusion import conclude_run
-from vicinal.runner._notices import NoticeCollector
+from vicinal.runner._notices import WARN_AT_ONCE, NoticeCollector, watch_round_limit
 from vicinal.runner._record.estimate_targets import write_estimate_targets
 from vicinal.runner._user_state import watch_shared_state
 from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies._connectivity import runs_on_any_graph
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,6 +26,9 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.run_statistics import RunReports
     from vicinal.runner._record.parquet import Record
     from vicinal.topologies import LoadedScenario
+
+# A shorter run gives its notice on stopping.max_rounds at its end, so that a sweep gives one for all runs.
+_LONG_RUN_SECONDS = 5.0
 
 
 def run_unrecorded(
@@ -106,5 +110,8 @@ def _run_agents(
                 "there is no network in lockstep, but [faults] and asynchronous mode need one; omit "
                 "--lockstep"
             )
-    observers = RunObservers(record_in=record_in, warn=warn)
+    watch = None
+    if scenario.stopping.max_rounds is not None and runs_on_any_graph(dict(scenario.mechanism)):
+        watch = watch_round_limit(loaded, lambda *_: None, WARN_AT_ONCE.get() or warn, _LONG_RUN_SECONDS)
+    observers = RunObservers(record_in=record_in, watch=watch, warn=warn)
     return run_in_this_process(loaded, configs, observers, lockstep=lockstep, stopped=stopped)

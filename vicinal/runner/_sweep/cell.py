@@ -17,6 +17,7 @@ from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.node.protocol._notice import name_of, reword
 from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
+from vicinal.runner._notices import WARN_AT_ONCE, log_notice
 from vicinal.runner._record.costs import read_total_costs
 from vicinal.runner._sweep.grid import quote_literal_texts
 from vicinal.runner._sweep.idle_rules import RETURNED_KEY, digest_returned_values
@@ -24,7 +25,6 @@ from vicinal.runner._sweep.measurement import measure_scenario
 from vicinal.runner._sweep.options import CURVE_ERROR, EXPECTED_COLUMN, SAMPLE_COLUMN, SENT_METRICS
 from vicinal.runner._sweep.options import METRICS as METRICS
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
-from vicinal.runner._threads.slow_steps import RUN_NAME
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.topologies._files.snapshot import InputChanged, InputSnapshot, use_snapshot
 
@@ -67,6 +67,7 @@ class SweepPlan:
         sent: whether each row also holds the totals of what a protocol function sent.
         literal_texts: the ``key=value`` of the overrides and the grid whose values were strings in Python.
             They identify the sweep without quotes, but stay text whatever they spell.
+        ignored_notices: the names in ``notices.ignore``, which the scenarios of the runs lack.
     """
 
     source: SweepSource
@@ -80,6 +81,7 @@ class SweepPlan:
     script_token: str | None = None
     sent: bool = False
     literal_texts: frozenset[str] = frozenset()
+    ignored_notices: tuple[str, ...] = ()
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -126,7 +128,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row |= dict.fromkeys(SENT_METRICS)
     notices: list[str] = []
     began = time.process_time()
-    unnamed = RUN_NAME.set(" ".join([*cell.overrides, f"seed={cell.seed}"]))
+    outside_run = WARN_AT_ONCE.set(partial(_log_with_cell, plan, cell))
     try:
         loaded = load_cell(plan, cell)
         row["hash"] = loaded.hash
@@ -169,10 +171,15 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
         row["error"] = f"{name}{error}"
     finally:
-        RUN_NAME.reset(unnamed)
+        WARN_AT_ONCE.reset(outside_run)
     _store_notices(row, notices)
     row["cpu_seconds"] = time.process_time() - began
     return row
+
+
+def _log_with_cell(plan: SweepPlan, cell: SweepCell, notice: str) -> None:
+    if name_of(notice) not in plan.ignored_notices:
+        log_notice(reword(notice, " ".join([*cell.overrides, f"seed={cell.seed}: {notice}"])))
 
 
 def list_input_notices(loaded: LoadedScenario) -> list[str]:

@@ -10,12 +10,11 @@ import sys
 import threading
 import time
 import traceback
-from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_vicinal_file
-from vicinal.runner._notices import log_notice
+from vicinal.runner._notices import WARN_AT_ONCE
 from vicinal.runner._threads.stacks import find_step_below
 
 if TYPE_CHECKING:
@@ -26,8 +25,6 @@ if TYPE_CHECKING:
 _DEFAULT_SECONDS = 60.0
 # So a step is named at most a quarter of the limit too late.
 _LOOKS_PER_TIMEOUT = 4
-# A sweep shows a run's notices only afterwards. It sets this name, under which a slow step is logged at once.
-RUN_NAME: ContextVar[str | None] = ContextVar("run_name", default=None)
 
 
 @contextlib.contextmanager
@@ -37,16 +34,13 @@ def watch_for_slow_step(
     """Give notice of the first slow step that this thread computes inside a call of ``engine``."""
     seconds = timeout or _DEFAULT_SECONDS
     thread = threading.get_ident()
-    run = RUN_NAME.get()
+    warn = WARN_AT_ONCE.get() or warn
     is_over = threading.Event()
 
     def watch() -> None:
         if step := _wait_for_slow_step(thread, engine, seconds, is_over):
             text = f"a step of {step} has taken more than {seconds:g} s (synchrony.step_timeout), and goes on"
-            if run is None:
-                warn(Notice("slow", text))
-            else:
-                log_notice(Notice("slow", f"{run}: {text}"))
+            warn(Notice("slow", text))
 
     watcher = threading.Thread(target=watch, name="vicinal-slow-steps", daemon=True)
     with contextlib.suppress(RuntimeError):  # a limit on threads must not cost the run
