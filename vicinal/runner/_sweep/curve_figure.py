@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import product
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._world import WORLD_PREFIX
 from vicinal.runner._show.figures.bands import describe_group, draw_bands, remove_captions
 from vicinal.runner._show.figures.canvas import blank_control_characters, create_empty_figure, label_y_axis
 from vicinal.runner._show.figures.convergence import draw_error_bands, explain_different_errors
@@ -71,7 +72,9 @@ def build_curve_figure(
         if name is None:
             _draw_error(panel, inches, lines, rows, style.scale)
         else:
-            _draw_recorded(panel, inches, lines, name, style.scale)
+            _draw_recorded(panel, lines, name, style.scale)
+            is_world = name.startswith(WORLD_PREFIX) and any(f"{WORLD_PREFIX}steps" in row for row in rows)
+            label_y_axis(panel, name if is_world else f"{name} (mean over agents)", inches)
         if sample := describe_recorded_agents(rows):
             panel.set_ylabel(f"{panel.get_ylabel()}\n({sample})", parse_math=False)
         format_horizontal_axis([panel], x)
@@ -127,13 +130,10 @@ def _draw_error(
     draw_error_bands(panel, inches, groups=groups, scale=scale, label=label, tolerance=tolerance)
 
 
-def _draw_recorded(
-    panel: Axes, inches: float, groups: Sequence[Sequence[RunLine]], name: str, scale: str
-) -> None:
+def _draw_recorded(panel: Axes, groups: Sequence[Sequence[RunLine]], name: str, scale: str) -> None:
     if scale == "log" and any((line.y < 0).any() for lines in groups for line in lines):
         raise UserError(f"scale log: {name} has negative values; select other metrics, or use auto")
     draw_bands(panel, groups, scale)
-    label_y_axis(panel, f"{name} (mean over agents)", inches)
 
 
 def _find_common_label(rows: Sequence[MetricsRow]) -> str:

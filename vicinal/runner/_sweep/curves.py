@@ -13,6 +13,7 @@ from vicinal.interface._generic.agent_sample import count_sample, describe_sampl
 from vicinal.interface._generic.expected_answer import find_excepted_agents
 from vicinal.interface.errors import format_name_list
 from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
 from vicinal.runner._record.parquet import read_downsampled_record
 from vicinal.runner._show.figures.bands import RunLine
 from vicinal.runner._show.figures.convergence import error_axis_label, trace_error_line
@@ -165,6 +166,11 @@ def _extract_recorded(
     if record.departed:  # one of them may have recorded the last row
         remaining = values[-1:, [agent not in record.departed for agent in agents]]
         final = None if np.isnan(remaining).all() else float(_average_agents(remaining)[0])
+    if run.ended and run.loaded._worlds and name.startswith(WORLD_PREFIX):
+        # The record may lack the last step, or end before a value that is not finite.
+        last = run.result.numbers[WORLD].get(name.removeprefix(WORLD_PREFIX), final)
+        last = last[0] if isinstance(last, list) else last  # a vector with one entry
+        final = float(last) if isinstance(last, int | float) else None
     columns = {
         FINAL_PREFIX + name: final,
         VALUES_PREFIX + name: means,
