@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from vicinal.interface import plugins
 from vicinal.interface.game import Workload
 from vicinal.node._driver.retransmission_timer import JITTER, TIMEOUT_CEILING
+from vicinal.node.protocol._world import find_world, remove_world
 from vicinal.runner._masked_runs import refuse_masked_sums
 from vicinal.runner._simulate.instances import (
     ASYNC_TOPOLOGIES,
@@ -182,7 +183,7 @@ class SimulationCase:
         return {
             "seed": self.seed,
             "instance": self.instance.name,
-            "agents": len(self.instance.parts),
+            "agents": len(_list_agents(self.instance)),
             "store": self.store,
             "snapshot_every": self.snapshot_every,
             "exits": self.exits,
@@ -278,9 +279,14 @@ def _draw_prompt_timers(rng: random.Random, agents: int) -> bool:
     return agents <= 31 and rng.random() < 0.25
 
 
+def _list_agents(instance: SimulationInstance) -> list[str]:
+    """Return the ids that random faults may hit, which do not include the world's."""
+    return sorted(i for i, config in instance.parts.items() if i != find_world(config.rules))
+
+
 def _schedule_on(instance: SimulationInstance, faults: FaultsSection, seed: int) -> list[AnyEvent]:
-    agents = sorted(instance.parts)
-    edges = [(i, j) for i in agents for j in instance.parts[i].hears]
+    agents = _list_agents(instance)
+    edges = [(i, j) for i in agents for j in remove_world(instance.parts[i]).hears]
     return schedule(faults, agents, edges, seed)
 
 
@@ -516,7 +522,7 @@ def _generate_faults(rng: random.Random, instance: SimulationInstance, seed: int
     )
     end = round(expected * rng.uniform(0.3, 2.0), 3)
     maybe: Callable[..., Any] = lambda *choices: rng.choice(choices)  # noqa: E731
-    agents = sorted(instance.parts)
+    agents = _list_agents(instance)
     return FaultsSection.model_validate(
         {
             "seed": seed,

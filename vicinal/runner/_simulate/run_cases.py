@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from vicinal.broker.virtual import Stalled
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node.protocol._evidence import NO_FAULT_STRUCK, Evidence
+from vicinal.node.protocol._world import find_world
 from vicinal.runner._pool_worker import map_in_processes
 from vicinal.runner._simulate.async_checker import AsyncInvariantChecker
 from vicinal.runner._simulate.cases import SimulationCase, generate_case
@@ -23,7 +24,7 @@ from vicinal.runner._simulate.invariant_checker import (
 )
 from vicinal.runner._simulate.membership_checker import MembershipInvariantChecker
 from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS, SimulatedStoreFactory
-from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
+from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model, spare_world
 from vicinal.runner._virtual.world import SimulatedWorld
 
 if TYPE_CHECKING:
@@ -193,11 +194,13 @@ def _create_world(
     make_agent: Callable[..., AgentDriver],
 ) -> SimulatedWorld:
     reference, asynchronous = case.instance.reference_run(), case.instance.is_asynchronous
+    fate = build_delivery_model(case.faults, case.events, free=asynchronous)
+    has_world = find_world(next(iter(case.instance.parts.values())).rules)
     world = SimulatedWorld(
         apply_slowdowns(case.instance.parts, case.faults),
         case.instance.protocol,
         case.seed,
-        fate=build_delivery_model(case.faults, case.events, free=asynchronous),
+        fate=spare_world(fate) if has_world else fate,
         store=stores.make,
         loses_memory=case.store not in RELIABLE_STORE_KINDS,
         snapshot_every=case.snapshot_every,
