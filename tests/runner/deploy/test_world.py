@@ -1,4 +1,6 @@
-"""Test that the volt/var example equals a plain loop under Compose, also if containers are killed."""
+"""Test that the volt/var example equals a plain loop under Compose, also with kills, and in a lab."""
+
+# ruff: noqa: F811  (the fixtures are imported)
 
 import json
 import os
@@ -9,7 +11,8 @@ import pytest
 from tests.runner.deploy import test_docker
 from tests.runner.deploy.deployment import Deployment
 from tests.runner.deploy.test_docker import engine as engine
-from tests.runner.world.test_volt_var import SCENARIO, SHORT, control_in_a_loop, crashes
+from tests.runner.deploy.test_machines import deploy, lab, out, scenario, starts_processes  # noqa: F401
+from tests.runner.world.test_volt_var import SCENARIO, SHORT, SHORT_SETTINGS, control_in_a_loop, crashes
 from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
 from vicinal.runner._record.events import read_events
 from vicinal.topologies import load_scenario
@@ -58,3 +61,14 @@ def test_a_run_under_compose_equals_the_loop(engine, tmp_path):
             os.killpg(running.process.pid, signal.SIGTERM)
             running.process.wait(test_docker.WAIT)
     assert_equal_to_the_loop_despite_kills(project)
+
+
+@starts_processes
+@pytest.mark.extended("starts real processes")
+@pytest.mark.parametrize("options", [(), ("--seeds", "0-1", "--hosts", "1")], ids=["one run", "series"])
+def test_a_lab_equals_the_loop(lab, options):
+    settings = [word for setting in SHORT_SETTINGS for word in ("--set", setting)]
+    printed = lab(*settings, *options, source=SCENARIO).run()
+    results = printed["runs"] if options else [printed]
+    expected = [control_in_a_loop()] * (2 if options else 1)
+    assert [(result["values"], result["world"]) for result in results] == expected

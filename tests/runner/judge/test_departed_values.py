@@ -1,6 +1,7 @@
 """Test that an agent's values end when it departs, and what the figure of a short async run shows."""
 
 import asyncio
+from pathlib import Path
 
 import networkx as nx
 import numpy as np
@@ -109,3 +110,7 @@ def test_the_figure_of_a_short_run_has_the_first_and_the_last_value():
     assert line.get_xydata().tolist() == [[0, 1], [1, 2], [2, 2], [3, 10]]  # samples of 0.02 s
     assert (axes.get_xlim(), line.get_drawstyle()) == ((0, 3), "steps-post")
     assert set(result.to_frame("pandas", of="record")["value"]) == {2, 10}
+
+
+def test_the_reports_hold_no_first_values_that_the_record_has():
+    assert "start_values" not in Path(run_async().run_dir, "accounts.jsonl").read_text()

@@ -1,17 +1,25 @@
 """Test that a world gives a plain loop's bits, and counts for nothing in the network."""
 
+import dataclasses
+import math
+import threading
 from pathlib import Path
 
 import networkx as nx
+import numpy as np
 import pytest
 
 import vicinal
 from tests.runner.world.plants import LINE, STEPS, arena, gather, gather_in_a_loop, gather_without_world
-from vicinal.mechanisms import Say
+from vicinal.mechanisms import AgentConfig, Say
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import together
+from vicinal.node.protocol._world import name_world
+from vicinal.runner._simulate.cases import generate_case
+from vicinal.runner._simulate.run_cases import simulate_case
+from vicinal.runner._threads.stacks import find_running_step
 from vicinal.runner.errors import RunFailed
-from vicinal.topologies import ScenarioError
+from vicinal.topologies import ScenarioError, load_scenario
 
 GROUPS = {"hosts": 2, "overrides": {"broker.connections": "group"}}
 MODES = [
@@ -163,6 +171,19 @@ def records_steps(config):
     yield Say(to=dict.fromkeys(config.agents), record={"steps": 1})
 
 
+def gives_infinity(config):
+    yield dict.fromkeys(config.agents, 0.0)
+    yield dict.fromkeys(config.agents, 0.0) | {"b": math.inf}
+
+
+def has_other_ids(config):
+    yield {"agent_0": 0.0}
+
+
+def broadcasts(config):
+    yield Say(dict.fromkeys(config.agents, 0.0))
+
+
 def gives_an_object(config):
     yield dict.fromkeys(config.agents, object())
 
@@ -175,7 +196,10 @@ def gives_an_object(config):
         (ends_early, r"the world, step 1: it returned before the agents.*test_runs.py, line \d+"),
         (omits_an_agent, "the world, step 0: .*no reading for agent b"),
         (records_steps, 'it recorded "steps"'),
-        (gives_an_object, r"the world, round 0: .*test_runs.py, line \d+"),
+        (gives_an_object, r"the world, step 0: .*the reading of agent a is <object.*test_runs.py, line \d+"),
+        (gives_infinity, r"the world, step 1: .*the reading of agent b is inf: .*test_runs.py, line \d+"),
+        (has_other_ids, "no reading for agent a, b.*, and a reading for agent_0, which the graph lacks"),
+        (broadcasts, r"a world cannot broadcast; expected Say\(to="),
     ],
 )
 def test_a_failing_world_is_named(world, text, mode):
@@ -187,7 +211,7 @@ def test_a_failing_world_is_named(world, text, mode):
     ("arguments", "text"),
     [
         ({"graph": [("a", "world")]}, "an agent named world"),
-        ({"overrides": {"synchrony.mode": "free"}}, "synchrony.mode"),
+        ({"overrides": {"synchrony.mode": "free"}}, "synchrony.mode.*waits for every agent"),
         ({"overrides": {"recovery.on_down": "continue"}}, "recovery.on_down"),
         ({"overrides": {"faults.event": [{"kind": "leave", "at": 1, "agents": ["a"]}]}}, "leaves"),
         ({"overrides": {"mechanism.name": "async"}}, "world"),
@@ -209,3 +233,67 @@ def test_without_a_world_the_word_is_the_users():
     result = run(greet, None, [("a", "world")], rules={"world": "hello"}, virtual=True)
     assert result.values == {"a": {"world": "hello"}, "world": {"a": "hello"}}
     assert (result.agents, result.messages, "world" in result.numbers) == (2, 2, False)
+
+
+def test_a_reading_may_be_as_large_as_a_message():
+    def camera(config):
+        while True:
+            yield {"a": np.zeros(150_000, np.float64), "b": None}  # 1.2 MB
+
+    def look(config):
+        yield Say()
+        return np.size(config.world.reading)
+
+    result = run(look, camera, [("a", "b")], lockstep=True, overrides={"mechanism.max_message_mib": 2})
+    assert result.values["a"] == 150_000
+
+
+def test_a_subclass_of_the_configuration_may_have_its_own_world():
+    @dataclasses.dataclass(frozen=True, kw_only=True)
+    class Config(AgentConfig):
+        world: int | None
+
+    assert [Config("a", "run", (), (), {}, {}, world=x).world for x in (4, None)] == [4, None]
+
+
+def test_a_configuration_that_was_pickled_without_the_worlds_fields_is_whole():
+    config, restored = AgentConfig("a", "run", (), (), {}, {}, seed=3), object.__new__(AgentConfig)
+    restored.__setstate__(config.__getstate__()[:-2])
+    assert restored.as_dict() == config.as_dict()
+
+
+def test_the_random_faults_of_simulate_spare_the_world(tmp_path):
+    path = tmp_path / "arena.toml"
+    path.write_text(
+        'topology.edges = [["a", "b"]]\n[mechanism]\nname = "protocol"\nrules.steps = 2\n'
+        'function = "tests.runner.world.plants:gather"\nworld = "tests.runner.world.plants:arena"\n'
+    )
+    cases = [generate_case(seed, [load_scenario(path)]) for seed in range(30)]
+    descriptions = [case.describe() for case in cases]
+    assert not any("world" in repr(description) for description in descriptions)
+    assert {description["agents"] for description in descriptions} == {2}
+    lossy = next(case for case in cases if case.faults.loss == 0.3 and case.events)
+    assert simulate_case(lossy).violations == []
+
+
+def test_a_stall_names_the_world_as_such():
+    rules = {"mechanism": "protocol", "world": "plants:arena"}
+    cause = "agent a (playing, round 3) waits for world, and agent world is silent"
+    named = "agent a (playing, round 3) waits for the world, and the world is silent"
+    assert (name_world(cause, rules), name_world(cause, {})) == (named, cause)
+    assert name_world("agent world-2 is silent", rules) == "agent world-2 is silent"
+
+
+def test_the_step_of_a_world_is_named_as_such():
+    steps = []
+
+    def look(actions):
+        steps.append(str(find_running_step(threading.get_ident())))
+        return actions
+
+    def act(config):
+        steps.append(str(find_running_step(threading.get_ident())))
+        yield from config.world.act()
+
+    run(act, look, [("a", "b")], lockstep=True)
+    assert [step.partition(" in ")[0] for step in steps] == ["agent a", "agent b", "the world"]

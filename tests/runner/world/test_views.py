@@ -1,6 +1,8 @@
 """Test that the table, figures, the page, sweeps and `vicinal check` show what a world records."""
 
 import io
+import itertools
+import math
 import re
 from pathlib import Path
 
@@ -111,3 +113,34 @@ def test_check_finds_an_altered_measurement_of_the_world(files):
         path = Path(result.run_dir, name)
         path.write_text(re.sub(r'"top": ?[\d.]+', '"top": 0.5', path.read_text()))
     assert main(["check", result.run_dir]) == 1
+
+
+def diverges(config):
+    for step in itertools.count():
+        record = {"t": step, "v": 1.0 if step < 3 else math.nan, "once": None if step else 5.0}
+        yield Say(to=dict.fromkeys(config.agents, 0.0), record=record)
+
+
+def test_a_measurement_that_ends_as_nan_gets_a_notice():
+    result = vicinal.run(LINE, protocol=gather, world=diverges, lockstep=True, plot=False)
+    assert result.world == {"steps": STEPS, "t": STEPS, "v": None, "once": 5.0}
+    (notice,) = result.notices
+    assert "the world's record['v'] ends as no finite number" in notice
+
+
+def test_a_sweep_has_one_last_value_of_the_world_and_calls_its_curve_no_mean():
+    given = {"protocol": gather, "world": diverges, "overrides": {"record.every": 10}}
+    table = vicinal.sweep(LINE, **given, lockstep=True, curves=True, library="pyarrow")
+    (row,) = table.to_pylist()
+    assert (row["world.t"], row["recorded.world.t"]) == (STEPS, STEPS)
+    assert (row["world.v"], row["recorded.world.v"]) == (None, None)
+    assert vicinal.plot_sweep(table, "world.t", x="rounds").axes[0].get_ylabel() == "world.t"
+
+
+def test_without_a_world_the_page_keeps_the_order_of_a_vector_of_that_name():
+    def record_vector(config):
+        for _ in range(2):
+            yield Say(record={"world": list(range(11)), "load": 1.0})
+
+    result = vicinal.run([("a", "b")], protocol=record_vector, lockstep=True, plot=False)
+    assert follow(result).frames.names == ["load", *(f"world.{k}" for k in range(11))]

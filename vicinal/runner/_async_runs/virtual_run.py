@@ -255,7 +255,7 @@ class _Recording:
     Rows and faults are dated as if the run had started now and took its virtual time.
 
     Attributes:
-        start_values: agent -> the first value of each name that it recorded before the first sample.
+        start_values: agent -> the first value of each name that it changed before the first sample.
     """
 
     def __init__(self, world: World, configs: Mapping[str, AgentConfig], output: RunOutput) -> None:
@@ -308,8 +308,12 @@ class _Recording:
                 self._output.watch(name, progress | {"rejected": dict(member.count_dropped())})
 
     def _keep_start_values(self) -> None:
-        if self._sampled < 0:
-            self.start_values = {i: dict(self._world.members[i].first_measurements) for i in self._agents}
+        if self._sampled >= 0:
+            return
+        for agent in self._agents:
+            member = self._world.members[agent]
+            first, latest = member.first_measurements, member.measurements
+            self.start_values[agent] = {name: x for name, x in first.items() if latest.get(name) != x}
 
     def close(self) -> None:
         """Take the last sample, and write what is still buffered."""

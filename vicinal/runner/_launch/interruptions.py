@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError, BrokerUnreachable
 from vicinal.node._process.outages import describe_outages
+from vicinal.node.protocol._world import name_world
 from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, describe_timeout
 from vicinal.topologies.faults import BrokerRestartEvent, PauseEvent, schedule
 
@@ -38,11 +39,13 @@ class InterruptionLog:
     Attributes:
         broker: the run's broker, once its address is known.
         client: the MQTT client library with which to reach it.
+        rules: the run's rules, which say whether it has a world.
     """
 
     def __init__(self, warn: Callable[[str], None]) -> None:
         self.broker: Address | None = None
         self.client: ClientLibrary = "gmqtt"
+        self.rules: Mapping[str, Any] = {}
         self._warn = warn
         self._notices = set[str]()
         self._replaying: dict[str, None] = {}  # the agents, as an ordered set
@@ -99,6 +102,7 @@ class InterruptionLog:
             cause: whom the agents wait for.
             moved: the monotonic time of the last progress.
         """
+        cause = name_world(cause, self.rules)
         # Progress from before a loss may be reported just after it. Decide this before connecting, because a
         # broker that allows one connection for each user then drops the recorder's.
         was_lost = self._connection_lost_at > moved - STALL_POLL_SECONDS

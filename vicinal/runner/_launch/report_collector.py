@@ -95,6 +95,7 @@ class ReportCollector:
         self._hosts = hosts
         self.starts: dict[str, str] = {}
         self.interruptions = InterruptionLog(warn)
+        self.interruptions.rules = first.rules
 
     @property
     def reports(self) -> dict[str, dict[str, Any]]:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 REPORTS_FILE = "accounts.jsonl"
-# The key of a simulated async agent's first measurements. The record starts only after one tick.
+# The key of a simulated async agent's first measurements, if they changed before the record's first sample.
 START_VALUES = "start_values"
 # The fields that an agent's final report must have for the run to be evaluated, with their types.
 _REQUIRED_FIELDS: Mapping[str, type] = {

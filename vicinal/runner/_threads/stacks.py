@@ -37,14 +37,18 @@ class Step:
         agent: the agent, if it is known.
         lines: the functions and their lines, innermost first. There are none in a bundled mechanism.
         frame: the outermost frame that belongs to the step.
+        is_world: whether it is a step of the run's world.
     """
 
     agent: str | None
     lines: tuple[str, ...]
     frame: FrameType
+    is_world: bool = False
 
     def __str__(self) -> str:
         subject = "your code" if self.agent is None else f"agent {self.agent}"
+        if self.is_world:
+            subject = "the world"
         if not self.lines:
             return subject
         return f"{subject} in {', called from '.join(self.lines[:_MAX_NAMED_LINES])}"
@@ -115,8 +119,10 @@ def _find_step(frames: Iterable[tuple[FrameType, int]]) -> Step | None:
     agent: str | None = None
     lines: list[str] = []
     outermost: FrameType | None = None
+    is_world = False
     for frame, line in frames:
         code = frame.f_code
+        is_world |= code.co_name == "step_world" and is_vicinal_file(code.co_filename)
         owner = _find_agent_argument(frame)
         is_agent = owner is not None and bool(code.co_flags & _CAN_SUSPEND)
         # An agent's function also counts as the user's if it comes from an installed package.
@@ -127,7 +133,7 @@ def _find_step(frames: Iterable[tuple[FrameType, int]]) -> Step | None:
             outermost = frame
         if outermost is not None and (agent is None or is_agent):
             agent = owner
-    return None if outermost is None else Step(agent, tuple(dict.fromkeys(lines)), outermost)
+    return None if outermost is None else Step(agent, tuple(dict.fromkeys(lines)), outermost, is_world)
 
 
 def _find_agent_argument(frame: FrameType) -> str | None:

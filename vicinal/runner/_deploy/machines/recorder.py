@@ -12,6 +12,7 @@ from vicinal.broker import topics
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
 from vicinal.node._process.wait_notices import NOTICE_AFTER_SECONDS
+from vicinal.node.protocol._world import name_world
 from vicinal.runner._deploy.machines import folders
 from vicinal.runner._deploy.machines.messages import Receipt
 from vicinal.runner._deploy.machines.session import AgentsBeganAnew, RecordingSession, list_run_directories
@@ -178,6 +179,7 @@ class MachinesRecorder:
         if self._unstarted and time.monotonic() - self._ready_at >= NOTICE_AFTER_SECONDS:
             agents = abbreviate_agents(sorted(self._unstarted))
             line = f"the recorder waits for agent {agents} to join the run {self._name}"
+            line = name_world(line, self._loaded.rules)
             if line != self._announced:
                 self._announced = line
                 self._announce(line)

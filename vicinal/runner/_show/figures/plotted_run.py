@@ -141,7 +141,7 @@ class PlottedRun:
 
     @cached_property
     def start_values(self) -> dict[str, dict[str, float]]:
-        """What each simulated async agent recorded first, if it did so before the first sample."""
+        """What each simulated async agent recorded first, if that changed before the first sample."""
         folder = self.directory or self.result.run_dir
         if not (folder and self.loaded._has_async_agents and Path(folder, REPORTS_FILE).is_file()):
             return {}

@@ -84,7 +84,7 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
         rounds, values, names = run.record.goods(quantity.name)
         if rounds.size and rounds[0] == 1 and run.start_values:
             start = _tabulate_start_values(run, quantity.name, values.shape[2])
-            # An agent that has departed left no report, so its first sample must serve.
+            # The first sample serves if a value did not change, or its agent departed without a report.
             start = np.where(np.isnan(start), values[:1], start)
             rounds, values = np.append(0, rounds), np.concatenate([start, values])
     else:

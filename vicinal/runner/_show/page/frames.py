@@ -16,7 +16,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from vicinal.interface._generic.measurements import INITIAL_PREFIX
-from vicinal.node.protocol._world import WORLD_PREFIX
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -76,6 +75,7 @@ class FrameBuffer:
         tick: for async agents, the seconds per round. Times then count from the agents' time zero.
         hides_initial: whether to leave out the values of ``mechanism.record_initial``.
         has_own_clocks: whether the agents' clocks differ, so that each one's times count from its first row.
+        prefix: a start that all names share, and that does not affect their order.
 
     Attributes:
         names: the series, in display order.
@@ -98,7 +98,9 @@ class FrameBuffer:
         *,
         hides_initial: bool = False,
         has_own_clocks: bool = False,
+        prefix: str = "",
     ) -> None:
+        self._rank = lambda name: _rank(name.removeprefix(prefix))
         self._clock_offsets: dict[int, float] | None = {} if has_own_clocks else None
         self._hides_initial = hides_initial
         self.agents = tuple(agents)
@@ -339,12 +341,12 @@ class FrameBuffer:
             # The page already plots the maximum number of series. Each entry of a vector measurement is one
             # series, so make room by dropping the last entry of the longest vector. This keeps one vector
             # from displacing all other series.
-            last = max(self.names, key=lambda other: _rank(other)[2])
-            if _rank(last)[2] <= _rank(name)[2]:
+            last = max(self.names, key=lambda other: self._rank(other)[2])
+            if self._rank(last)[2] <= self._rank(name)[2]:
                 return False
             del self.values[last]
         self.values[name] = np.full((self.capacity, len(self.agents)), np.nan, np.float32)
-        self.names = sorted(self.values, key=_rank)
+        self.names = sorted(self.values, key=self._rank)
         self.generation += 1
         return True
 
@@ -404,6 +406,6 @@ def _to_float32(values: Vector) -> NDArray[np.float32]:
 
 @lru_cache(maxsize=4096)
 def _rank(name: str) -> tuple[int, str, int]:
-    head, _, good = name.removeprefix(WORLD_PREFIX).partition(".")
+    head, _, good = name.partition(".")
     priority = _PREFERRED_SERIES.index(head) if head in _PREFERRED_SERIES else len(_PREFERRED_SERIES)
     return priority, head, int(good) if good.isdecimal() else 0

@@ -23,6 +23,7 @@ from vicinal.interface._generic.bare_protocol import records_initial_values
 from vicinal.interface._generic.estimate_errors import FINAL_ERRORS, NEVER_FINITE, EstimateComparison
 from vicinal.node._driver import status
 from vicinal.node._process.connection import ReconnectingConnection
+from vicinal.node.protocol._world import WORLD_PREFIX
 from vicinal.runner._record import events as journal
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.batch import decode_batch
@@ -93,7 +94,8 @@ class RunFollower:
         self._result_summary: dict[str, Any] = {}
         self._diagram: list[DiagramEvent] = []
         self.frames = self._create_frame_buffer()
-        self._world_frames = FrameBuffer(scene.loaded._worlds) if scene.loaded._worlds else None
+        worlds = scene.loaded._worlds
+        self._world_frames = FrameBuffer(worlds, prefix=WORLD_PREFIX) if worlds else None
         self.states = [UNKNOWN] * len(scene.agents)
         self.events: list[dict[str, Any]] = []
         self.live = False
