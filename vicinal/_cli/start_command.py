@@ -144,7 +144,7 @@ def _record_series(folder: Path, turns: list[folders.Turn], arguments: argparse.
         ]
         sys.stdout.write(json.dumps({"series": turns[0].series, "runs": runs}, allow_nan=False) + "\n")
     else:
-        sys.stdout.write(f"{turns[0].series}: {passed} of {len(turns)} runs passed\n")
+        sys.stdout.write(f"{turns[0].series}: {len(turns)} runs, {len(turns) - passed} failed\n")
         Console(emoji=False).print(tabulate_series(outcomes))
         sys.stdout.write(
             f"The runs are in {folder / folders.RUNS_FOLDER}, which `vicinal plot` draws together.\n"

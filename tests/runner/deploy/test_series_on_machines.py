@@ -156,7 +156,7 @@ def test_twenty_seeds_give_twenty_whole_records_with_the_local_bits(mosquitto, t
                 lab.start(folder)
         for folder in FOLDERS[1:]:
             lab.programs[folder].finish()
-        assert "20 of 20 runs passed" in lab.programs["recorder"].out
+        assert "20 runs, 0 failed" in lab.programs["recorder"].out
         # The broker has retained the statuses, results and acknowledgements of all three agents.
         reading = lab.type("agent-pi1", str(BIN / "python"), "-c", READ_TOPICS, str(out / "agent-pi1"))
         assert reading.finish().out.split() == ["pi1/recorded", "pi1/status", "pi2/status"]
