@@ -4,7 +4,7 @@ async agents. Each engine is imported only if it is used.
 
 from __future__ import annotations
 
-import sys
+import inspect
 from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -73,7 +73,8 @@ def run_in_this_process(
     membership = MembershipLog()
     if list_agent_code(next(iter(configs.values())).rules, ()) or loaded._user_code_paths():
         close_archives_at_exit()
-    watch_steps = watch_for_slow_step(scenario.synchrony.step_timeout, sys._getframe().f_code, observers.warn)
+    engine = inspect.unwrap(run_in_this_process).__code__
+    watch_steps = watch_for_slow_step(scenario.synchrony.step_timeout, engine, observers.warn)
     with nullcontext() if loaded._has_async_agents else watch_steps:  # async agents fail instead
         if lockstep:
             from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
