@@ -130,3 +130,14 @@ def test_chunks_are_ordered_by_number_beyond_five_digits(tmp_path):
     for name in ("part-100000", "part-99999", "part-99980-99998", "part-99990"):
         (tmp_path / f"{name}.parquet").touch()
     assert [chunk.last for chunk in chunks.list_chunks(tmp_path)] == [99998, 99999, 100000]
+
+
+def test_files_are_joined_even_if_the_system_refuses_a_thread(tmp_path, early_joins, monkeypatch):
+    def refuse(thread):
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    writer = ChunkWriter(tmp_path, "r", joins_in_background=True)
+    write(writer, range(4))
+    writer.close()
+    assert (len(names_in(tmp_path)), read_record(tmp_path).round.tolist()) == (2, [0, 1, 2, 3])

@@ -91,8 +91,12 @@ class ChunkJoiner:
         if not self._in_background:
             return self._join(chosen)
         self._threads = [thread for thread in self._threads if thread.is_alive()]
-        self._threads.append(threading.Thread(target=self._join, args=[chosen], name="join-chunks"))
-        self._threads[-1].start()
+        thread = threading.Thread(target=self._join, args=[chosen], name="join-chunks")
+        try:
+            thread.start()
+        except RuntimeError:  # the limit on threads is reached
+            return self._join(chosen)
+        self._threads.append(thread)
 
     def close(self) -> None:
         """Abandon the joins that are under way, and wait for their threads."""
