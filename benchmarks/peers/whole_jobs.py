@@ -24,11 +24,11 @@ SHORT_ROUNDS = 2 * UNTIMED_ROUNDS + 1  # the shortest job that the programs can 
 LONG_ROUNDS = {3: 5000, 31: 3000, 511: 300}  # by the number of agents
 
 
-def time_jobs(agents: int, repeats: int) -> dict[tuple[str, int], float]:
+def time_jobs(agents: int, long_rounds: int, repeats: int) -> dict[tuple[str, int], float]:
     """Let the systems take turns, and return the median seconds for each system and number of rounds."""
     seconds: dict[tuple[str, int], list[float]] = {}
     for _ in range(repeats):
-        for rounds in (SHORT_ROUNDS, LONG_ROUNDS[agents]):
+        for rounds in (SHORT_ROUNDS, long_rounds):
             for name, run in SYSTEMS.items():
                 began = time.monotonic()
                 run({"agents": agents, "rounds": rounds - 2 * UNTIMED_ROUNDS})
@@ -51,6 +51,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--repeats", type=int, default=3)
     parser.add_argument("--agents", type=int, nargs="+", choices=LONG_ROUNDS, default=list(LONG_ROUNDS))
+    parser.add_argument("--rounds", type=int, help="the rounds of the long job")
     chosen = parser.parse_args()
     install_peers()
     for run in SYSTEMS.values():
@@ -59,7 +60,8 @@ def main() -> None:
     columns += ["vicinal, s", "vicinal is ahead from"]
     print("|", " | ".join(columns), "|\n" + "|---" * len(columns) + "|")
     for agents in chosen.agents:
-        seconds, long_rounds = time_jobs(agents, chosen.repeats), LONG_ROUNDS[agents]
+        long_rounds = chosen.rounds or LONG_ROUNDS[agents]
+        seconds = time_jobs(agents, long_rounds, chosen.repeats)
         short = [seconds[name, SHORT_ROUNDS] for name in SYSTEMS]
         long = [seconds[name, long_rounds] for name in SYSTEMS]
         crossing = describe_crossing(short[1] - short[0], long[1] - long[0], long_rounds)
