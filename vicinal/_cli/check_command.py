@@ -128,7 +128,7 @@ def _run_checks(recorded_run: RecordedRun, skips_replay: bool) -> list[Line]:
 
 
 @contextlib.contextmanager
-def _show_replay(steps: int, name: str) -> Iterator[Callable[[], None]]:
+def _show_replay(steps: int, name: str) -> Iterator[Callable[[int], None]]:
     """Show the progress of a replay, and say once how to skip it if it will take minutes."""
     from rich.console import Console
 
@@ -139,10 +139,10 @@ def _show_replay(steps: int, name: str) -> Iterator[Callable[[], None]]:
     done = 0
     has_advised = False
 
-    def advance() -> None:
+    def advance(new_steps: int) -> None:
         nonlocal done, has_advised
-        done += 1
-        counter.advance()
+        done += new_steps
+        counter.advance(steps=new_steps)
         elapsed = time.monotonic() - began
         remaining = elapsed / done * (steps - done)
         if not has_advised and elapsed >= _ESTIMATE_AFTER_SECONDS and remaining >= _LONG_REPLAY_SECONDS:

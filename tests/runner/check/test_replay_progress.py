@@ -9,7 +9,10 @@ import pytest
 import vicinal
 from vicinal._cli import check_command
 from vicinal._cli.entry_point import main
+from vicinal.runner._async_runs.virtual_run import run_async_agents_virtually
+from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._show import progress_counter
+from vicinal.topologies import load_scenario
 
 SCENARIO = """
 topology.edges = [["a", "b"]]
@@ -76,3 +79,15 @@ def test_a_skipped_replay_is_not_checked(tmp_path, monkeypatch, capsys, mechanis
     [replay] = [check for check in json.loads(output.out)["lines"] if check["name"] == "replay"]
     assert (replay["verdict"], replay["reason"]) == ("not checked", "--skip-replay was given")
     assert "replayed" not in output.err
+
+
+def test_a_year_of_virtual_time_is_not_counted_second_by_second(tmp_path, monkeypatch):
+    source = tmp_path / "scenario.toml"
+    (tmp_path / "yearly_agents.py").write_text(AGENTS.replace("sleep(9)", "sleep(1e5)"))
+    source.write_text(SCENARIO.format('name = "async"\nfunction = "yearly_agents:wait"\nduration = 3e7'))
+    loaded, counts = load_scenario(source), []
+    run_async_agents_virtually(
+        loaded.parts("run"), loaded.spec.faults, MembershipLog(), on_seconds=counts.append
+    )
+    # The run looks at its clock 100,000 times in its duration, and ends when the agents return.
+    assert counts == [300] * (100_000 // 300)

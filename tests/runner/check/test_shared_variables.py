@@ -44,6 +44,13 @@ def test_a_right_run_is_not_replayed_and_the_variable_is_named(function, user_mo
     assert f"cannot be replayed, because the agents change {module.__name__}.steps" in output
 
 
+def test_a_variable_does_not_excuse_a_run_in_one_process_that_cannot_be_repeated(user_module, capsys):
+    source = "import os\nCALLS = []\ndef draw(config):\n    CALLS.append(1)\n    yield Say()\n"
+    module = user_module(source + "    return int.from_bytes(os.urandom(6))")
+    vicinal.run([("a", "b")], protocol=module.draw, lockstep=True, out="run", plot=False)
+    assert check("run", capsys)[0] == 1
+
+
 def test_a_variable_that_changes_no_result_leaves_the_replay_checked(user_module, capsys):
     module = user_module("CALLS = []\ndef note(config):\n    CALLS.append(1)\n    yield Say()\n    return 3")
     vicinal.run([("a", "b")], protocol=module.note, lockstep=True, out="run", plot=False)

@@ -114,7 +114,7 @@ def run_async_agents_virtually(
     *,
     stopped: Callable[[], bool] = lambda: False,
     warn: Callable[[str], None] = log_notice,
-    on_second: Callable[[], None] = lambda: None,
+    on_seconds: Callable[[int], None] = lambda seconds: None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Run the agents until they return, their duration is over, or a condition under ``always`` fails.
 
@@ -123,7 +123,7 @@ def run_async_agents_virtually(
         output: where to record and report the run, or None.
         stopped: polled many times per second; True interrupts the run.
         warn: receives the notices of a run without ``output``.
-        on_second: called once for each virtual second that has passed.
+        on_seconds: receives the number of whole virtual seconds that have passed since its last call.
     Returns:
         The final reports of the agents that are not down, and the virtual seconds. Each result has the
             ``verdicts`` on the conditions.
@@ -149,9 +149,9 @@ def run_async_agents_virtually(
 
     def stop_if_asked(_: int) -> None:
         nonlocal seconds
-        while seconds + 1 <= world.clock.now:
-            seconds += 1
-            on_second()
+        if passed := int(world.clock.now) - seconds:
+            seconds += passed
+            on_seconds(passed)
         if stopped():
             raise Interrupted("stopped")
 
@@ -346,7 +346,7 @@ def check_by_replay(recorded_run: RecordedRun) -> Check:
                 recorded_run.whole.spec.faults,
                 MembershipLog(),
                 warn=lambda text: None,  # the run itself has given these notices
-                on_second=advance,
+                on_seconds=advance,
             )
     except RunFailed as error:
         return measured(REPLAY_CHECK, 1.0, 0.0, reason, f"the replay failed: {error}")

@@ -57,7 +57,7 @@ def check_exact_replay(recorded_run: RecordedRun) -> Check:
         return unchecked(REPLAY_CHECK, SKIPPED_REASON)
     with limit_to_one_thread(recorded_run.had_one_thread), track_rounds(recorded_run) as advance:
         replayed = lockstep.run_block(
-            block_of(recorded_run.whole.game().parts(recorded_run.run)), lambda round_, messages: advance()
+            block_of(recorded_run.whole.game().parts(recorded_run.run)), lambda round_, messages: advance(1)
         )
     reported, flaws = recorded_run.results, []
     for agent, result in replayed.results.items():

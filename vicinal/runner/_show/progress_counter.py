@@ -74,13 +74,13 @@ class ProgressCounter:
     ) -> None:
         self._bar.stop()
 
-    def advance(self, more: str = "") -> None:
-        """Count one completed step.
+    def advance(self, more: str = "", *, steps: int = 1) -> None:
+        """Count completed steps.
 
         Args:
             more: status text to show next to the count.
         """
-        self._done += 1
+        self._done += steps
         self.show(more)
 
     def show(self, more: str) -> None:
