@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 # The runner sends this signal to a host that is stuck. A process without a handler ignores it. Windows lacks
 # it.
 STALL_SIGNAL: int | None = getattr(signal, "SIGURG", None)
+# A host's own handlers of SIGTERM come from these. A child inherits any other, as in a plain program.
+_OWN_HANDLER_PACKAGES = ("vicinal", "asyncio", "uvloop")
 
 _has_user_code = False
 _was_interrupted = False
@@ -54,7 +56,9 @@ def prepare_process(crash_file: str | None = None) -> None:
 def _detach_child() -> None:
     # Otherwise the child would survive its SIGTERM, and the agent would take that for its own.
     signal.set_wakeup_fd(-1)
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    handler = signal.getsignal(signal.SIGTERM)
+    if str(getattr(handler, "__module__", "")).partition(".")[0] in _OWN_HANDLER_PACKAGES:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})
     report_crashes()
 
@@ -124,6 +128,7 @@ def _finish_user_code() -> None:
     sys.unraisablehook = print_unless_named
     with contextlib.suppress(_Interrupted):
         if not _was_interrupted:
+            _cancel_timers()
             join_threads()
     with contextlib.suppress(_Interrupted):
         atexit._run_exitfuncs()  # after an interrupt, this goes on to the next handler
@@ -132,11 +137,14 @@ def _finish_user_code() -> None:
     complete_files()
 
 
-def join_threads() -> None:
-    """Cancel pending timers, end the executors, and wait for all threads that are no daemons."""
+def _cancel_timers() -> None:
     for thread in threading.enumerate():
         if isinstance(thread, threading.Timer):
             thread.cancel()  # it has written nothing yet, and may be a watchdog
+
+
+def join_threads() -> None:
+    """End the executors, and wait for all threads that are no daemons."""
     threading._shutdown()  # type: ignore[attr-defined]
 
 

@@ -13,7 +13,7 @@ import weakref
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._user_code import format_location, is_user_file
-from vicinal.node.protocol.imports import requested_user_modules
+from vicinal.node.protocol.imports import is_in_requested_package
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -52,9 +52,7 @@ def leave_cleanup_to_caller(warn: Callable[[str], None]) -> None:
 
 
 def _is_users(frame: FrameType) -> bool:
-    package = str(frame.f_globals.get("__name__")).partition(".")[0]  # the user's may be installed
-    packages = {name.partition(".")[0] for name in requested_user_modules}
-    return package in packages or is_user_file(frame.f_code.co_filename)
+    return is_in_requested_package(frame.f_globals.get("__name__")) or is_user_file(frame.f_code.co_filename)
 
 
 def _is_in_users_import(frame: FrameType) -> bool:

@@ -20,6 +20,8 @@ _FRAME = re.compile(r'^  File "(.*)", line (\d+) in (.*)$', re.MULTILINE)
 _ESCAPE = re.compile(r"\\(?:x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})")
 
 _reports_to_file = False
+# This keeps the buffer open for code that replaces ``sys.stdout`` with its own wrapper of that buffer.
+_stdout: Any = None
 
 
 class _Output(io.FileIO):
@@ -34,13 +36,19 @@ class _Output(io.FileIO):
 
 def print_line_by_line() -> None:
     """Write each printed line at once, even to a file or a pipe."""
+    global _stdout
     stream: Any = sys.stdout
-    if getattr(stream, "line_buffering", True) or stream.write_through:
+    if getattr(stream, "line_buffering", True) or getattr(stream, "write_through", True):
         return
     stream.reconfigure(line_buffering=True)
     if sys.stdout is sys.__stdout__:
-        output = io.BufferedWriter(_Output(stream.fileno(), "w", closefd=False))
-        sys.stdout = io.TextIOWrapper(output, stream.encoding, stream.errors, line_buffering=True)
+        raw = _Output(stream.fileno(), "w", closefd=False)
+        raw.name = stream.name
+        _stdout = io.TextIOWrapper(
+            io.BufferedWriter(raw), stream.encoding, stream.errors, line_buffering=True
+        )
+        _stdout.mode = stream.mode
+        sys.stdout = _stdout
 
 
 def report_crashes(file: str | None = None) -> None:

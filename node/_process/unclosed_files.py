@@ -8,6 +8,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node.protocol.imports import is_in_requested_package
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -78,8 +79,10 @@ def _closes_itself(kind: type) -> bool:
 
 def has_users_finalizer(kind: type) -> bool:
     """Return whether the user has written the ``__del__`` of a class, which may then do anything."""
-    code = getattr(_find_method(kind, "__del__"), "__code__", None)
-    return code is not None and is_user_file(code.co_filename)
+    finalizer = _find_method(kind, "__del__")
+    if (code := getattr(finalizer, "__code__", None)) is None:
+        return False
+    return is_in_requested_package(finalizer.__module__) or is_user_file(code.co_filename)
 
 
 def _find_method(kind: type, name: str) -> object:

@@ -6,11 +6,11 @@ import contextlib
 import contextvars
 import json
 import math
-import sys
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._cli import standard_streams
 from vicinal.broker.transport import parse_url
 from vicinal.runner._record.files import read_json
 from vicinal.runner.errors import UserError
@@ -110,7 +110,7 @@ def main(arguments: argparse.Namespace) -> int:
         recorded_run, checks, parse_tolerances(arguments.tolerances, [check.name for check in checks])
     )
     if arguments.json:
-        sys.stdout.write(json.dumps(report.as_dict(), allow_nan=False) + "\n")
+        standard_streams.write_result(json.dumps(report.as_dict(), allow_nan=False) + "\n")
     else:
         from rich.console import Console
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 import json
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._cli import standard_streams
 from vicinal.runner import _load_scenario as given
 from vicinal.runner.errors import RunFailed, UserError
 
@@ -217,7 +217,7 @@ def _run_strategy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
         figure.plot_deviation_gains(report, out / "deviation.png")
     if arguments.json:
         data = {**report.as_dict(), "directory": str(out)}
-        sys.stdout.write(json.dumps(data, allow_nan=False, ensure_ascii=False) + "\n")
+        standard_streams.write_result(json.dumps(data, allow_nan=False, ensure_ascii=False) + "\n")
     else:
         print_deviation_report(report, out, Console(emoji=False))
     if not report.honesty_is_best_response:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import json
-import sys
 from typing import TYPE_CHECKING
 
 from rich.console import Console
 from rich.text import Text
 
+from vicinal._cli import standard_streams
 from vicinal.interface._input_changes import format_value
 from vicinal.interface.direct import DirectMechanism
 from vicinal.runner._deviate.equilibria import (
@@ -61,7 +61,7 @@ def run_equilibrium_search(loaded: LoadedScenario, agents: list[str], arguments:
     if should_plot:
         equilibria.plot(out / "equilibria.png")
     if arguments.json:
-        sys.stdout.write(
+        standard_streams.write_result(
             json.dumps(data | {"directory": str(out)}, allow_nan=False, ensure_ascii=False) + "\n"
         )
         return 0

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-import sys
 from typing import TYPE_CHECKING
 
+from vicinal._cli import standard_streams
 from vicinal.interface._input_changes import format_values
 from vicinal.runner.errors import UserError
 from vicinal.topologies._files.graph_data import format_count
@@ -60,7 +60,7 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
         lines = format_findings(findings, loaded)
         if violates_guarantee:
             lines.append('FAILED: with payments = "vcg", no false input should gain')
-    sys.stdout.write("\n".join(lines) + "\n")
+    standard_streams.write_result("\n".join(lines) + "\n")
     return int(violates_guarantee)
 
 

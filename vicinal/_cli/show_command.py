@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-import sys
 from typing import TYPE_CHECKING
 
+from vicinal._cli import standard_streams
 from vicinal.runner.errors import UserError
 from vicinal.topologies import draw
 from vicinal.topologies._authoring.toml_format import format_entry
@@ -81,7 +81,7 @@ def print_stored_run(arguments: argparse.Namespace) -> None:
         )
     result = open_run(arguments.scenario)
     if arguments.json:
-        sys.stdout.write(json.dumps(result.as_dict(), allow_nan=False) + "\n")
+        standard_streams.write_result(json.dumps(result.as_dict(), allow_nan=False) + "\n")
     else:
         print_result(result, Console(emoji=False), agents=True)
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import shlex
-import sys
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
 
+from vicinal._cli import standard_streams
 from vicinal._cli.run_command import make_warning_printer
 from vicinal.runner._agents.search_options import DEFAULT_STEPS
 from vicinal.runner._agents.seed_search import is_undecided
@@ -52,7 +52,7 @@ def simulate_async_agents(loaded: LoadedScenario, seeds: Sequence[int], argument
         text = json.dumps({**report.data, "replay": report.replay}, allow_nan=False)
     else:
         text = _format_report(report)
-    sys.stdout.write(text + "\n")
+    standard_streams.write_result(text + "\n")
     return 0 if report.failure is None else 1
 
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import networkx as nx
 from rich.console import Console
 
+from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
 from vicinal.runner import _load_scenario as given
@@ -56,7 +57,9 @@ def _simulate(arguments: argparse.Namespace) -> int:
     if not tally.failed:
         tally.count_evidence().report(make_warning_printer(Console(stderr=True, emoji=False)))
     if arguments.json:
-        sys.stdout.write(json.dumps({**tally.as_dict(), "wall_seconds": seconds}, allow_nan=False) + "\n")
+        standard_streams.write_result(
+            json.dumps({**tally.as_dict(), "wall_seconds": seconds}, allow_nan=False) + "\n"
+        )
     else:
         sys.stdout.write(format_tally(tally, seconds))
     return 1 if tally.failed else 0

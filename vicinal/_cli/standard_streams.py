@@ -9,12 +9,16 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, TextIO, cast
 
 from vicinal._cli.ascii_fallback import replace_unencodable
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+# Standard output, while it is reserved for the command's result.
+_reserved_output: ContextVar[TextIO | None] = ContextVar("reserved_output", default=None)
 
 
 # The two exceptions below must not derive from OSError: the rich library exits on that error, and argparse
@@ -49,12 +53,12 @@ def guard_standard_streams() -> Iterator[None]:
 
 @contextlib.contextmanager
 def reserve_stdout(*, until_exit: bool) -> Iterator[None]:
-    """Keep standard output for the command's JSON, and send all other prints to standard error.
+    """Keep standard output for ``write_result``, and send all other prints to standard error.
 
     This covers child processes and compiled code too. With ``until_exit``, it also covers exit handlers.
     """
     with contextlib.ExitStack() as stack:
-        output = sys.stdout
+        output, others = sys.stdout, sys.stderr
         stack.callback(setattr, sys, "stdout", output)
         if _find_descriptor(output) == 1 and (errors := _find_descriptor(sys.stderr)) is not None:
             copy = stack.enter_context(open(os.dup(1), "w", encoding=output.encoding, errors=output.errors))
@@ -62,11 +66,20 @@ def reserve_stdout(*, until_exit: bool) -> Iterator[None]:
             if not until_exit:
                 stack.callback(os.dup2, copy.fileno(), 1)
             os.dup2(errors, 1)
-        sys.stdout = cast("TextIO", _ReservedStream(output))
+            # A module that wraps this stream's buffer also closes it, which standard error must survive.
+            own = open(1, "w", 1, others.encoding, others.errors, closefd=False)  # noqa: SIM115
+            others = cast("TextIO", _LossyStream(own))
+        sys.stdout = others
+        stack.callback(_reserved_output.reset, _reserved_output.set(output))
         try:
             yield
         finally:
             output.flush()
+
+
+def write_result(text: str) -> None:
+    """Write to standard output, even while it is reserved."""
+    (_reserved_output.get() or sys.stdout).write(text)
 
 
 def _find_descriptor(stream: TextIO) -> int | None:
@@ -84,7 +97,7 @@ def flush_stdout() -> None:
     """
     if cast("TextIO | None", sys.stdout) is None:
         raise StdoutWriteError("it is closed")
-    sys.stdout.flush()
+    (_reserved_output.get() or sys.stdout).flush()
 
 
 def _redirect_to_null(stream: TextIO) -> None:
@@ -96,18 +109,6 @@ def _redirect_to_null(stream: TextIO) -> None:
             os.dup2(null_descriptor, stream.fileno())
         finally:
             os.close(null_descriptor)
-
-
-class _ReservedStream:
-    """Standard output for the modules of the command line, and standard error for all other code."""
-
-    def __init__(self, output: TextIO) -> None:
-        self._output = output
-        self._errors = sys.stderr
-
-    def __getattr__(self, name: str) -> object:
-        is_command = str(sys._getframe(1).f_globals.get("__package__")).startswith("vicinal._cli")
-        return getattr(self._output if is_command else self._errors, name)
 
 
 class _GuardedStream:

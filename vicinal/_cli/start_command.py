@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, await_until_signal, print_error
 from vicinal._cli.run_command import make_warning_printer, print_run_result
 from vicinal.runner._deploy.machines import folders
@@ -142,7 +143,9 @@ def _record_series(folder: Path, turns: list[folders.Turn], arguments: argparse.
             {"seed": seed, **({"failed": outcome} if isinstance(outcome, str) else outcome.as_dict())}
             for seed, outcome in outcomes.items()
         ]
-        sys.stdout.write(json.dumps({"series": turns[0].series, "runs": runs}, allow_nan=False) + "\n")
+        standard_streams.write_result(
+            json.dumps({"series": turns[0].series, "runs": runs}, allow_nan=False) + "\n"
+        )
     else:
         sys.stdout.write(f"{turns[0].series}: {len(turns)} runs, {len(turns) - passed} failed\n")
         Console(emoji=False).print(tabulate_series(outcomes))

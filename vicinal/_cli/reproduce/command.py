@@ -5,12 +5,12 @@ published values.
 from __future__ import annotations
 
 import json
-import sys
 import time
 from collections import Counter
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
+from vicinal._cli import standard_streams
 from vicinal._cli.simulate_command import MAX_JOBS
 from vicinal.interface import plugins
 from vicinal.interface.reproduction import ReproduceOptions
@@ -76,7 +76,7 @@ def main(arguments: argparse.Namespace) -> int:
             "figures": [str(path) for path in figures],
             "lines": [asdict(claim) for claim in claims],
         }
-        sys.stdout.write(json.dumps(data, allow_nan=False, ensure_ascii=False) + "\n")
+        standard_streams.write_result(json.dumps(data, allow_nan=False, ensure_ascii=False) + "\n")
     else:
         print_comparison(claims, figures, Console(emoji=False))
     return 1 if any(claim.verdict == "differs" and not claim.known for claim in claims) else 0

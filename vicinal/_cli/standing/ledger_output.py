@@ -13,6 +13,7 @@ from collections import deque
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
 from vicinal._standing.service.comparison_text import (
     describe_bills,
@@ -76,16 +77,16 @@ def _print_csv(statement: LedgerStatement) -> None:
 
 def _print_json(statement: LedgerStatement) -> None:
     head = {"format": FORMAT, "network": statement.network, "resources": statement.resources}
-    sys.stdout.write(f'{json.dumps(head)[:-1]}, "decisions": [')
+    standard_streams.write_result(f'{json.dumps(head)[:-1]}, "decisions": [')
     for k, (member, decision) in enumerate(statement.read()):
-        sys.stdout.write(
+        standard_streams.write_result(
             f"{',' if k else ''}\n{json.dumps({'member': member, **decision_to_json(decision)})}"
         )
     tail = {
         "totals": {member: asdict(totals) for member, totals in statement.totals.items()},
         "comparison": statement.comparison.as_dict() if len(statement.totals) > 1 else None,
     }
-    sys.stdout.write(f"\n], {json.dumps(tail)[1:]}\n")
+    standard_streams.write_result(f"\n], {json.dumps(tail)[1:]}\n")
 
 
 def _print_table(statement: LedgerStatement, limit: int | None) -> None:

@@ -10,6 +10,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
 
 if TYPE_CHECKING:
@@ -58,7 +59,9 @@ def main(arguments: argparse.Namespace) -> int:
         periods = [[time.isoformat() for time in period] for period in covered_periods(files)]
         head = {"format": _FORMAT, "network": merged.network, "periods": periods}
         body = {**comparison.as_dict(), "findings": [asdict(finding) for finding in merged.findings]}
-        sys.stdout.write(json.dumps({**head, "settled": not comparison.conflicts, **body}) + "\n")
+        standard_streams.write_result(
+            json.dumps({**head, "settled": not comparison.conflicts, **body}) + "\n"
+        )
     else:
         counts = f"{decisions:,} confirmed decisions; conflicts: {len(comparison.conflicts):,}"
         lines = [

@@ -78,7 +78,7 @@ def main(arguments: argparse.Namespace) -> int:
             standard_streams.flush_stdout()
         plot = _save_figure(study, history)
         if arguments.json:
-            sys.stdout.write(json.dumps(summary | {"run_dir": str(folder), "plot": plot}) + "\n")
+            standard_streams.write_result(json.dumps(summary | {"run_dir": str(folder), "plot": plot}) + "\n")
         elif plot:
             sys.stdout.write(f"plot: {plot}\n")
         standard_streams.flush_stdout()
