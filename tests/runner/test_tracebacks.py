@@ -181,6 +181,14 @@ def test_short_tracebacks_hide_no_arguments(function):
     assert "private" in inspect.getfullargspec(function).kwonlyargs
 
 
+def test_advice_on_a_condition_follows_the_released_sentence():
+    async def idle(node):
+        node.state["x"] = 1
+
+    with pytest.raises(AttributeError, match=r"raised this at [\d.]+ s\.\nSnapshot has the attributes"):
+        Simulation(PAIR, idle, always=[lambda net: net.values]).run()
+
+
 def test_the_switch_shows_every_frame(monkeypatch, capsys):
     monkeypatch.setenv("VICINAL_TRACEBACK", "full")
     with pytest.raises(vicinal.RunFailed) as raised:

@@ -85,8 +85,8 @@ class Verifier:
             except Undecided as error:
                 self._fail("undecided", str(error), error.with_traceback(None))  # its frames are large
             except Exception as error:
-                origin = f"The condition {function_name(condition)} raised this at {world.clock.now:.3f} s"
-                origin += f"{advise_on_error(error)}."
+                origin = f"The condition {function_name(condition)} raised this at {world.clock.now:.3f} s."
+                origin += advise_on_error(error).replace("; ", "\n", 1)
                 error.add_note(f"{origin}\n{self._describe_replay()}")
                 raise
             if reason is not None:
