@@ -12,6 +12,8 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, ValuesView
 
 import numpy as np
 
+from vicinal.node.protocol._notice import Notice
+
 NOT_CHECKED = "not checked: "
 # The key of a result's numbers under which its evaluation lists gaps. It is absent if there are none.
 GAPS_KEY = "verdict_gaps"
@@ -64,7 +66,7 @@ class Evidence:
             if warn is None:
                 log_unchecked(gap)
             else:
-                warn(NOT_CHECKED + gap)
+                warn(Notice("not-checked", NOT_CHECKED + gap))
 
 
 def describe_hidden_verdict(function: str, result: object) -> str | None:
