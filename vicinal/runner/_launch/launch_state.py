@@ -15,6 +15,7 @@ from typing import Any
 
 from vicinal.node.protocol._async_rules import ASYNC_KIND
 from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._world import name_world
 from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog, describe_report_conflict, valid_reports
 from vicinal.runner._launch.host_processes import ControlMessage
@@ -195,7 +196,8 @@ class LaunchState:
                 self.mark_agent_lost(agent, died=code != -signal.SIGTERM)
         elif missing and host not in self.failures:
             ending = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
-            self.fail(RunFailed(f"the process of agent {abbreviate_agents(missing)} {ending}{crash}"))
+            subject = name_world(f"agent {abbreviate_agents(missing)}", self.interruptions.rules)
+            self.fail(RunFailed(f"the process of {subject} {ending}{crash}"))
 
     def mark_agent_lost(self, agent: str, *, died: bool, quiet: bool = False) -> None:
         """Mark an agent as permanently gone and stop waiting for its result."""

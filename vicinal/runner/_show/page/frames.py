@@ -100,7 +100,7 @@ class FrameBuffer:
         has_own_clocks: bool = False,
         prefix: str = "",
     ) -> None:
-        self._rank = lambda name: _rank(name.removeprefix(prefix))
+        self._prefix = prefix
         self._clock_offsets: dict[int, float] | None = {} if has_own_clocks else None
         self._hides_initial = hides_initial
         self.agents = tuple(agents)
@@ -333,6 +333,9 @@ class FrameBuffer:
             ]
         distance = np.abs(np.column_stack(entries) - target).max(axis=1)
         return {ERROR: (rounds, distance / self._scale)}
+
+    def _rank(self, name: str) -> tuple[int, str, int]:
+        return _rank(name.removeprefix(self._prefix))
 
     def _known(self, name: str) -> bool:
         if name in self.values:
