@@ -1,6 +1,8 @@
 """Test that the orderly end of agents respects the user's own streams, timers, handlers and finalizers."""
 
 import json
+import os
+import subprocess
 import sys
 
 import pytest
@@ -118,3 +120,20 @@ def test_a_host_does_not_run_the_finalizer_of_the_users_installed_package(user):
     (user.folder / "site-packages" / "mine.py").write_text(INSTALLED)
     program = user.start("python", "-c", HOST)
     assert (program.wait(), program.out) == (0, "")
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo-terminal")
+def test_a_command_whose_json_is_redirected_asks_no_question_at_the_terminal(wrapper):
+    wrapper.run("vicinal", "run", "s.toml", "--quiet", "--lockstep", "--out=run")
+    keyboard, terminal = os.openpty()
+    try:
+        os.write(keyboard, b"n\n")  # a question would get this answer
+        command = [sys.executable, "-m", "vicinal._cli.entry_point", "check", "run", "--json"]
+        done = subprocess.run(
+            command, cwd=wrapper.folder, stdin=terminal, stdout=subprocess.PIPE, stderr=terminal, check=False
+        )
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+    assert done.returncode == 0
+    assert json.loads(done.stdout)

@@ -31,11 +31,11 @@ _policies = [_StoredCodePolicy()]
 
 
 @contextlib.contextmanager
-def stored_code_policy(*, no_code: bool | None) -> Iterator[None]:
+def stored_code_policy(*, no_code: bool | None, may_ask: bool = True) -> Iterator[None]:
     """Set how Python code stored in run directories is treated inside the ``with`` block. If ``no_code`` is
-    true, refuse to run it. Otherwise ask the user first, provided that there is a terminal.
+    true, refuse to run it. Otherwise ask the user first, if ``may_ask`` and there is a terminal.
     """
-    _policies.append(_StoredCodePolicy(no_code, ask=True))
+    _policies.append(_StoredCodePolicy(no_code, ask=may_ask))
     try:
         yield
     finally:
