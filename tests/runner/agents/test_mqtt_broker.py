@@ -138,7 +138,6 @@ def test_only_a_clean_session_of_version_3_may_lack_a_client_id():
 
 OPENINGS = {
     "WebSockets": b"GET /mqtt HTTP/1.1\r\n\r\n",
-    "MQTT 3.1": packet(0x10, text("MQIsdp") + b"\3\2\0\0" + text("a")),
     "enhanced authentication": RawClient(None, "a", 5).encode_connect(properties=b"\x15" + text("SCRAM")),
     "TLS": None,
 }

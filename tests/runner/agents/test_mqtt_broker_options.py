@@ -84,3 +84,54 @@ def test_a_diagram_puts_the_wildcard_into_words():
 
     with pytest.raises(Failure, match=r"SUBSCRIBE all topics \(QoS 0\), 'a' and below \(QoS 1\)"):
         simulate(client, eventually=[lambda net: False])
+
+
+def test_mqtt_3_1_is_served_and_named_in_a_diagram():
+    async def client():
+        async with aiomqtt.Client("broker", identifier="a", protocol=aiomqtt.ProtocolVersion.V31) as mqtt:
+            await mqtt.subscribe("t", qos=2)
+            await mqtt.publish("t", "x", qos=2)
+            return (await anext(mqtt.messages)).payload.decode()
+
+    assert simulate(client).results["client"] == "x"
+    with pytest.raises(Failure, match="SUBSCRIBE 't'"):
+        simulate(client, eventually=[lambda net: False])
+
+
+def test_mqtt_3_1_has_no_flag_for_a_session_and_needs_a_client_id():
+    async def client():
+        answers = []
+        for connect in [b"\x0f\0\6MQIsdp\3\0\0\0\0\1a"] * 2 + [b"\x0e\0\6MQIsdp\3\2\0\0\0\0"]:
+            reader, writer = await asyncio.open_connection("broker", 1883)
+            writer.write(b"\x10" + connect)
+            answers.append((await reader.readexactly(4)).hex())
+            writer.close()
+        return answers
+
+    assert simulate(client).results["client"] == ["20020000", "20020000", "20020002"]  # 2 rejects the id
+
+
+@pytest.mark.parametrize(
+    ("crashes", "resubscribes", "is_clean", "is_noticed"),
+    [
+        (True, False, False, True),
+        (True, True, False, False),
+        (True, False, True, False),
+        (False, False, False, False),
+    ],
+)
+def test_a_client_that_relies_on_the_brokers_disk_gives_a_notice(
+    caplog, crashes, resubscribes, is_clean, is_noticed
+):
+    async def client():
+        async with aiomqtt.Client("broker", identifier="a", clean_session=False) as mqtt:
+            await mqtt.subscribe("t")
+        await asyncio.sleep(2)
+        async with aiomqtt.Client("broker", identifier="a", clean_session=is_clean) as mqtt:
+            await mqtt.publish("online", qos=1)
+            if resubscribes:
+                await mqtt.subscribe("t")
+            await asyncio.sleep(6)
+
+    assert "client" in simulate(client, crash(1, 0.5) if crashes else None).results
+    assert ("subscriptions of agent client through a crash" in caplog.text) == is_noticed

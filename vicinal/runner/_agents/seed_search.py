@@ -22,7 +22,11 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.trace import TraceEvent
     from vicinal.topologies.faults import FaultsSection
 
-_PROGRAM_STATE = ". With run_program, name a library that keeps state in `fresh`"
+_PROGRAM_STATE = (
+    "If the program reads this machine, as through psutil or /proc, replace those readings with fakes. "
+    "If a library keeps state, such as a registry of metrics, pass its name to run_program in `fresh`. "
+    "Files, and variables of the test's own modules, also outlast a run; reset them at the start"
+)
 _LIBRARY_STATE = (
     ". A library's files and class attributes also outlast a run; reset them at the start. "
     "If it makes ids with uuid.uuid1, which reads the real clock, pass it your own. "
@@ -131,11 +135,12 @@ def _require_repeatable(first: World, *, is_compared: bool) -> None:
 
 def advise_on_differences(setup: Setup) -> str:
     """Return the usual reasons why a run does not repeat, with their remedies."""
+    if RAN_PROGRAM in setup.noticed:
+        return _PROGRAM_STATE
     return (
         "Look for state that is kept in a module or a closure, for NumPy's global generator, and for "
         "iteration over a set of objects, such as asyncio.all_tasks(), which you can sort by get_name()"
         + (_LIBRARY_STATE if setup.intercept else "")
-        + (_PROGRAM_STATE if RAN_PROGRAM in setup.noticed else "")
     )
 
 

@@ -5,6 +5,8 @@ import contextlib
 import importlib
 import multiprocessing
 import os
+import platform
+import queue
 import select
 import signal
 import subprocess
@@ -13,6 +15,7 @@ import threading
 import time
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -90,9 +93,8 @@ def wait_for_pipe():
 @pytest.mark.parametrize(
     ("action", "name"),
     [
-        (lambda: subprocess.run(["touch", "made"], check=True), r"a subprocess \("),
+        (lambda: subprocess.run(["touch", "made"], check=True), r"a subprocess for \['touch'"),
         (lambda: os.system("touch made"), r"a subprocess \(os.system\)"),
-        (start_process, r"a subprocess \(os.fork\)"),
         (lambda: os.kill(os.getpid(), 0), r"a signal \(os.kill\)"),
         (wait_for_pipe, r"a wait for a real file or pipe \(select\)"),
     ],
@@ -183,3 +185,30 @@ def test_ctrl_c_ends_a_program_that_swallows_it(is_busy):
     finally:
         signal.signal(signal.SIGINT, previous)
     assert len(steps) == 1
+
+
+@posix
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+def test_multiprocessing_is_refused_with_a_recipe_that_works():
+    def main():
+        results = multiprocessing.Queue()
+        multiprocessing.Process(target=results.put, args=(7,)).start()
+        return results.get()
+
+    with pytest.raises(Nondeterministic, match=r"uses multiprocessing.*Process=threading.Thread"):
+        simulate(start_process, audit=False).run()
+    assert not Path("made").exists()
+    with mock.patch.multiple("multiprocessing", Process=threading.Thread, Queue=queue.Queue):
+        assert call(main) == 7
+
+
+@posix
+@pytest.mark.parametrize("audit", [False, True])
+def test_platform_answers_without_a_subprocess_and_keeps_its_answers_from_the_test(audit):
+    def main():
+        return platform.platform(), platform.architecture(), platform.processor(), platform.uname()
+
+    name, _, processor, uname = call(main, audit=audit)
+    assert platform.machine() in name
+    assert processor == ""  # which stands for unknown
+    assert uname is not platform.uname()

@@ -225,7 +225,7 @@ def test_a_search_says_what_to_do_about_a_library_that_keeps_state():
         node.state["starts"] = starts
         await run_program(lambda: (starts.append(1), time.sleep(100)))
 
-    with pytest.raises(Nondeterministic, match="name a library that keeps state in `fresh`"):
+    with pytest.raises(Nondeterministic, match=r"\. If the program reads this machine.*psutil.*in `fresh`"):
         explore([("a", "b")], agent, intercept=True, duration=1)
 
 

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 _CONNECT_SECONDS = 60  # how long a connection may wait with its CONNECT; a plain choice
 _SILENT_KEEP_ALIVES = 1.5  # the standard's limit on a client's silence
 _GRACE_SECONDS = 1  # a client that looks at its clock once a second pings up to that late
+_RESUBSCRIBE_SECONDS = 5  # a client that will subscribe again has done so by then; a plain choice
 _UNACCEPTABLE_LEVEL = 1  # a return code of CONNACK
 # The first bytes of other protocols. No packet of MQTT begins like this.
 _OTHER_PROTOCOLS = {b"\x16\x03\x01": "TLS", b"GET /": "WebSockets"}
@@ -37,7 +38,7 @@ async def mqtt_broker(
     show: bool = False,
     publish: Iterable[tuple[float, str, str | bytes]] = (),
 ) -> None:
-    """Serve MQTT 3.1.1 and 5 for ever, as an agent of a simulation with ``intercept``.
+    """Serve MQTT 3.1, 3.1.1 and 5 for ever, as an agent of a simulation with ``intercept``.
 
     Its neighbours connect to it with an ordinary client, such as paho or aiomqtt. It has all three levels
     of QoS, sessions, retained messages, wills and keep-alive, and it accepts any login. vicinal has its own
@@ -50,13 +51,14 @@ async def mqtt_broker(
         node: the agent, whose id is the broker's host name.
         port: the TCP port at which it listens.
         persistent: whether sessions, retained messages and wills survive its crash, in ``node.store``.
+            Mosquitto by default forgets them, so test with False too.
         show: whether ``node.state`` has the dicts ``"last"`` and ``"retained"``, from topics to payloads as
             text. ``"last"`` has each topic's latest message of the whole run, also from before a crash.
         publish: messages that it sends itself, each as ``(time, topic, payload)``, at QoS 1 and not retained.
             If it is down at that time, it sends the message when it is back.
 
     Raises:
-        NotImplementedError: if a client uses TLS, WebSockets, MQTT 3.1 or enhanced authentication.
+        NotImplementedError: if a client uses TLS, WebSockets or enhanced authentication.
         ValueError: outside such a simulation, or if what must survive a crash outgrows the store.
 
     Examples:
@@ -195,6 +197,7 @@ class _Client(asyncio.Protocol):
         self._splitter = PacketSplitter(MAX_BODY_BYTES)
         self._opening = b""
         self._connection: Connection | None = None
+        self._connected_at = 0.0
         self._timer = server.loop.call_later(_CONNECT_SECONDS, self._end)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -233,16 +236,27 @@ class _Client(asyncio.Protocol):
         if connection is not None:
             self._restart_timer(connection.connect.keep_alive)
             self._server.broker.receive(connection, packet)
+            self._check_resubscription(connection)
         elif not isinstance(packet, Connect):
             raise Malformed("another packet before its CONNECT")
-        elif packet.level == 3:
-            self._refuse("MQTT 3.1", "use 3.1.1 or 5")
         elif packet.has_authentication_method:
             self._refuse("enhanced authentication", "log in with a name and a password")
         else:
             self._connection = Connection(self, packet)
+            self._connected_at = self._server.loop.time()
             self._restart_timer(packet.keep_alive)
             self._server.broker.open(self._connection)
+
+    def _check_resubscription(self, connection: Connection) -> None:
+        """Give a notice if a client goes on with subscriptions that only a persistent broker still has."""
+        if (
+            connection.client_id in self._server.broker.not_resubscribed
+            and self._server.loop.time() > self._connected_at + _RESUBSCRIBE_SECONDS
+        ):
+            self._server.notice(
+                f"has kept the subscriptions of {self._name_peer()} through a crash, and that agent has not "
+                "subscribed again. Mosquitto by default forgets them, so also test with persistent=False"
+            )
 
     def _restart_timer(self, keep_alive: int) -> None:
         self._timer.cancel()

@@ -41,6 +41,9 @@ class Broker:
         stored: what earlier incarnations have kept of ``take_changes``.
         clock: returns the time in seconds.
         notice: receives the text of each subscription that is refused, and of each doubtful topic.
+
+    Attributes:
+        not_resubscribed: the client ids whose subscriptions all date from before the broker's crash.
     """
 
     def __init__(
@@ -56,6 +59,7 @@ class Broker:
         self._changed_topics: set[str] = set()
         self._last_texts: dict[str, str] | None = None
         self._retained_texts: dict[str, str] = {}
+        self.not_resubscribed: set[str] = set()
         for key, data in stored.items():
             if key.startswith(_RETAINED):
                 self._retained[key.removeprefix(_RETAINED)] = Message(*data)
@@ -64,6 +68,8 @@ class Broker:
 
     def _restore(self, session: Session) -> None:
         self._sessions[session.client_id] = session
+        if session.subscriptions:
+            self.not_resubscribed.add(session.client_id)
         if session.disconnected_at is None:  # the crash has ended its connection
             session.disconnected_at = self._clock()
             self._changed_sessions.add(session.client_id)
@@ -91,6 +97,9 @@ class Broker:
         """Answer a CONNECT, or raise ``Malformed``."""
         connect = connection.connect
         if not connect.client_id:
+            if connect.level == 3:
+                connection.reject_client_id()
+                raise Malformed("CONNECT without a client id, which MQTT 3.1 needs")
             if not connect.is_clean and not connection.is_v5:
                 connection.reject_client_id()
                 raise Malformed("CONNECT without a client id, which a lasting session needs")
@@ -144,6 +153,7 @@ class Broker:
 
     def _end_session(self, session: Session) -> None:
         del self._sessions[session.client_id]
+        self.not_resubscribed.discard(session.client_id)
         self._changed_sessions.add(session.client_id)
         self._publish_will(session)
 
@@ -213,6 +223,7 @@ class Broker:
     def _subscribe(self, connection: Connection, session: Session, packet: Subscribe) -> None:
         codes: list[int] = []
         retained = []
+        self.not_resubscribed.discard(session.client_id)
         for pattern, options in packet.filters:
             self._check_characters(pattern)
             if pattern.partition("/")[0] == "$SYS":

@@ -60,7 +60,8 @@ class Connection:
         return message._replace(topic=self._aliases[publish.alias])
 
     def accept(self, *, has_session: bool) -> None:
-        """Send the CONNACK."""
+        """Send the CONNACK. That of MQTT 3.1 cannot say whether the client has a session."""
+        has_session &= self.connect.level > 3
         properties = [encode_property(Property.TOPIC_ALIAS_MAXIMUM, _MAX_TOPIC_ALIAS)]
         if not self.connect.client_id:
             properties.append(encode_property(Property.ASSIGNED_CLIENT_ID, self.client_id))

@@ -18,8 +18,8 @@ from vicinal.runner._agents.mqtt.packets import (
 from vicinal.runner._agents.mqtt.wire import MAX_BODY_BYTES, Fields, Kind, Malformed, Reason, open_packet
 
 _FIRST_BYTE = bytes([Kind.CONNECT << 4])
-_PROTOCOL_NAME = b"\0\4MQTT"
-_NAME_END = 11  # the name follows a header of two to five bytes
+_PROTOCOL_NAMES = (b"\0\4MQTT", b"\0\6MQIsdp")
+_NAME_END = 13  # the name follows a header of two to five bytes
 _TOPIC_CHARS = 60
 _PAYLOAD_CHARS = 40
 _SHOWN_PACKETS = 2  # of one segment
@@ -54,7 +54,7 @@ class Caption(NamedTuple):
 
 def begins_mqtt(data: bytes) -> bool:
     """Return whether the first bytes that a client writes are those of a CONNECT."""
-    return data.startswith(_FIRST_BYTE) and _PROTOCOL_NAME in data[:_NAME_END]
+    return data.startswith(_FIRST_BYTE) and any(name in data[:_NAME_END] for name in _PROTOCOL_NAMES)
 
 
 class Narrator:

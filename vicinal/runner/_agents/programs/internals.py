@@ -9,6 +9,7 @@ import concurrent.futures.thread
 import gc
 import itertools
 import logging
+import platform
 import queue
 import select
 import selectors
@@ -77,6 +78,8 @@ def list_process_variables(loop_policy: object) -> Iterator[Variable]:
     yield _POOL._base, "Future", _NumberedFuture
     yield sys.modules[__name__], "_future_numbers", itertools.count()
     yield logging.getLogger("vicinal"), "_cache", {}
+    yield platform, "_uname_cache", None  # a program's answers lack what a subprocess would tell
+    yield platform, "_platform_cache", {}
 
 
 def _read_monotonic() -> float:

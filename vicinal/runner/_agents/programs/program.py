@@ -41,6 +41,8 @@ _ADVICE_ON_SPINS = (
 )
 # How the description of a refusal begins -> what to do
 _REMEDIES = {
+    "multiprocessing": "let threads stand in, with mock.patch.multiple("
+    '"multiprocessing", Process=threading.Thread, Queue=queue.Queue) around the search',
     "an RLock": _FRESH,
     "a threading.local": _FRESH,
     "a thread that a library": "import that library before the search, or name it in `fresh`",

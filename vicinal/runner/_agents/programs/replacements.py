@@ -27,6 +27,7 @@ import zlib
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from vicinal.runner._agents.call_sites import is_called_through
 from vicinal.runner._agents.interception.sockets import StreamSocket
 from vicinal.runner._agents.programs import internals
 from vicinal.runner._agents.programs.threads import Lock
@@ -70,7 +71,16 @@ def _in_program(real: Any, simulated: Callable[..., object], *, during_imports: 
 
 
 def _refuse(description: str, thread: ProgramThread, /, *args: object, **kwargs: object) -> NoReturn:
-    thread.loop.refuse(description)
+    thread.loop.refuse("multiprocessing" if is_called_through(["multiprocessing"]) else description)
+
+
+def _refuse_command(
+    thread: ProgramThread, popen: object, /, args: object = None, *more: object, **options: object
+) -> NoReturn:
+    """Refuse a ``Popen``. The module ``platform`` answers without its commands if they are missing."""
+    if is_called_through(["platform"]):
+        raise FileNotFoundError(f"the command {args!r} is not simulated")
+    _refuse(f"a subprocess for {args!r:.100}", thread)
 
 
 def _start(creator: ProgramThread, public: threading.Thread) -> None:
@@ -199,7 +209,7 @@ def _build_attributes() -> Iterator[internals.Variable]:
         _for_started_thread(thread_class.join, lambda t, timeout=None: t.join(timeout)),
     )
     yield thread_class, "is_alive", _for_started_thread(thread_class.is_alive, lambda t: t.is_alive)
-    yield _POPEN, "__init__", _in_program(_POPEN.__init__, functools.partial(_refuse, "a subprocess"))
+    yield _POPEN, "__init__", _in_program(_POPEN.__init__, _refuse_command)
     yield ssl.SSLContext, "wrap_socket", _skip_tls_to_broker(ssl.SSLContext.wrap_socket)
     yield logger_class, "addHandler", _change_own_handlers(logger_class.addHandler)
     yield logger_class, "removeHandler", _change_own_handlers(logger_class.removeHandler)

@@ -43,6 +43,7 @@ async def run_program(
         args: its command line, such as ``["--host", "broker"]``.
         fresh: further packages to import anew at each start. The one that ``program`` names is always
             fresh, as are the modules beside its file and those of your own that it is first to import.
+            A condition that imports such a package gets another copy, so check what the program sends.
         restart: the seconds after which it starts again whenever it exits, as under a supervisor.
 
     Raises:
