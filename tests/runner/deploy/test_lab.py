@@ -27,6 +27,7 @@ from tests.runner.deploy.test_machines import (  # noqa: F401  (three of them ar
 from vicinal._cli.entry_point import main
 from vicinal.broker.embedded import find_server
 from vicinal.runner import run
+from vicinal.runner._deploy.machines import machine_log
 from vicinal.runner._deploy.machines.folders import explain_refusal
 from vicinal.runner._deploy.machines.machine_log import MachineLog
 from vicinal.runner._record.columns import Record
@@ -188,7 +189,6 @@ def test_check_fails_for_code_that_was_edited_even_if_it_was_restored_later(out,
         log = MachineLog(tmp_path / "machine.json", file.parent, meta["code"], warnings.append)
     assert ["rounds.py was changed" in warning for warning in warnings] == [True, True]
     meta["machines"] = summarise_machines({"pi1": {"machine": log.describe()}}, meta["code"])
-    assert not meta["machines"]["pi1"]["steady_clock"]  # it has restarted
     (directory / "meta.json").write_text(json.dumps(meta))
     assert main(["check", str(directory), "--json"]) == 1
     assert "agent pi1 ran another rounds.py" in capsys.readouterr().out
@@ -199,6 +199,21 @@ def test_a_clock_that_is_set_during_a_run_is_not_steady(tmp_path, monkeypatch):
     assert log.describe()["steady_clock"]
     monkeypatch.setattr(time, "time", lambda: 60.0)
     assert not log.describe()["steady_clock"]
+
+
+def test_a_restart_leaves_the_clock_steady_unless_the_machine_has_rebooted(tmp_path, monkeypatch):
+    def restart():
+        return MachineLog(tmp_path / "machine.json", tmp_path, {}, print).describe()["steady_clock"]
+
+    boot = tmp_path / "boot_id"
+    boot.write_text("first")
+    monkeypatch.setattr(machine_log, "_BOOT_ID_FILE", boot)
+    assert [restart(), restart()] == [True, True]
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "time", lambda: 60.0)
+        assert [restart(), restart()] == [False, False]
+    boot.write_text("second")
+    assert [restart(), restart()] == [False, False]
 
 
 @pytest.mark.parametrize("is_steady", [True, False])
@@ -259,6 +274,20 @@ def test_a_restarted_recorder_continues_and_a_restarted_agent_loses_no_row(lab, 
     assert not any("incomplete" in notice for notice in result["notices"])
     _, values, _ = read_record(directory).series("k")
     assert values.T.tolist() == [list(range(1, result["values"]["a"] + 1))] * 2
+
+
+@on_loopback
+@starts_processes
+def test_an_agent_that_was_stopped_before_the_run_and_started_again_leaves_the_times_known(lab, out):
+    programs = lab(*PAIR, "--set", "recovery.durable=round")
+    (state := out / "agent-b/state" / f"{read_settings(out, 'agent-b')['run']}-first").mkdir(parents=True)
+    (state / "starts").write_text("1")  # as after an attempt that did not reach the broker
+    recorder = programs.start_recorder()
+    a = programs.start("agent-a")
+    recorder.wait_until(lambda: any(out.glob("recorder/runs/*/.recording/starts.json")))
+    for program in (programs.start("agent-b"), a, recorder):
+        program.finish()
+    assert json.loads(recorder.out)["seconds"] > 0
 
 
 @on_loopback

@@ -210,6 +210,7 @@ async def _collect_final_reports(
         topics.status(access.run, name) for name in access.hosts or (*loaded.agents, *loaded._worlds)
     }
     last_join: float | None = None
+    is_continued = session is not None and session.has_data()
 
     def receive(topic: str, payload: bytes) -> None:
         nonlocal last_join
@@ -217,7 +218,7 @@ async def _collect_final_reports(
             return
         if options.times_from_last_join and topic in unseen_statuses:
             unseen_statuses.remove(topic)
-            if not unseen_statuses and _is_first_status(payload, loaded):
+            if not unseen_statuses and _is_first_status(payload, loaded, is_continued=is_continued):
                 last_join = time.monotonic()
         collector.receive(topic, payload)
 
@@ -336,14 +337,21 @@ async def _collect_final_reports(
     return collector, seconds
 
 
-def _is_first_status(payload: bytes, loaded: LoadedScenario) -> bool:
-    """Return whether a status is that of an agent which has not begun its run yet."""
+def _is_first_status(payload: bytes, loaded: LoadedScenario, *, is_continued: bool) -> bool:
+    """Return whether a status is that of an agent which has not begun its run yet.
+
+    Its command may have been repeated, as after a first attempt without a broker. In a directory that
+    ``is_continued``, it may instead have lost the state of a run that has begun.
+    """
     try:
         decoded = status.decode_status(payload)
     except Malformed:
         return False  # the collector counts it
-    is_joining = not decoded.nonce if loaded._has_async_agents else decoded.state == status.JOIN
-    return is_joining and not decoded.incarnation
+    if decoded.incarnation and is_continued:
+        return False
+    if loaded._has_async_agents:
+        return not decoded.nonce
+    return decoded.state == status.JOIN and decoded.words <= 1  # the first message is ready before the start
 
 
 async def _start_fault_injection(

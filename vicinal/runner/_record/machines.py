@@ -41,7 +41,7 @@ def read_meta_entry(directory: Path | None, key: str) -> Any:
 
 
 def list_unsteady_clocks(directory: Path | None) -> list[str]:
-    """Return the agents whose rows were not all dated by one clock, because it was set or they restarted."""
+    """Return the agents whose rows were not all dated by one clock, because it was set or they rebooted."""
     machines = read_meta_entry(directory, "machines") or {}
     return [agent for agent, machine in machines.items() if not machine["steady_clock"]]
 

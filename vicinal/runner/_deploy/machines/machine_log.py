@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import platform
 import secrets
 import time
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -15,10 +17,11 @@ from vicinal.runner._record.files import read_json, write_file_durably
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-    from pathlib import Path
 
 # A larger difference between the system's clock and the monotonic one means that the former was set.
 _CLOCK_STEP_SECONDS = 0.1
+# A machine without a battery has the same difference after every boot, so Linux's id must tell them apart.
+_BOOT_ID_FILE = Path("/proc/sys/kernel/random/boot_id")
 
 
 class MachineLog:
@@ -39,11 +42,11 @@ class MachineLog:
         self._code = code
         self._deployed = deployed
         self._warn = warn
-        self._has_restarted = file.exists()
-        saved = read_json(file, "state") if self._has_restarted else {}
+        saved = read_json(file, "state") if file.exists() else {}
         self.start: str = saved.get("start", secrets.token_hex(8))
         self._edited: dict[str, str] = saved.get("edited", {})
-        self._clock_offset = time.time() - time.monotonic()
+        self._first_boot: str = saved.get("boot", _read_boot_id())
+        self._clock_offset: float = saved.get("clock_offset", time.time() - time.monotonic())
         for name in self._edited:
             self._warn_of(name)
         self._compare_code()
@@ -60,7 +63,7 @@ class MachineLog:
             "python": platform.python_version(),
             "numpy": np.__version__,
             "platform": platform.platform(),
-            "steady_clock": not (self._has_restarted or has_stepped),
+            "steady_clock": self._first_boot == _read_boot_id() and not has_stepped,
         }
 
     def _compare_code(self) -> bool:
@@ -81,4 +84,11 @@ class MachineLog:
         )
 
     def _save(self) -> None:
-        write_file_durably(self._file, json.dumps({"start": self.start, "edited": self._edited}).encode())
+        clock = {"boot": self._first_boot, "clock_offset": self._clock_offset}
+        content = {"start": self.start, "edited": self._edited, **clock}
+        write_file_durably(self._file, json.dumps(content).encode())
+
+
+def _read_boot_id() -> str:
+    """Return the id of this boot, or "" on a system that does not offer one."""
+    return _BOOT_ID_FILE.read_text("ascii") if os.access(_BOOT_ID_FILE, os.R_OK) else ""

@@ -103,7 +103,7 @@ def _place_in_time(run: PlottedRun) -> PlottedRun:
     clock = run.clock
     if clock is None and (agents := list_unsteady_clocks(run.directory)):
         raise MissingAxis(
-            f"{run.label}: no seconds, because {agents[0]} restarted or its clock was set; use --x rounds"
+            f"{run.label}: no seconds, because {agents[0]} rebooted or its clock was set; use --x rounds"
         )
     if clock is None:
         raise MissingAxis(
