@@ -12,7 +12,7 @@ from vicinal.node._async.agent_function import function_name, require_agent, req
 from vicinal.node._async.conditions import require_conditions
 from vicinal.node.protocol._wire_format import wire_format_from_arguments
 from vicinal.runner._agents.setup import Setup, log_notice
-from vicinal.runner.testing import parts_of, to_directed_graph
+from vicinal.runner._virtual.graph_configs import parts_of, to_directed_graph
 from vicinal.topologies._connectivity import describe_missing_paths
 from vicinal.topologies._node_names import describe_names_for_ids
 

@@ -40,7 +40,7 @@ from vicinal.runner._run_at_import import require_guard_for_agents
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._torch_settings import warn_of_default_type
 from vicinal.runner._user_state import digest_agent_variables
-from vicinal.runner.testing import RUN
+from vicinal.runner._virtual.graph_configs import RUN
 from vicinal.topologies._files.array_files import keep_arrays_in
 from vicinal.topologies.faults import DRIFT_NEEDS_SIMULATION, require_no_async_faults
 from vicinal.topologies.model import Scenario
