@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from rich.console import Console
 
 from benchmarks.jobs import AGENTS, BACK, Observer, calm, events, facts, ignore, play, reference, struck
-from vicinal.runner._launch import fault_injector
+from vicinal.runner._launch.faults import fault_injector
 from vicinal.runner._show.progress import RunProgressDisplay
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import time
 from unittest import mock
 
 from vicinal.runner._judge import result
-from vicinal.runner._unrecorded_run import run_unrecorded
+from vicinal.runner._modes.unrecorded_run import run_unrecorded
 from vicinal.topologies import load_scenario
 
 JOBS = (

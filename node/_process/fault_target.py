@@ -1,9 +1,8 @@
 """Fault injection in containers: ``python -m vicinal.node --part FILE --faults HOST:PORT``.
 
 The agents run in a child process. This process starts, signals and restarts the child on orders from the
-fault injector (``vicinal.runner._launch.remote_hosts``), which listens at HOST:PORT with TLS. They exchange
-JSON
-lines:
+fault injector (``vicinal.runner._launch.faults.remote_hosts``), which listens at HOST:PORT with TLS.
+They exchange JSON lines:
 
     out  {"agent": ID}      sent first; names one of this container's agents
          {"ended": CODE}    the child was killed as ordered

@@ -8,7 +8,7 @@ import pytest
 
 from tests.node.process.memory_broker import ADDRESS
 from tests.node.process.virtual_time import elapsed, in_virtual_time
-from tests.runner.faults.test_packets import packet, text
+from tests.runner.launch.faults.test_packets import packet, text
 from vicinal.broker._faults.proxy import FaultInjectingProxy
 
 PING = packet(0xC0, b"")

@@ -16,7 +16,7 @@ from vicinal._cli.exit_handling import await_until_signal
 
 PARENT = """
 import multiprocessing, sys
-from vicinal.runner import _pool_worker as workers
+from vicinal.runner._threads import pool_worker as workers
 
 def work(queue):
     workers.begin()

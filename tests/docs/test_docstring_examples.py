@@ -11,7 +11,7 @@ import pytest
 
 import vicinal
 from vicinal import agents
-from vicinal.runner._keywords import OptionKeywords
+from vicinal.runner._request.keywords import OptionKeywords
 
 EXPORTED = [f"{module.__name__}.{name}" for module in (vicinal, agents) for name in module.__all__]
 FUNCTIONS = [

@@ -19,7 +19,7 @@ import vicinal
 from tests.released.pinned_results import write_pinned_results
 from tests.released.pinned_results_0_6 import GRAPH
 from vicinal.agents import Simulation
-from vicinal.runner._launch.host_processes import assign_agents_to_hosts
+from vicinal.runner._launch.hosts.host_processes import assign_agents_to_hosts
 
 RELEASE = Path(__file__).parent / "ccaf6640"
 

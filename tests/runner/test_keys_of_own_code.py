@@ -8,8 +8,8 @@ import pytest
 
 import vicinal
 from vicinal.mechanisms import Say
-from vicinal.runner._launch.fault_injector import reject_unsupported_faults
-from vicinal.runner._launch.stores import create_stores
+from vicinal.runner._launch.faults.fault_injector import reject_unsupported_faults
+from vicinal.runner._launch.hosts.stores import create_stores
 from vicinal.runner._launch.workload import workload_of
 from vicinal.runner._record import downsampling
 from vicinal.runner.errors import UserError

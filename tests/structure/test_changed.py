@@ -36,7 +36,7 @@ def test_the_paths_without_a_mirror_image_exist():
     [
         ("node/_driver/agent.py", {"node/driver"}),
         ("vicinal/runner/_sweep/grid.py", {"runner/sweep"}),
-        ("vicinal/runner/_virtual/world.py", {"runner/virtual", "runner/simulate"}),
+        ("vicinal/runner/_virtual/simulated_agents.py", {"runner/virtual", "runner/simulate"}),
         ("node/_arrays/references.py", {"node", "runner/arrays"}),
         ("vicinal/runner/_deploy/dask/__init__.py", {"runner/deploy", "runner/dask"}),
         ("vicinal/mechanisms/trading/mechanism.py", {"mechanisms/trading", "mechanisms/test_vectorised.py"}),

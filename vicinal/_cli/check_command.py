@@ -94,10 +94,10 @@ def main(arguments: argparse.Namespace) -> int:
             "--broker and --access must be given together: the broker to probe, and the credentials to use"
         )
 
-    from vicinal.runner._blocking import run_blocking
     from vicinal.runner._check.run_checks import build_check_report
     from vicinal.runner._judge.recorded_run import load_recorded_run
     from vicinal.runner._record.stored_code import verify_archived_files
+    from vicinal.runner._threads.blocking import run_blocking
 
     recorded_run = load_recorded_run(arguments.run, code=not getattr(arguments, "no_code", False))
     verify_archived_files(arguments.run)

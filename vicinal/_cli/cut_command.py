@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner._launch import link_cuts
+from vicinal.runner._launch.faults import link_cuts
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

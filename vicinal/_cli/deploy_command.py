@@ -9,7 +9,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from vicinal._cli.compose_command import add_deployment_arguments, print_warning, warn_of_unused_url
-from vicinal.runner._load_scenario import load_user_scenario, parse_seed_range
+from vicinal.runner._request.load_scenario import load_user_scenario, parse_seed_range
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

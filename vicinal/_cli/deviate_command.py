@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal._cli import standard_streams
-from vicinal.runner import _load_scenario as given
+from vicinal.runner._request import load_scenario as given
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -240,7 +240,7 @@ def options_from_arguments(loaded: LoadedScenario, arguments: argparse.Namespace
     """
     from vicinal.interface._payment_rules import VCG_RULES
     from vicinal.runner._deviate.experiment import DeviateOptions
-    from vicinal.runner._masked_runs import refuse_masked_sums
+    from vicinal.runner._request.masked_runs import refuse_masked_sums
 
     deviation_model = loaded.family.plugin_hooks.deviations
     if deviation_model is None and (rule := loaded.contract().get("payments")) in VCG_RULES:

@@ -10,8 +10,8 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner import _load_scenario as given
 from vicinal.runner._record.run_folder import resolve_newest_run
+from vicinal.runner._request import load_scenario as given
 from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 

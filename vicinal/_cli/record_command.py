@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from vicinal._cli.exit_handling import await_until_signal
 from vicinal._cli.run_command import make_warning_printer, print_run_result
 from vicinal._cli.scenario_arguments import scenario_from_arguments
-from vicinal.runner._launch.platform_support import require_client_support
+from vicinal.runner._launch.launchers.platform_support import require_client_support
 
 if TYPE_CHECKING:
     import argparse

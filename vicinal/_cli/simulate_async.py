@@ -19,7 +19,7 @@ from vicinal.runner._async_runs.scenario_search import (
     failure_to_dict,
     search_scenario,
 )
-from vicinal.runner._notices import skip_ignored
+from vicinal.runner._request.notices import skip_ignored
 from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner.errors import UserError
 from vicinal.topologies._authoring.toml_format import format_entry, format_key, format_value

@@ -13,9 +13,9 @@ from rich.console import Console
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
-from vicinal.runner import _load_scenario as given
-from vicinal.runner._load_scenario import parse_seed_range
-from vicinal.runner._notices import skip_ignored
+from vicinal.runner._request import load_scenario as given
+from vicinal.runner._request.load_scenario import parse_seed_range
+from vicinal.runner._request.notices import skip_ignored
 from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner._simulate.run_cases import SeedResult, SeedTally, simulate_seeds
 from vicinal.runner.errors import UserError

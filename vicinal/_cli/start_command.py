@@ -15,7 +15,7 @@ from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, await_until_signal,
 from vicinal._cli.run_command import make_warning_printer, print_run_result
 from vicinal.runner._deploy.machines import folders
 from vicinal.runner._deploy.project_writer import is_generated_file
-from vicinal.runner._load_scenario import load_user_scenario
+from vicinal.runner._request.load_scenario import load_user_scenario
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -159,7 +159,7 @@ def _record(folder: Path, turn: folders.Turn, arguments: argparse.Namespace) -> 
     from rich.console import Console
 
     from vicinal.runner._deploy.machines.recorder import MachinesRecorder, read_access
-    from vicinal.runner._launch.platform_support import require_client_support
+    from vicinal.runner._launch.launchers.platform_support import require_client_support
     from vicinal.runner._show.progress import LINE_EVERY, RunProgressDisplay
 
     access = read_access(folder, turn.name)

@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from vicinal.runner._pytest_search import add_search_options, apply_search_options
-from vicinal.runner._pytest_unchecked import MARKER, UncheckedPasses
+from vicinal.runner._pytest_plugin.pytest_search import add_search_options, apply_search_options
+from vicinal.runner._pytest_plugin.pytest_unchecked import MARKER, UncheckedPasses
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -37,16 +37,16 @@ from vicinal.node.protocol._resumable import add_resume_parameter
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
 from vicinal.node.protocol.plain_data import to_plain_data
-from vicinal.runner._launch.link_control import NetworkMembers
-from vicinal.runner._launch.link_control import ProcessNetwork as ProcessNetwork
-from vicinal.runner._mode_comparison import assert_same_in_all_modes as assert_same_in_all_modes
+from vicinal.runner._comparisons.mode_comparison import assert_same_in_all_modes as assert_same_in_all_modes
+from vicinal.runner._launch.faults.link_control import NetworkMembers
+from vicinal.runner._launch.faults.link_control import ProcessNetwork as ProcessNetwork
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._virtual.graph_configs import RUN as RUN
 from vicinal.runner._virtual.graph_configs import TICK as TICK
 from vicinal.runner._virtual.graph_configs import parts_of as parts_of
 from vicinal.runner._virtual.graph_configs import to_directed_graph as to_directed_graph
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
-from vicinal.runner._virtual.world import SimulatedWorld
+from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._connectivity import is_strongly_connected
 from vicinal.topologies._sections.overrides import parse_toml_value
 from vicinal.topologies.faults import FaultsSection, schedule

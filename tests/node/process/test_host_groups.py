@@ -9,7 +9,7 @@ from tests.node.process.memory_broker import RunningHost, configs_of, count_roun
 from tests.node.process.virtual_time import in_virtual_time
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import ComponentTooSmall
-from vicinal.runner._launch.host_groups import VECTORISED_FACTORY
+from vicinal.runner._launch.hosts.host_groups import VECTORISED_FACTORY
 from vicinal.runner.testing import parts_of
 
 HOMES = {"a": "ab", "b": "ab", "c": "cd", "d": "cd", "e": "e"}

@@ -13,12 +13,12 @@ from benchmarks.planted_bugs import PROTOCOLS
 from vicinal.agents import Failure, Nondeterministic, Register, Simulation, explore, linearizable, search
 from vicinal.runner._agents.plans import FAULT_CLASSES, Planner
 from vicinal.runner._agents.seed_search import find_failing_run
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.setup import parse_faults
 from vicinal.runner._agents.shrinking import _Shrinker
 from vicinal.runner._agents.simulation import build_setup
 from vicinal.runner._agents.step_kinds import StepClassifier
 from vicinal.runner._agents.strikes import StruckWorld
-from vicinal.runner._agents.world import World
 from vicinal.runner._show import progress_counter
 
 PAIR = [("a", "b")]

@@ -13,9 +13,9 @@ from tests.runner.agents.test_explore import PAIR, list_messages, metronome, wit
 from vicinal.agents import Failure, Simulation, Undecided, explore
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.plans import FAULT_CLASSES, Planner
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.step_kinds import StepClassifier
 from vicinal.runner._agents.strikes import StruckWorld
-from vicinal.runner._agents.world import World
 
 TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 

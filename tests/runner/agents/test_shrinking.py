@@ -10,8 +10,8 @@ from vicinal.agents import Failure, Simulation
 from vicinal.runner._agents import shrinking
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.disturbances import list_disturbances
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.setup import parse_faults
-from vicinal.runner._agents.world import World
 
 PAIR = [("a", "b")]
 ALONE = {"a": []}

@@ -9,9 +9,9 @@ import networkx as nx
 import pytest
 
 from vicinal.agents import Failure, Simulation
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.setup import parse_faults
 from vicinal.runner._agents.simulation import build_setup
-from vicinal.runner._agents.world import World
 
 PAIR = [("a", "b")]
 

@@ -11,9 +11,9 @@ from vicinal.agents import Register, linearizable
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.links import INSTANT, LONGEST_DELAY
 from vicinal.runner._agents.plans import Plan, Rule
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.step_kinds import StepClassifier, StepKind
 from vicinal.runner._agents.strikes import StruckWorld
-from vicinal.runner._agents.world import World
 from vicinal.topologies.faults import FaultsSection, HoldEvent, event_end_time
 
 STAR = {"a": ["b", "c", "d"]}

@@ -7,7 +7,7 @@ import pytest
 from tests.runner.agents.test_strikes import LATENCY, create_world, rule
 from vicinal.runner._agents.interception.segments import Segment
 from vicinal.runner._agents.interception.tcp_state import WINDOW_BYTES, TcpState
-from vicinal.runner._agents.world import World
+from vicinal.runner._agents.seeded_run import World
 
 HANDSHAKE = ["connect", "accept", "connected"]
 

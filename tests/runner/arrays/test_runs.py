@@ -163,7 +163,7 @@ def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, mo
     with pytest.raises(UserError, match=r"agent b take 76 MiB as lists.*keep_arrays=True"):
         run("arrays:echo", private={"a": 0, "b": np.broadcast_to(1 / 3, 4_000_000)}, **processes)
     assert not (tmp_path / "runs").exists()
-    monkeypatch.setattr("vicinal.runner._launch.input_size.MAX_INPUT_BYTES", 3000)
+    monkeypatch.setattr("vicinal.runner._launch.hosts.input_size.MAX_INPUT_BYTES", 3000)
     with pytest.raises(UserError, match=r"agent b take .*keep_arrays=True"):
         run("arrays:echo", private={"a": 0, "b": [0] * 1000}, **processes)
 

@@ -13,7 +13,7 @@ from vicinal.broker import access, topics
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.runner._check import permission_probe
-from vicinal.runner._launch.start_message import build_start_message
+from vicinal.runner._launch.hosts.start_message import build_start_message
 from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 

@@ -48,7 +48,7 @@ def refused(tmp_path, vicinal_run, monkeypatch):
 
     def call(*arguments):
         with monkeypatch.context() as patched:
-            patched.setattr("vicinal.runner._launch.host_processes.HostProcesses.start", start)
+            patched.setattr("vicinal.runner._launch.hosts.host_processes.HostProcesses.start", start)
             code, said = vicinal_run(*arguments)
         assert code == 2, said
         assert said.startswith("vicinal: ")

@@ -23,7 +23,7 @@ from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address
 from vicinal.node._process import report_format, standalone
-from vicinal.runner._launch.start_message import build_start_message
+from vicinal.runner._launch.hosts.start_message import build_start_message
 from vicinal.topologies import load_scenario
 
 ROOT = Path(__file__).parents[3]

@@ -11,8 +11,8 @@ from benchmarks import random_games
 from tests.runner.deviate import declared
 from vicinal._cli.deviate_search import format_findings
 from vicinal.mechanisms.testing import check_scenario
-from vicinal.runner import _limits
 from vicinal.runner._deviate.declared_domain import DeclaredDomain
+from vicinal.runner._request import limits as _limits
 from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from vicinal.broker.embedded import EmbeddedBroker
     from vicinal.broker.transport import Address
     from vicinal.runner import RunResult
-    from vicinal.runner._launch.host_processes import HostProcesses
+    from vicinal.runner._launch.hosts.host_processes import HostProcesses
 
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
 

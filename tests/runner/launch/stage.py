@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._launch.fault_injector import FaultInjector
+from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.runner._launch.launch_state import LaunchState
 
 if TYPE_CHECKING:

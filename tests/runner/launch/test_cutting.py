@@ -11,7 +11,7 @@ from tests.runner.launch.live import Live, outcome
 from vicinal._cli import entry_point
 from vicinal.node._process import standalone
 from vicinal.runner import run_async
-from vicinal.runner._launch import link_cuts
+from vicinal.runner._launch.faults import link_cuts
 from vicinal.runner._record.events import RunEventLog
 
 

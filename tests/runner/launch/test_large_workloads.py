@@ -11,7 +11,7 @@ from tests.runner.launch import workloads
 from vicinal.agents import Failure, Simulation, launch
 from vicinal.broker.workload import Workload
 from vicinal.node.protocol.agent_config import AgentConfig
-from vicinal.runner._launch.preloading import list_modules_to_preload
+from vicinal.runner._launch.launchers.preloading import list_modules_to_preload
 from vicinal.runner.testing import Network, parts_of
 from vicinal.topologies import ScenarioError, load_scenario
 

@@ -11,7 +11,7 @@ import pytest
 from tests.runner.launch.live import Live, Spy
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from vicinal.runner import run
-from vicinal.runner._launch.fault_injector import FaultInjector
+from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.runner.errors import UserError
 
 RING = 'topology={nodes=["a","b","c","d","e","f"], edges=[["a","b"],["b","c"],["c","d"],["d","e"],["e","f"],["f","a"]]}'  # noqa: E501

@@ -2,7 +2,7 @@
 
 from tests.runner.user_module import user_module as user_module
 from vicinal._cli.run_command import _may_load_plot_early
-from vicinal.runner._launch import spare_threads
+from vicinal.runner._launch.launchers import spare_threads
 from vicinal.topologies import load_scenario
 
 

@@ -17,7 +17,7 @@ from tests.runner.simulate.listening import measure_silence
 from vicinal.agents import Simulation, launch
 from vicinal.broker import topics
 from vicinal.broker._faults.packets import ClientIdentity
-from vicinal.runner._launch.fault_injector import FaultInjector
+from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.topologies import ScenarioError, faults, load_scenario
 from vicinal.topologies._sections.fault_effects import FaultEvent
 from vicinal.topologies.faults import ALL_EVENTS, EVENTS

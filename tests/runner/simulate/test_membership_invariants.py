@@ -14,7 +14,7 @@ from vicinal.node._driver.states import JOINING, PLAYING
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner._simulate.membership_checker import MembershipInvariantChecker
-from vicinal.runner._virtual.world import SimulatedWorld
+from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner.testing import parts_of
 
 

@@ -15,7 +15,7 @@ import pytest
 from tests.runner.simulate.drawn import cases_of, membership_cases
 from vicinal._cli import entry_point
 from vicinal._cli.simulate_command import format_failed_seed, replay_command
-from vicinal.runner._load_scenario import parse_seed_range
+from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._simulate.cases import generate_case
 from vicinal.runner._simulate.instances import (
     TOPOLOGIES,
@@ -26,7 +26,7 @@ from vicinal.runner._simulate.instances import (
     workloads_by_mechanism,
 )
 from vicinal.runner._simulate.run_cases import run_seed, simulate_case, simulate_seeds
-from vicinal.runner._virtual.world import SimulatedWorld
+from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import StateLossEvent
 

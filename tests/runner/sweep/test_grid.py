@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.runner.sweep import training
-from vicinal.runner._load_scenario import parse_seed_range
+from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._sweep.grid import (
     convert_grid_values,
     grid_combinations,

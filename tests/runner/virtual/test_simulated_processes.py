@@ -8,8 +8,8 @@ import pytest
 
 from tests.runner.virtual.scripted_world import ScriptedWorld
 from vicinal.node._driver.states import GONE
+from vicinal.runner._virtual.simulated_agents import TIMER_CHECK_SECONDS
 from vicinal.runner._virtual.simulated_cpu import BACKGROUND_DELAY_PROBABILITY, SimulatedCpu
-from vicinal.runner._virtual.world import TIMER_CHECK_SECONDS
 
 each_synchrony = pytest.mark.parametrize("synchrony", ["rounds", "free"])
 BUSY_CPU = SimpleNamespace(queue_work=lambda now: 0.25)

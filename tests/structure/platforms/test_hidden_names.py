@@ -115,7 +115,7 @@ def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
 
 @pytest.mark.extended("starts another program")
 def test_modules_import_on_windows(python):
-    assert "vicinal.runner._launch.fork_server" in python("windows", "-c", IMPORT_ALL).split()
+    assert "vicinal.runner._launch.launchers.fork_server" in python("windows", "-c", IMPORT_ALL).split()
 
 
 @pytest.mark.extended("starts another program")

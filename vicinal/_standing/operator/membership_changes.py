@@ -32,7 +32,7 @@ from vicinal.broker.mqtt import make_transport
 from vicinal.broker.topics import LEVEL
 from vicinal.broker.transport import BrokerError
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._blocking import run_blocking
+from vicinal.runner._threads.blocking import run_blocking
 from vicinal.runner.errors import UserError
 from vicinal.topologies._privacy_checks import describe_masked_exposure
 

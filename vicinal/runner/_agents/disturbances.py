@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._agents.errors import Failure
 from vicinal.runner._agents.links import INSTANT
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.step_kinds import StepClassifier
-from vicinal.runner._agents.world import World
 from vicinal.topologies.faults import event_end_time
 
 if TYPE_CHECKING:

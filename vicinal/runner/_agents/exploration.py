@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Unpack
 from rich.console import Console
 
 from vicinal.node._async.agent_function import require_seconds
-from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._agents.arguments import build_setup, to_seed
 from vicinal.runner._agents.errors import Failure, Nondeterministic, is_verdict
 from vicinal.runner._agents.exploration_summary import PERMANENT_CRASH, Exploration, add_explorations
@@ -31,6 +30,7 @@ from vicinal.runner._agents.seed_search import (
 from vicinal.runner._agents.setup import log_notice, require_whole_number
 from vicinal.runner._agents.shrinking import shrink_failure
 from vicinal.runner._show.progress_counter import ProgressCounter
+from vicinal.runner._user_code.agent_traceback import with_short_traceback
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Hashable, Iterable, Mapping
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.explorer import Finding, SeedOutcome
     from vicinal.runner._agents.search_options import SearchOptions
     from vicinal.runner._agents.setup import Setup
-    from vicinal.runner._keywords import ExploreKeywords
+    from vicinal.runner._request.keywords import ExploreKeywords
 
 __tracebackhide__ = is_verdict
 

@@ -8,7 +8,7 @@ from vicinal.broker import codec
 
 if TYPE_CHECKING:
     from vicinal.runner._agents.holds import Trap
-    from vicinal.runner._agents.world import World
+    from vicinal.runner._agents.seeded_run import World
 
 
 class HeldMessage(NamedTuple):

@@ -15,8 +15,8 @@ from vicinal.node.protocol._notice import Notice
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.explorer import Explorer
 from vicinal.runner._agents.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
-from vicinal.runner._pool_worker import is_stopping, map_in_processes, report_progress
 from vicinal.runner._scripts.main_guard import is_script_unguarded
+from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes, report_progress
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator

@@ -10,10 +10,10 @@ from vicinal.node._async.linearizability import Undecided
 from vicinal.node.protocol._evidence import Evidence
 from vicinal.runner._agents.errors import Failure, Nondeterministic
 from vicinal.runner._agents.running_thread import RAN_PROGRAM
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.setup import notice_once
 from vicinal.runner._agents.shrinking import shrink_failure
 from vicinal.runner._agents.watchdog import StepTooLong
-from vicinal.runner._agents.world import World
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

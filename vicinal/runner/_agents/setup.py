@@ -10,7 +10,7 @@ from pydantic import BaseModel, ValidationError
 
 from vicinal.interface.errors import Invalid
 from vicinal.node.protocol._notice import with_name
-from vicinal.runner._notices import log_notice as log_notice
+from vicinal.runner._request.notices import log_notice as log_notice
 from vicinal.topologies._validation_errors import translate_validation_errors
 from vicinal.topologies.faults import (
     FaultsSection,

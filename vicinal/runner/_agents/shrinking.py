@@ -17,7 +17,7 @@ from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
 from vicinal.runner._agents.disturbances import list_disturbances
 from vicinal.runner._agents.errors import Failure
 from vicinal.runner._agents.links import INSTANT
-from vicinal.runner._agents.world import World
+from vicinal.runner._agents.seeded_run import World
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:

@@ -10,21 +10,21 @@ from typing import TYPE_CHECKING, Any, Literal, Self, Unpack
 from vicinal.broker._faults.virtual_links import LinkOutage
 from vicinal.node._async.agent_function import require_seconds
 from vicinal.node._async.conditions import require_conditions
-from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._agents.arguments import DEFAULT_DURATION, build_setup, to_seed
 from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.hold_handle import Hold
 from vicinal.runner._agents.holds import Trap, match_word
 from vicinal.runner._agents.seed_search import count_conditions, find_failing_run
+from vicinal.runner._agents.seeded_run import DIAGRAM_EVENTS, World, describe_groups
 from vicinal.runner._agents.setup import find_agent_id, list_edges, parse_faults, require_whole_number
-from vicinal.runner._agents.world import DIAGRAM_EVENTS, World, describe_groups
+from vicinal.runner._user_code.agent_traceback import with_short_traceback
 from vicinal.topologies.faults import NO_COPY_WITH_FIFO
 
 if TYPE_CHECKING:
     from vicinal.node._async.agent_function import Agent
     from vicinal.node._async.conditions import Condition, Snapshot
-    from vicinal.runner._keywords import SearchKeywords
+    from vicinal.runner._request.keywords import SearchKeywords
     from vicinal.topologies.faults import FaultsSection
 
 __tracebackhide__ = is_verdict

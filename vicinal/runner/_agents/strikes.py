@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from vicinal.node._async.linearizability import list_history_checks
 from vicinal.runner._agents.errors import Failure
 from vicinal.runner._agents.links import INSTANT, LONGEST_DELAY
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.sometimes import SituationWatch
 from vicinal.runner._agents.tactics import Outgoing, Step
-from vicinal.runner._agents.world import World
 from vicinal.topologies.faults import CrashEvent, LinkCutEvent, PartitionEvent, PauseEvent, event_end_time
 
 if TYPE_CHECKING:

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._agents.member import Member
     from vicinal.runner._agents.programs.program import Program
-    from vicinal.runner._agents.world import World
+    from vicinal.runner._agents.seeded_run import World
 
 __tracebackhide__ = is_verdict
 

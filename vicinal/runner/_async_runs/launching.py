@@ -24,22 +24,22 @@ from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.node.protocol._notice import name_of
 from vicinal.node.protocol._wire_format import wire_format_of
-from vicinal.runner._agent_traceback import with_short_traceback
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure
 from vicinal.runner._agents.setup import list_edges, log_notice, parse_faults
 from vicinal.runner._agents.trace import TraceEvent
-from vicinal.runner._blocking import run_blocking
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
-from vicinal.runner._launch.platform_support import require_process_support
+from vicinal.runner._launch.launchers.platform_support import require_process_support
+from vicinal.runner._launch.run_at_import import require_guard_for_agents
 from vicinal.runner._record.history_file import read_history
 from vicinal.runner._record.message_diagram import merge_deliveries
-from vicinal.runner._run_at_import import require_guard_for_agents
 from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._torch_settings import warn_of_default_type
-from vicinal.runner._user_state import digest_agent_variables
+from vicinal.runner._threads.blocking import run_blocking
+from vicinal.runner._user_code.agent_traceback import with_short_traceback
+from vicinal.runner._user_code.torch_settings import warn_of_default_type
+from vicinal.runner._user_code.user_state import digest_agent_variables
 from vicinal.runner._virtual.graph_configs import RUN
 from vicinal.topologies._files.array_files import keep_arrays_in
 from vicinal.topologies.faults import DRIFT_NEEDS_SIMULATION, require_no_async_faults

@@ -19,10 +19,10 @@ from vicinal.runner._agents.errors import Failure, Nondeterministic
 from vicinal.runner._agents.exploration import Search
 from vicinal.runner._agents.search_options import build_search_options
 from vicinal.runner._agents.seed_search import count_conditions, find_failing_run, is_too_slow_to_repeat
-from vicinal.runner._agents.world import World
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._async_runs.virtual_run import build_scenario_setup
 from vicinal.runner._judge import precheck
-from vicinal.runner._load_scenario import load_user_scenario
+from vicinal.runner._request.load_scenario import load_user_scenario
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies.faults import FaultsSection

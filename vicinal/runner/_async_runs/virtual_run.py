@@ -30,13 +30,13 @@ from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE, split_long_esti
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import Failure, Nondeterministic
+from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.setup import Setup
-from vicinal.runner._agents.world import World
 from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._notices import log_notice
 from vicinal.runner._record.events import RunEventLog
 from vicinal.runner._record.final_reports import START_VALUES
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
+from vicinal.runner._request.notices import log_notice
 from vicinal.runner._threads.agent_thread import save_even_if_blocked
 from vicinal.runner._virtual.virtual_time import TELEMETRY_EVERY, WATCH_EVERY, DirectRecorder
 from vicinal.runner.errors import Interrupted, RunFailed

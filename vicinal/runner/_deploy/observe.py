@@ -27,10 +27,10 @@ from vicinal.runner._launch.broker_run import STALL_TIMEOUT
 from vicinal.runner._launch.report_collector import ReportCollector
 from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, StallTimer
 from vicinal.runner._launch.workload import workload_with_reports
-from vicinal.runner._notices import NoticeCollector, watch_round_limit
 from vicinal.runner._record import directory
 from vicinal.runner._record.files import read_json
 from vicinal.runner._record.recorder_process import RecorderProcess
+from vicinal.runner._request.notices import NoticeCollector, watch_round_limit
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -365,7 +365,7 @@ async def _start_fault_injection(
     """Start injecting the scenario's faults. Return the injecting task, and the number of seconds for which
     the faults may stall the run.
     """
-    from vicinal.runner._launch import container_faults
+    from vicinal.runner._launch.faults import container_faults
     from vicinal.runner._record.events import RunEventLog
 
     assert access.faults is not None

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from vicinal.runner._judge.result import Result
-    from vicinal.runner._keywords import GameKeywords
+    from vicinal.runner._request.keywords import GameKeywords
     from vicinal.topologies import LoadedScenario
 
 # Enough for the search for one reply to end by itself if a report has a few numbers.

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from vicinal.runner._judge.result import Result
-    from vicinal.runner._keywords import GameKeywords
+    from vicinal.runner._request.keywords import GameKeywords
 
 DEFAULT_RUNS = 40
 # Reshaped entries come next, and by default get this many further runs. That covers every tail of

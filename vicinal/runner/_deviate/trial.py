@@ -16,9 +16,9 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
-from vicinal.runner._blocking import run_blocking
-from vicinal.runner._engines import RunObservers, run_in_this_process
 from vicinal.runner._judge.result_defaults import fill_report_defaults, require_outcome_fields
+from vicinal.runner._modes.engines import RunObservers, run_in_this_process
+from vicinal.runner._threads.blocking import run_blocking
 from vicinal.runner._virtual.lockstep import run_protocol_in_lockstep
 from vicinal.runner.errors import RunFailed
 

@@ -16,9 +16,9 @@ from vicinal.broker._system.portability import is_posix
 from vicinal.broker._system.processors import count_usable_processors
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
-from vicinal.runner._blocking import run_blocking
 from vicinal.runner._doctor.diagnosis import Diagnosis
-from vicinal.runner._launch import open_files, platform_support
+from vicinal.runner._launch.launchers import open_files, platform_support
+from vicinal.runner._threads.blocking import run_blocking
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

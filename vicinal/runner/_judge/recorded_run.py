@@ -11,7 +11,6 @@ import networkx as nx
 import numpy as np
 
 from vicinal.interface.errors import format_name_list
-from vicinal.runner import _limits
 from vicinal.runner._judge.components import MembershipLog, group_members, valid_reports
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
@@ -20,7 +19,6 @@ from vicinal.runner._judge.split_runs import (
     restrict_run_to_agents,
     split_run,
 )
-from vicinal.runner._notices import log_notice
 from vicinal.runner._record import final_reports
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.damage import describe_missing_record, require_own_record
@@ -28,6 +26,8 @@ from vicinal.runner._record.directory import read_json_object, read_meta, refuse
 from vicinal.runner._record.sorted_scan import count_rows
 from vicinal.runner._record.stored_arrays import open_stored_arrays
 from vicinal.runner._record.stored_code import load_for_display, load_with_code
+from vicinal.runner._request import limits as _limits
+from vicinal.runner._request.notices import log_notice
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

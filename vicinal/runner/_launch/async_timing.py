@@ -15,7 +15,7 @@ from vicinal.runner.errors import RunFailed
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from vicinal.runner._launch.host_processes import ControlMessage, HostProcesses
+    from vicinal.runner._launch.hosts.host_processes import ControlMessage, HostProcesses
     from vicinal.runner._launch.launch_state import LaunchState
     from vicinal.topologies import LoadedScenario
 

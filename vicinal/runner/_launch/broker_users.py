@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from vicinal.broker.transport import Address
     from vicinal.node.protocol.agent_config import AgentConfig
-    from vicinal.runner._launch.host_groups import HostGroupPlan
+    from vicinal.runner._launch.hosts.host_groups import HostGroupPlan
 
 
 def create_agent_grant(run: str, config: AgentConfig) -> access.Grant:

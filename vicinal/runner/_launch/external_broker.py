@@ -11,7 +11,7 @@ from vicinal.broker._probe import BrokerProbe, describe_size_limit
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
-from vicinal.runner._launch import open_files
+from vicinal.runner._launch.launchers import open_files
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

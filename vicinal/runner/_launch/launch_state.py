@@ -16,13 +16,13 @@ from typing import Any
 from vicinal.node.protocol._async_rules import ASYNC_KIND
 from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._world import name_world
-from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog, describe_report_conflict, valid_reports
-from vicinal.runner._launch.host_processes import ControlMessage
+from vicinal.runner._launch.hosts.host_processes import ControlMessage
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._record.counters import IncarnationCounters
 from vicinal.runner._record.message_diagram import AsyncRunFailed, merge_deliveries
 from vicinal.runner._record.snapshot_notices import SnapshotNotices
+from vicinal.runner._user_code.agent_traceback import attach_traceback
 from vicinal.runner.errors import RunFailed
 
 _MAX_NAMED_AGENTS = 5

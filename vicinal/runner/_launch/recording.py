@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from vicinal.runner._launch.host_processes import ControlMessage, HostProcesses
+    from vicinal.runner._launch.hosts.host_processes import ControlMessage, HostProcesses
     from vicinal.runner._record.acknowledgements import TelemetryAcknowledgement
 
 

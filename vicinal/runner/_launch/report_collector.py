@@ -21,7 +21,6 @@ from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
 from vicinal.node._process import report_format
 from vicinal.node.protocol._async_rules import has_async_agents
-from vicinal.runner._agent_traceback import attach_traceback
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (
@@ -36,6 +35,7 @@ from vicinal.runner._launch.launch_state import (
 from vicinal.runner._record.counters import IncarnationCounters
 from vicinal.runner._record.message_diagram import AsyncRunFailed, merge_deliveries
 from vicinal.runner._record.snapshot_notices import SnapshotNotices
+from vicinal.runner._user_code.agent_traceback import attach_traceback
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:

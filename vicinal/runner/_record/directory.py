@@ -23,11 +23,11 @@ from urllib.parse import urlsplit
 
 from vicinal.interface.suggestions import closest_name
 from vicinal.node.protocol._notice import name_of
-from vicinal.runner._agent_traceback import find_traceback
 from vicinal.runner._record.estimate_targets import write_estimate_targets
 from vicinal.runner._record.files import encode_json_fast, replace_atomically, write_file_atomically
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._record.stored_arrays import save_input_arrays
+from vicinal.runner._user_code.agent_traceback import find_traceback
 from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code.bundle import digest_files
 

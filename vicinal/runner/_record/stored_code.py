@@ -8,10 +8,10 @@ import hashlib
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, ScenarioError
-from vicinal.runner import _load_scenario as given
 from vicinal.runner._record import stored_view
 from vicinal.runner._record.code_consent import confirm_stored_code
 from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner._request import load_scenario as given
 from vicinal.runner.errors import UserError
 from vicinal.topologies import scenario
 from vicinal.topologies._user_code import loading

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._notices import log_notice
+from vicinal.runner._request.notices import log_notice
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.node.protocol._async_rules import has_async_agents
-from vicinal.runner._notices import log_notice
 from vicinal.runner._record import parquet
 from vicinal.runner._record.damage import describe_missing_record, require_own_record
 from vicinal.runner._record.directory import read_json_object, read_meta
 from vicinal.runner._record.stored_view import VIEW_FILE
+from vicinal.runner._request.notices import log_notice
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._simulate.cases import SimulationCase
     from vicinal.runner._simulate.invariant_checker import AgentProgress
-    from vicinal.runner._virtual.world import SimulatedWorld
+    from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 # The tolerance for checking that ratio consensus conserves the total of the agents' values (their mass). It
 # allows for rounding errors in the running sums.

@@ -17,7 +17,7 @@ from vicinal.interface import plugins
 from vicinal.interface.game import Workload
 from vicinal.node._driver.retransmission_timer import JITTER, TIMEOUT_CEILING
 from vicinal.node.protocol._world import find_world, remove_world
-from vicinal.runner._masked_runs import refuse_masked_sums
+from vicinal.runner._request.masked_runs import refuse_masked_sums
 from vicinal.runner._simulate.instances import (
     ASYNC_TOPOLOGIES,
     INSTANCES_PER_TOPOLOGY,

@@ -24,7 +24,7 @@ from vicinal.node.protocol._lockstep_wire import LockstepWire
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.node.protocol.block import BlockMessages, step_protocols_in_turn
 from vicinal.runner._judge import simulated_run
-from vicinal.runner._virtual.world import SimulatedWorld
+from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._graphs.generators import numbered_agent_ids
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._simulate.cases import SimulationCase
     from vicinal.runner._simulate.instances import ReferenceRun
-    from vicinal.runner._virtual.world import SimulatedWorld
+    from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 _TIME = struct.Struct("<d")
 # Abort after this many violations, since a broken run might never end.

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.runner._simulate.cases import SimulationCase
     from vicinal.runner._simulate.invariant_checker import AgentProgress
-    from vicinal.runner._virtual.world import SimulatedWorld
+    from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 
 class MembershipInvariantChecker(InvariantChecker):

@@ -14,7 +14,6 @@ from vicinal.broker.virtual import Stalled
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node.protocol._evidence import NO_FAULT_STRUCK, Evidence
 from vicinal.node.protocol._world import find_world
-from vicinal.runner._pool_worker import map_in_processes
 from vicinal.runner._simulate.async_checker import AsyncInvariantChecker
 from vicinal.runner._simulate.cases import SimulationCase, generate_case
 from vicinal.runner._simulate.invariant_checker import (
@@ -24,8 +23,9 @@ from vicinal.runner._simulate.invariant_checker import (
 )
 from vicinal.runner._simulate.membership_checker import MembershipInvariantChecker
 from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS, SimulatedStoreFactory
+from vicinal.runner._threads.pool_worker import map_in_processes
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model, spare_world
-from vicinal.runner._virtual.world import SimulatedWorld
+from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -15,10 +15,10 @@ from vicinal.interface._generic.answer_check import collect_convergence_notices
 from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.node.protocol._notice import name_of, reword
-from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
-from vicinal.runner._notices import WARN_AT_ONCE, log_notice
 from vicinal.runner._record.costs import read_total_costs
+from vicinal.runner._request import limits as _limits
+from vicinal.runner._request.notices import WARN_AT_ONCE, log_notice
 from vicinal.runner._sweep.grid import quote_literal_texts
 from vicinal.runner._sweep.idle_rules import RETURNED_KEY, digest_returned_values
 from vicinal.runner._sweep.measurement import measure_scenario

@@ -6,9 +6,9 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING
 
-from vicinal.runner._pool_worker import is_stopping, map_in_processes
 from vicinal.runner._sweep.cell import METRICS, STATUS_COLUMNS, run_cell
 from vicinal.runner._sweep.worker_code import WorkerCode
+from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes
 from vicinal.runner.errors import Interrupted
 
 if TYPE_CHECKING:

@@ -15,9 +15,8 @@ import pyarrow as pa
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node._arrays.array_file import copy_arrays_for_one_job
 from vicinal.node._arrays.references import list_files
-from vicinal.runner._agent_traceback import with_short_traceback
-from vicinal.runner._notices import log_notice, skip_ignored
 from vicinal.runner._record.arrow import open_with_checksums
+from vicinal.runner._request.notices import log_notice, skip_ignored
 from vicinal.runner._show.figures import canvas
 from vicinal.runner._show.figures.horizontal_axis import X_AXES, parse_axes
 from vicinal.runner._show.figures.python_api import figure_to_png
@@ -47,6 +46,7 @@ from vicinal.runner._sweep.statistics import (
     may_count_empty_messages,
     summarise_by_parameters,
 )
+from vicinal.runner._user_code.agent_traceback import with_short_traceback
 from vicinal.runner.errors import UserError
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies._python_api import from_python
@@ -69,7 +69,7 @@ from vicinal.topologies._user_code.user_objects import is_local_function
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-    from vicinal.runner._keywords import ProblemKeywords
+    from vicinal.runner._request.keywords import ProblemKeywords
     from vicinal.runner._show.data_frame import FrameLibrary
 
 _HOW_TO_VARY_GRAPHS = (

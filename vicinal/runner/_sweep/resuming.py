@@ -25,7 +25,7 @@ from vicinal.runner._sweep.hashed_packages import add_hashed_packages
 from vicinal.runner._sweep.released_hashes import RELEASED_SCENARIO_HASHES
 from vicinal.runner._sweep.source import InlineScenario, load_sweep_scenario
 from vicinal.runner._sweep.unlisted_files import fingerprint_unlisted_files
-from vicinal.runner._user_state import digest_agent_variables, list_scenario_agent_code
+from vicinal.runner._user_code.user_state import digest_agent_variables, list_scenario_agent_code
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._sections.overrides import apply_overrides, key_of, parse_toml_value

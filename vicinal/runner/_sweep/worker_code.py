@@ -13,7 +13,7 @@ from vicinal.interface import plugins
 from vicinal.node._process.unclosed_archives import free_archives_last
 from vicinal.node.protocol._script_objects import script_objects
 from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._user_state import digest_agent_variables, list_scenario_agent_code
+from vicinal.runner._user_code.user_state import digest_agent_variables, list_scenario_agent_code
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_vicinal_file
-from vicinal.runner._notices import WARN_AT_ONCE
+from vicinal.runner._request.notices import WARN_AT_ONCE
 from vicinal.runner._threads.stacks import find_step_below
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.store import Store
     from vicinal.node.protocol.agent_config import AgentId
-    from vicinal.runner._virtual.world import SimulatedWorld
+    from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 
 # The resolution of an event loop's timers, in seconds.

@@ -12,7 +12,7 @@ from vicinal.runner._agents.errors import is_verdict
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.runner._agents.world import World
+    from vicinal.runner._agents.seeded_run import World
 
 __tracebackhide__ = is_verdict
 

@@ -10,7 +10,7 @@ from vicinal.runner._agents.interception.tls_records import list_record_ends
 
 if TYPE_CHECKING:
     from vicinal.runner._agents.interception.tcp_state import TcpState
-    from vicinal.runner._agents.world import World
+    from vicinal.runner._agents.seeded_run import World
 
 SHORT_READ = "short read"  # its kind in the trace
 _EDGE_BYTES = 12  # headers and delimiters are about this near to the ends of a message; a plain choice

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.clock import ScheduledEvent
     from vicinal.runner._agents.interception.addresses import Address
     from vicinal.runner._agents.interception.segments import Segment
-    from vicinal.runner._agents.world import World
+    from vicinal.runner._agents.seeded_run import World
 
 __tracebackhide__ = is_verdict
 

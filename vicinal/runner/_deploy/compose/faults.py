@@ -11,10 +11,10 @@ from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
-from vicinal.runner._launch import fault_injector
-from vicinal.runner._launch.container_faults import FaultEndpoints
-from vicinal.runner._launch.killable_broker import RESTARTING_BROKER_COMMAND
-from vicinal.runner._launch.link_faults import has_message_faults
+from vicinal.runner._launch.faults import fault_injector
+from vicinal.runner._launch.faults.container_faults import FaultEndpoints
+from vicinal.runner._launch.faults.killable_broker import RESTARTING_BROKER_COMMAND
+from vicinal.runner._launch.faults.link_faults import has_message_faults
 from vicinal.runner.errors import UserError
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 from vicinal.topologies.faults import schedule

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._system.portability import change_owner, current_owner
-from vicinal.runner import _limits
 from vicinal.runner._deploy.compose import build_context, self_contained, setup_settings, user_settings
 from vicinal.runner._deploy.compose.build_context import BuildContext
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
@@ -32,9 +31,10 @@ from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
 from vicinal.runner._deploy.project_writer import ProjectFiles, foreign_file_error
 from vicinal.runner._deploy.secrets_folder import refuse_foreign_secrets, replace_secrets_directory
 from vicinal.runner._judge import precheck
-from vicinal.runner._launch.host_groups import warn_of_fallback
-from vicinal.runner._masked_runs import refuse_masked_sums
+from vicinal.runner._launch.hosts.host_groups import warn_of_fallback
 from vicinal.runner._record import directory
+from vicinal.runner._request import limits as _limits
+from vicinal.runner._request.masked_runs import refuse_masked_sums
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from vicinal.runner._deploy.compose.plan import (
     secret_name_for_file,
 )
 from vicinal.runner._deploy.compose.yaml_writer import AnchoredMapping
-from vicinal.runner._launch.restart_agents import MAX_RESTARTS
+from vicinal.runner._launch.hosts.restart_agents import MAX_RESTARTS
 from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT as PAGE_PORT
 
 if TYPE_CHECKING:

@@ -6,9 +6,9 @@ import json
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner import _load_scenario as given
 from vicinal.runner._deploy.compose.plan import plan_deployment
 from vicinal.runner._record.files import read_json
+from vicinal.runner._request import load_scenario as given
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ from vicinal.broker.cluster import ClusterServer, TlsCredentials
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
-from vicinal.runner._launch import open_files
+from vicinal.runner._launch.launchers import open_files
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -26,7 +26,7 @@ from vicinal.runner._deploy.kubernetes.pods import (
     secret_file_mounts,
     unprivileged_pod_template,
 )
-from vicinal.runner._launch.restart_agents import MAX_RESTARTS
+from vicinal.runner._launch.hosts.restart_agents import MAX_RESTARTS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -32,7 +32,7 @@ from vicinal.runner._deploy.secrets_folder import (
     refuse_foreign_secrets,
     replace_secrets_directory,
 )
-from vicinal.runner._masked_runs import refuse_masked_sums
+from vicinal.runner._request.masked_runs import refuse_masked_sums
 from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code.bundle import digest_files
 

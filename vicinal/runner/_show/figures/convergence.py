@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface._generic.estimate_errors import ERROR_LABEL, NEVER_FINITE, EstimateComparison
-from vicinal.runner._notices import log_notice
 from vicinal.runner._record.damage import describe_missing_costs
+from vicinal.runner._request.notices import log_notice
 from vicinal.runner._show.figures import series
 from vicinal.runner._show.figures.bands import RunLine, draw_bands
 from vicinal.runner._show.figures.canvas import (

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._limits import LOCKSTEP_MIN_AGENTS
 from vicinal.runner._record.machines import list_unsteady_clocks
+from vicinal.runner._request.limits import LOCKSTEP_MIN_AGENTS
 from vicinal.runner._show.figures.canvas import is_narrow
 from vicinal.runner.errors import UserError
 

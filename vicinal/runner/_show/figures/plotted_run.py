@@ -17,7 +17,6 @@ from vicinal.runner._judge import result as results
 from vicinal.runner._judge.components import Component
 from vicinal.runner._judge.departures import find_departed_agents
 from vicinal.runner._judge.result import Result
-from vicinal.runner._notices import log_notice
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.columns import align_final_epochs
 from vicinal.runner._record.costs import COSTS_FILE, Costs, read_total_costs
@@ -31,6 +30,7 @@ from vicinal.runner._record.directory import (
 from vicinal.runner._record.final_reports import REPORTS_FILE, START_VALUES, read_all_final_reports
 from vicinal.runner._record.stored_code import load_for_display
 from vicinal.runner._record.timeline import find_record_clock
+from vicinal.runner._request.notices import log_notice
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

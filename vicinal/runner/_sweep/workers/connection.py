@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from vicinal.node._build import build_id
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
 from vicinal.runner._deploy.dask.scheduler import DaskScheduler
-from vicinal.runner._launch.platform_support import require_worker_support
+from vicinal.runner._launch.launchers.platform_support import require_worker_support
 from vicinal.runner._sweep.workers import tasks
 from vicinal.runner.errors import RunFailed, UserError
 

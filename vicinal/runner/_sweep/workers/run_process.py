@@ -19,7 +19,7 @@ from pathlib import Path
 from vicinal.node._build import build_id
 from vicinal.node._process import ending
 from vicinal.node.protocol.imports import extend_import_path
-from vicinal.runner._notices import log_notice
+from vicinal.runner._request.notices import log_notice
 from vicinal.runner.errors import UserError
 
 

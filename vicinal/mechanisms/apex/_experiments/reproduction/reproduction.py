@@ -14,11 +14,11 @@ from vicinal.mechanisms.apex._experiments.reproduction.cases import (
     list_cases,
     measure_case,
 )
-from vicinal.runner._load_scenario import parse_seed_range
-from vicinal.runner._pool_worker import map_in_processes
 from vicinal.runner._record import directory
 from vicinal.runner._record.parquet import RecordError
+from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._show.figures.canvas import PlotUnavailable
+from vicinal.runner._threads.pool_worker import map_in_processes
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

@@ -1,0 +1,214 @@
+"""Test the names of notices, and the keys ``notices.ignore`` and ``notices.strict``."""
+
+import json
+import logging
+import pickle
+import re
+import time
+from pathlib import Path
+
+import networkx as nx
+import pytest
+import yaml
+
+import vicinal
+from tests.package import list_source_files
+from vicinal._cli.entry_point import main
+from vicinal.mechanisms import Say
+from vicinal.node._async.none_results import NONE_AS_TRUE
+from vicinal.node.protocol._notice import NOTICE_NAMES, Notice
+from vicinal.runner._modes import unrecorded_run as _unrecorded_run
+from vicinal.runner._request.notices import log_notice
+from vicinal.runner._sweep.cell import NOTICE_NAMES_KEY
+from vicinal.runner._sweep.finished_cells import digest_sections
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies.scenario import read_scenario_file
+
+ISLANDS = [("a", "b"), ("c", "d")]
+BOTH = ["islands", "changed-types"]
+SCENARIO = """
+topology.edges = [["a", "b"], ["c", "d"]]
+environment.values = { a = 1, b = 2, c = 3, d = 4 }
+mechanism = { name = "protocol", function = "sender:send_list", expected = 1 }
+record.plot = false
+"""
+
+
+def send_list(config):
+    yield Say([1])
+    return 1
+
+
+def stay(config):
+    while True:
+        yield Say(1)
+
+
+@pytest.fixture
+def scenario():
+    Path("sender.py").write_text(
+        "from vicinal.mechanisms import Say\n\ndef send_list(config):\n    yield Say([1])\n    return 1\n"
+    )
+    Path("two.toml").write_text(SCENARIO)
+    return "two.toml"
+
+
+def run(protocol=send_list, **settings):
+    given = []
+    overrides = {f"notices.{key}": value for key, value in settings.items()}
+    result = vicinal.run(
+        ISLANDS, protocol=protocol, overrides=overrides, lockstep=True, plot=False, warn=given.append
+    )
+    return result, [notice.name for notice in given]
+
+
+def test_the_source_uses_each_defined_name_and_no_other():
+    call = re.compile(r'(?<![.\w])(?:Notice|with_name|name_notices)\(\s*"([\w-]+)"')
+    used = {name for path in list_source_files() for name in call.findall(path.read_text("utf-8"))}
+    assert used | {NONE_AS_TRUE} == set(NOTICE_NAMES)
+
+
+def test_a_notice_is_its_text_and_keeps_its_name_in_a_pickle():
+    copy = pickle.loads(pickle.dumps(Notice("islands", "text")))
+    assert (copy, copy.name, json.dumps(copy)) == ("text", "islands", '"text"')
+
+
+@pytest.mark.parametrize("dump", [yaml.dump, yaml.safe_dump])
+def test_yaml_writes_a_notice_as_its_text(dump):
+    assert dump([Notice("islands", "text")] * 2) == "- text\n- text\n"
+
+
+@pytest.mark.parametrize("ignored", BOTH)
+def test_an_ignored_notice_is_not_given_but_stays_in_the_stored_result(ignored):
+    result, given = run(ignore=ignored)
+    assert given == [name for name in BOTH if name != ignored]
+    assert [notice.name for notice in vicinal.open_run(result.run_dir).notices] == BOTH
+    assert {type(text) for text in result.as_dict()["notices"]} == {str}
+    assert result.passed
+
+
+def test_strict_fails_a_run_only_for_a_notice_that_is_not_ignored():
+    assert run(strict=True, ignore=BOTH)[0].passed
+    result, _ = run(strict=True, ignore=["islands"])
+    assert not result.passed
+    assert "notices.strict forbids changed-types;" in result.verdict
+    assert vicinal.open_run(result.run_dir).verdict == result.verdict
+
+
+def test_the_terminal_shows_names_and_check_accepts_a_strict_failure(scenario, capsys):
+    assert main(["run", scenario, "--lockstep", "--out=run", "--set=notices.strict=true"]) == 1
+    printed = capsys.readouterr().err
+    assert "{c, d} [islands]\n" in printed
+    assert "[changed-types]\n" in printed
+    assert main(["check", "run", "--json"]) == 0
+    checks = json.loads(capsys.readouterr().out)["lines"]
+    assert [check["verdict"] for check in checks if check["name"] == "stored-result"] == ["pass"]
+
+
+def test_only_a_log_without_handlers_shows_the_name(caplog, capsys, monkeypatch):
+    log_notice(Notice("islands", "text"))
+    assert caplog.messages == ["text"]
+    monkeypatch.setattr(logging.getLogger("vicinal"), "propagate", False)
+    log_notice(Notice("islands", "text"))
+    assert capsys.readouterr().err == "text [islands]\n"
+
+
+def test_an_unknown_name_is_refused_with_the_list_of_names():
+    with pytest.raises(ScenarioError, match=f"notices.ignore.*island.*{', '.join(NOTICE_NAMES)}"):
+        load_scenario("star-9", {"notices.ignore": ["island"]})
+
+
+def test_the_keys_change_no_hash():
+    settings = {"notices.ignore": BOTH, "notices.strict": True}
+    assert load_scenario("star-9", settings).hash == load_scenario("star-9").hash
+
+
+def test_a_scenario_that_now_states_its_default_keeps_the_hashes_of_version_0_9():
+    loaded = load_scenario("apex-voting-31")
+    _, sections = read_scenario_file(loaded.path)
+    stated = digest_sections(sections)
+    del sections["mechanism"]["rule"]
+    assert digest_sections(sections) == stated
+    assert loaded.hash.startswith("0679a07965")
+
+
+def sweep(scenario, **settings):
+    overrides = {f"notices.{key}": value for key, value in settings.items()}
+    return vicinal.sweep(scenario, overrides=overrides, lockstep=True, out="sweep", library="pyarrow")
+
+
+def test_a_sweep_judges_its_stored_rows_by_the_current_keys(scenario, caplog):
+    assert sweep(scenario, strict=True)["verdict"].to_pylist() == [
+        "notices.strict forbids changed-types, islands"
+    ]
+    stored = Path("sweep/cells.jsonl").read_bytes()
+    caplog.clear()
+    assert sweep(scenario, strict=True, ignore=BOTH)["kept"].to_pylist() == [True]
+    assert caplog.messages == []
+    assert sweep(scenario)["kept"].to_pylist() == [True]
+    assert [record.args[0].name for record in caplog.records] == BOTH
+    assert Path("sweep/cells.jsonl").read_bytes() == stored
+
+
+def test_a_row_without_names_runs_again_for_strict(scenario):
+    sweep(scenario)
+    entry = json.loads(Path("sweep/cells.jsonl").read_text())
+    del entry["row"][NOTICE_NAMES_KEY]
+    Path("sweep/cells.jsonl").write_text(json.dumps(entry) + "\n")
+    assert sweep(scenario, strict=True)["kept"].to_pylist() == [False]
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts a broker")
+def test_a_name_travels_from_an_agents_process(scenario):
+    code = Path("sender.py")
+    code.write_text("import random\n" + code.read_text().replace("[1]", "random.random()"))
+    names = ["islands", "global-random"]
+    result = vicinal.run(scenario, overrides={"notices.strict": True, "notices.ignore": names}, hosts=1)
+    assert [notice.name for notice in result.notices] == names
+    assert result.passed
+
+
+@pytest.mark.further_cases(core=["lockstep"])
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+def test_the_notice_on_max_rounds_comes_while_an_endless_function_runs(mode):
+    def stop(notice):
+        raise TimeoutError(notice.name)
+
+    options = {mode: True, "plot": False, "overrides": {"stopping.max_rounds": 5}}
+    with pytest.raises(Exception, match="round-limit"):
+        vicinal.run([("a", "b")], protocol=stay, warn=stop, **options)
+
+
+@pytest.mark.further_cases(core=["True-ignored0"])
+@pytest.mark.parametrize("ignored", [[], ["round-limit"]])
+@pytest.mark.parametrize("lockstep", [True, False])
+def test_a_sweep_gives_the_notice_on_max_rounds_during_a_long_run(lockstep, ignored, caplog, monkeypatch):
+    def wait_for_notice(config):
+        deadline = time.monotonic() + (1 if ignored else 30)
+        while not caplog.messages and time.monotonic() < deadline:
+            yield Say(1)
+        raise TimeoutError  # so that no notice comes with a result
+
+    monkeypatch.setattr(_unrecorded_run, "_LONG_RUN_SECONDS", 0.0)
+    monkeypatch.setitem(globals(), "stay", wait_for_notice)
+    scenario = {
+        "topology": {"edges": [["a", "b"]]},
+        "mechanism": {"name": "protocol", "function": f"{__name__}:stay"},
+        "stopping": {"max_rounds": 5},
+        "notices": {"ignore": ignored},
+    }
+    vicinal.sweep(scenario, lockstep=lockstep, jobs=1, library="pyarrow")
+    assert ("seed=0: the run has passed stopping.max_rounds = 5" in caplog.text) == (not ignored)
+
+
+def test_unused_weights_are_no_notice_for_a_users_function():
+    graph = nx.Graph([("a", "b", {"weight": 2.0})])
+    options = {"lockstep": True, "plot": False, "overrides": {"synchrony.exact": True}}
+    assert vicinal.run(graph, protocol=send_list, **options).notices == []
+
+
+def test_a_floor_is_not_advised_where_it_is_refused():
+    (notice,) = vicinal.run("bundles-12", lockstep=True, plot=False).notices
+    assert notice.name == "negative-share"
+    assert "floor" not in notice

@@ -1,0 +1,1 @@
+"""Place the agents in host processes, and start, supply and restart those."""

@@ -1,0 +1,141 @@
+"""Plan how agents that share a process combine their messages. Such a process (a host group) steps all its
+agents together, and appears to the other processes as a single node.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import codec
+from vicinal.interface._message_hashes import HASHING_PROTOCOL
+from vicinal.interface.registry import max_group_overhead_bytes, max_message_bytes
+from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._wire_format import runs_user_function
+from vicinal.node.protocol.host_group import build_host_config
+from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
+from vicinal.runner._launch.hosts.placement import place_agents
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.node.protocol import AgentConfig
+    from vicinal.topologies import LoadedScenario
+
+VECTORISED_FACTORY = "vicinal.interface.registry:block_of"
+
+
+@dataclass(frozen=True, slots=True)
+class HostGroupPlan:
+    """The configuration of a host group: a process whose agents communicate with other processes as a single
+    node.
+
+    Attributes:
+        seat: the host's configuration as a node in the graph of hosts.
+        start: the group's section of the host's start message.
+    """
+
+    seat: AgentConfig
+    start: dict[str, Any]
+
+
+def plan_host_groups(
+    loaded: LoadedScenario,
+    parts: Mapping[str, AgentConfig],
+    shares: Sequence[Sequence[str]],
+    word: int | None = None,
+    block: str = VECTORISED_FACTORY,
+    protocol: str = DEFAULT_PROTOCOL,
+) -> list[HostGroupPlan] | None:
+    """Plan how the agents in each process form a group that communicates with other processes as a single
+    node. Return one plan per process, or None if the run does not allow such groups.
+
+    Groups require synchronous rounds without faults or durable stores, and each host's outgoing traffic must
+    fit into one message per round. No bound is known for a user's function, so its scenario must ask for
+    groups, and fails if a message turns out too large.
+
+    Args:
+        loaded, parts: the scenario and each agent's configuration.
+        shares: the agents of each host.
+        word: maximum bytes that an agent sends per round. None uses the mechanism's bound.
+        block: ``module:function`` that steps the agents of a host.
+        protocol: the agents' entry point.
+    """
+    names = [f"host-{host}" for host in range(len(shares))]
+    host_of = {agent: name for name, share in zip(names, shares, strict=True) for agent in share}
+    if _find_obstacle(loaded, parts, host_of, word, protocol) is not None:
+        return None
+    plans = []
+    for name, share in zip(names, shares, strict=True):
+        members = {i: parts[i] for i in share}
+        neighbours = {
+            j for config in members.values() for j in (*config.hears, *config.heard_by)
+        } - members.keys()
+        homes = {j: host_of[j] for j in sorted(neighbours)}
+        start = {"host": name, "homes": homes, "hosts": len(shares), "block": block}
+        plans.append(HostGroupPlan(build_host_config(name, members, homes), start))
+    return plans
+
+
+def warn_of_fallback(
+    loaded: LoadedScenario, hosts: int, warn: Callable[[str], None], protocol: str = DEFAULT_PROTOCOL
+) -> None:
+    """Say why a scenario that asks for groups gets only shared connections in this many hosts, if it does."""
+    if loaded.spec.broker.connections != "group":
+        return
+    host_of = {agent: str(k) for k, share in enumerate(place_agents(loaded, hosts)) for agent in share}
+    if obstacle := _find_obstacle(loaded, loaded.parts("run"), host_of, None, protocol):
+        warn(
+            Notice(
+                "unused-input", f'broker.connections = "group" falls back to shared connections: {obstacle}'
+            )
+        )
+
+
+def _find_obstacle(
+    loaded: LoadedScenario,
+    configs: Mapping[str, AgentConfig],
+    host_of: Mapping[str, str],
+    agent_bytes: int | None,
+    protocol: str,
+) -> str | None:
+    """Return why the agents cannot run in groups, or None if they can."""
+    scenario = loaded.spec
+    first = next(iter(configs.values()))
+    hosts = len(set(host_of.values()))
+    if loaded._has_async_agents:
+        return "a group steps its agents in rounds, and async agents have none"
+    if first.free:
+        return f'a group needs synchrony.mode = "rounds", not "{scenario.synchrony.mode}"'
+    if scenario.faults is not None:
+        return "[faults] acts on single agents, which a group hides"
+    if scenario.recovery.durable != "none":
+        return f'recovery.durable = "{scenario.recovery.durable}" needs a store for each agent'
+    if hosts == len(configs):
+        return "each agent has a process of its own; ask for fewer, as with --hosts 2"
+    if hosts == 1:
+        return "there is only one host; use --hosts 2, or --lockstep"
+    is_requested = scenario.broker.connections == "group" and runs_user_function(first)
+    if is_requested and protocol in (DEFAULT_PROTOCOL, HASHING_PROTOCOL):
+        return None
+    if agent_bytes is None and protocol != DEFAULT_PROTOCOL:
+        return "this kind of run steps each agent by itself"
+    if not _fits_one_message_per_host(configs, host_of, agent_bytes):
+        return f"what {scenario.mechanism.name} sends from a host in a round may not fit into one message"
+    return None
+
+
+def _fits_one_message_per_host(
+    configs: Mapping[str, AgentConfig], host_of: Mapping[str, str], agent_bytes: int | None
+) -> bool:
+    """Return whether all that a host sends to other hosts in a round is known to fit into one message."""
+    host_bytes: Counter[str] = Counter()
+    for i, config in configs.items():
+        size = agent_bytes if agent_bytes is not None else max_message_bytes(config, len(configs))
+        if size is None:
+            return False
+        if any(host_of[j] != host_of[i] for j in config.heard_by):
+            host_bytes[host_of[i]] += size
+    overhead = max_group_overhead_bytes(configs) if agent_bytes is None else 0
+    return max(host_bytes.values(), default=0) + overhead <= codec.SIZE_LIMIT

@@ -1,0 +1,153 @@
+"""Execute a validated scenario in this process or in separate processes."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+from dataclasses import replace
+from typing import TYPE_CHECKING, TypeVar
+
+from vicinal.interface._message_hashes import HASHING_PROTOCOL, run_and_hash_messages, split_off_traces
+from vicinal.interface.registry import protocol_of
+from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._launch.run_at_import import require_guard_for_agents, require_guard_for_thread
+from vicinal.runner._modes.engines import RunObservers, run_in_this_process
+from vicinal.runner._record import directory
+from vicinal.runner._record.events import RunEventLog
+from vicinal.runner._threads.agent_thread import run_in_agent_thread
+from vicinal.runner._user_code.edited_files import warn_of_edits
+from vicinal.runner._user_code.torch_settings import warn_of_default_type
+from vicinal.runner._user_code.user_state import (
+    digest_agent_variables,
+    list_scenario_agent_code,
+    watch_shared_state,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+    from types import FrameType
+
+    from vicinal.broker.transport import Address
+    from vicinal.runner._record.parquet import Record
+    from vicinal.runner.api import Options
+    from vicinal.topologies import LoadedScenario
+
+T = TypeVar("T")
+_CANCEL_SECONDS = 1.0  # the time for the event loop to turn a signal into a cancellation
+
+
+async def execute_scenario(
+    loaded: LoadedScenario,
+    run_id: str,
+    run_dir: Path,
+    broker: Address | None,
+    options: Options,
+    *,
+    lockstep: bool,
+) -> RunReports:
+    """Run the agents, in this process or in separate processes as the options specify. Any failure or
+    interruption is recorded in the run directory.
+    """
+    settings = {
+        "virtual": options.virtual,
+        "lockstep": lockstep,
+        "hosts": options.hosts,
+        "own_broker": broker is None,
+    }
+    with directory.record_failure_on_error(run_dir, options.warn):
+        directory.write_scenario_and_metadata(run_dir, loaded, run_id, settings)
+        directory.mark_run_live(run_dir)
+        with warn_of_edits(loaded, options.warn):
+            if lockstep or options.virtual:
+                run_reports = await _run_interruptibly(loaded, run_id, run_dir, options, lockstep=lockstep)
+            else:
+                run_reports = await _run_over_broker(loaded, run_id, run_dir, broker, options)
+    if options._traces is not None:
+        reports, traces = split_off_traces(run_reports.reports)
+        options._traces.update(traces)
+        return replace(run_reports, reports=reports)
+    return run_reports
+
+
+async def _run_interruptibly(
+    loaded: LoadedScenario, run_id: str, run_dir: Path, options: Options, *, lockstep: bool
+) -> RunReports:
+    """Run the agents in a thread of this process, so that the main thread still handles signals."""
+    configs = loaded.parts(run_id)
+    stop = threading.Event()
+    merged: list[Record] = []
+    observers = RunObservers(
+        # Async agents log their events even if they record nothing.
+        record_in=run_dir if loaded.spec.record.every or loaded._has_async_agents else None,
+        may_thin=True,
+        watch=options.watch,
+        warn=options.warn,
+        on_fault=RunEventLog(run_dir, options.warn).log_virtual_fault,
+        on_record=merged.append,
+    )
+    protocol = protocol_of if options._traces is None else run_and_hash_messages
+
+    def run_agents() -> RunReports:
+        with watch_shared_state(loaded, stop.is_set, options.warn) as stopped:
+            run_reports = run_in_this_process(
+                loaded, configs, observers, lockstep=lockstep, protocol=protocol, stopped=stopped
+            )
+        return replace(run_reports, run_dir=str(run_dir), _record=next(iter(merged), None))
+
+    if loaded._has_async_agents and threading.current_thread() is threading.main_thread():
+        return await _run_in_main_thread(run_agents, stop)
+    require_guard_for_thread(loaded)
+    return await run_in_agent_thread(run_agents, options.warn, stop.set)
+
+
+async def _run_in_main_thread(run_agents: Callable[[], T], stop: threading.Event) -> T:
+    """Call ``run_agents`` without a thread, because only the main thread can interrupt an async agent that
+    never suspends. The event loop is blocked meanwhile, so Ctrl-C and SIGTERM set ``stop`` directly.
+    """
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+    handlers = {number: handler for number, handler in handlers.items() if callable(handler)}
+
+    def on_signal(number: int, frame: FrameType | None) -> None:
+        stop.set()
+        if callable(handler := handlers[signal.Signals(number)]):
+            handler(number, frame)
+
+    for number in handlers:
+        signal.signal(number, on_signal)
+    try:
+        return run_agents()
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        if stop.is_set():
+            await asyncio.sleep(_CANCEL_SECONDS)
+
+
+async def _run_over_broker(
+    loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, options: Options
+) -> RunReports:
+    """Run the agents in separate processes, over a broker."""
+    require_guard_for_agents(loaded, options._script)
+    warn_of_default_type(list_scenario_agent_code(loaded), options.warn)
+    configs = loaded.parts(run_id)
+    from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
+
+    membership = MembershipLog()
+    settings = LaunchSettings(
+        options.hosts,
+        broker,
+        run_dir,
+        options.watch,
+        options.warn,
+        import_path=loaded.import_path,
+        script=options._script,
+        variables=digest_agent_variables(loaded),
+        roll=membership,
+    )
+    if options._traces is not None:
+        settings = replace(settings, protocol=HASHING_PROTOCOL)
+    reports, seconds, launched_at = await run_processes(loaded, configs, run_id, settings)
+    return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), membership)

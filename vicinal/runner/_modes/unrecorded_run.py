@@ -1,0 +1,117 @@
+"""Run a scenario in this process without a run directory, for commands that need many runs."""
+
+from __future__ import annotations
+
+import contextlib
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.interface._generic.record_endings import ENDS_NOT_FINITE
+from vicinal.node.utilities import UtilityError
+from vicinal.runner._judge import precheck
+from vicinal.runner._judge.conclusion import conclude_run
+from vicinal.runner._modes.engines import RunObservers, run_in_this_process
+from vicinal.runner._record.estimate_targets import write_estimate_targets
+from vicinal.runner._request.notices import WARN_AT_ONCE, NoticeCollector, watch_round_limit
+from vicinal.runner._user_code.user_state import watch_shared_state
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies._connectivity import runs_on_any_graph
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._judge.run_statistics import RunReports
+    from vicinal.runner._record.parquet import Record
+    from vicinal.topologies import LoadedScenario
+
+# A shorter run gives its notice on stopping.max_rounds at its end, so that a sweep gives one for all runs.
+_LONG_RUN_SECONDS = 5.0
+
+
+def run_unrecorded(
+    loaded: LoadedScenario,
+    *,
+    lockstep: bool,
+    stopped: Callable[[], bool] = lambda: False,
+    warn: Callable[[str], None] | None,
+    record_in: Path | None = None,
+) -> Result:
+    """Run a scenario in lockstep or over the virtual network, and evaluate it.
+
+    With ``record_in``, the record and the costs are left in that empty folder, also if the run fails.
+
+    A search passes ``warn=None`` for its trials, which spares watching shared state and listing notices.
+    As in ``vicinal.run``, the notices from loading the scenario are in the result, but not given again.
+
+    Raises:
+        UserError: if the scenario is refused.
+        RunFailed: if the run does not finish, or cannot be evaluated.
+        Interrupted: if ``stopped()`` becomes true.
+    """
+    collector = None if warn is None else NoticeCollector.for_run(loaded, warn)
+    notify = collector or (lambda text: None)
+    precheck_values = precheck.require_solvable(loaded, notify)
+    with contextlib.ExitStack() as stack:
+        folder = record_in
+        # The rate and the rounds to the tolerance come from the record, so keep one for the judge.
+        judges_record = loaded._expected is not None and loaded.spec.record.every
+        if judges_record and folder is None:
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vicinal-")))
+        if folder is not None:
+            write_estimate_targets(folder, loaded)
+        watch = watch_shared_state(loaded, stopped, notify) if collector else contextlib.nullcontext(stopped)
+        with watch as poll:
+            run_reports = _run_agents(loaded, folder, poll, notify, lockstep=lockstep)
+        needs_record = judges_record or _has_not_finite_ending(loaded, run_reports)
+        record = _read_record(folder) if folder is not None and needs_record else None
+        try:
+            return conclude_run(loaded, run_reports, record, precheck_values, collector, folder)
+        except UtilityError as error:
+            raise RunFailed(f"the agents finished, but the optimum could not be computed: {error}") from error
+
+
+def _has_not_finite_ending(loaded: LoadedScenario, run_reports: RunReports) -> bool:
+    """Return whether some agent's function has recorded a measurement that ends as NaN or infinity."""
+    results = (report.get("result") or {} for report in run_reports.reports.values())
+    return loaded.spec.mechanism.name == "protocol" and any(result.get(ENDS_NOT_FINITE) for result in results)
+
+
+def _read_record(folder: Path) -> Record | None:
+    from vicinal.runner._record import parquet
+
+    parquet.merge_chunks(folder)
+    return parquet.read_downsampled_record(folder)
+
+
+def _run_agents(
+    loaded: LoadedScenario,
+    record_in: Path | None,
+    stopped: Callable[[], bool],
+    warn: Callable[[str], None],
+    *,
+    lockstep: bool,
+) -> RunReports:
+    # Make the run id as long as the ids of `vicinal run`. Every message contains the id, so its length
+    # affects the byte counts.
+    scenario, run = loaded.spec, f"{str(loaded.spec.name)[:32]}-00000000-000000-0000"
+    configs = loaded.parts(run)
+    if record_in is None:
+        configs = {i: replace(config, record_every=0) for i, config in configs.items()}
+    if lockstep:
+        faults = scenario.faults
+        if faults is not None and faults.sets_only_timing:
+            faults.warn_of_ignored_timing("in lockstep", warn)
+            faults = None
+        if faults is not None or scenario.synchrony.mode != "rounds":
+            raise UserError(
+                "there is no network in lockstep, but [faults] and asynchronous mode need one; omit "
+                "--lockstep"
+            )
+    watch = None
+    if scenario.stopping.max_rounds is not None and runs_on_any_graph(dict(scenario.mechanism)):
+        watch = watch_round_limit(loaded, lambda *_: None, WARN_AT_ONCE.get() or warn, _LONG_RUN_SECONDS)
+    observers = RunObservers(record_in=record_in, watch=watch, warn=warn)
+    return run_in_this_process(loaded, configs, observers, lockstep=lockstep, stopped=stopped)

@@ -1,0 +1,205 @@
+"""The process pool of sweeps, simulations and reproductions."""
+
+from __future__ import annotations
+
+import itertools
+import multiprocessing
+import os
+import pickle
+import signal
+import threading
+from concurrent import futures
+from concurrent.futures.process import BrokenProcessPool
+from multiprocessing.connection import wait
+from multiprocessing.util import Finalize
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from vicinal.broker._system.portability import limit_pool_size
+from vicinal.node._process import ending
+from vicinal.runner._request.notices import log_notice
+from vicinal.runner._scripts.main_guard import hide_unguarded_script
+from vicinal.runner._threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
+from vicinal.runner.errors import Interrupted, RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Iterable, Iterator
+    from multiprocessing.queues import Queue
+    from multiprocessing.synchronize import Event
+
+Item = TypeVar("Item")
+Outcome = TypeVar("Outcome")
+
+# The number of extra items queued per worker, so that no worker waits for its next item.
+QUEUED_PER_WORKER = 1
+# Seconds between two looks at the workers' progress.
+POLL_INTERVAL = 0.25
+# Seconds to wait for the thread of a closed queue.
+_FEEDER_SECONDS = 0.5
+# A priority above all that multiprocessing gives to its own finalizers.
+_BEFORE_OTHER_FINALIZERS = 100
+
+
+def _ignore_progress(*progress: object) -> None:
+    """Discard a progress report."""
+
+
+_work: Callable[[Any], Any]
+_stop: Event | None = None
+_report: Callable[..., None] = _ignore_progress
+
+
+def map_in_processes(
+    work: Callable[[Item], Outcome],
+    items: Iterable[Item],
+    jobs: int,
+    *,
+    if_killed: Callable[[], Outcome] | None = None,
+    on_progress: Callable[..., None] = _ignore_progress,
+) -> Generator[tuple[Item, Outcome], None, None]:
+    """Yield each item with its outcome, in order of completion. With one job, work in this process.
+
+    Each worker receives ``work`` once, so it may be large, and may keep state between items.
+
+    If a worker is killed, for example for lack of memory, the pending items are retried one at a time. An
+    item whose worker is killed again gets the outcome ``if_killed()``. ``on_progress`` receives the arguments
+    that ``work`` passes to ``report_progress``.
+
+    Raises:
+        RunFailed: if an item's worker is killed twice, and there is no ``if_killed``.
+    """
+    global _report
+    if jobs == 1 or not _has_semaphores():
+        _report = on_progress
+        yield from ((item, work(item)) for item in items)
+        return
+    remaining = iter(items)
+    while lost := (yield from _map_in_one_pool(work, remaining, jobs, on_progress)):
+        for item in lost:
+            if (yield from _map_in_one_pool(work, iter([item]), 1, on_progress)):
+                if if_killed is None:
+                    raise RunFailed(
+                        f"a worker process was killed twice while it ran {getattr(item, 'name', item)}; "
+                        "free some memory, or run it with --jobs 1 to see the cause"
+                    )
+                yield item, if_killed()
+
+
+def _has_semaphores() -> bool:
+    """Return whether this system has the semaphores that a pool needs, and give a notice if not."""
+    try:
+        WorkerContext().Lock()
+    except (OSError, ImportError) as error:
+        log_notice(f"running with one job, because more need semaphores, on Linux in /dev/shm: {error}")
+        return False
+    return True
+
+
+def _map_in_one_pool(
+    work: Callable[[Item], Outcome], remaining: Iterator[Item], jobs: int, on_progress: Callable[..., None]
+) -> Generator[tuple[Item, Outcome], None, list[Item]]:
+    """Yield outcomes until the items end or a worker is killed. Return the items that were lost."""
+    context = WorkerContext()
+    stop, reports = context.Event(), context.Queue()
+    steps = StepRequests(context)
+    # As an argument of a new process, large work would block this process forever if that one died early.
+    deliveries = context.Queue()
+    deliveries.cancel_join_thread()
+    pickled_work = pickle.dumps(work)
+    unstarted = limit_pool_size(jobs)
+    executor = futures.ProcessPoolExecutor(
+        unstarted, context, _start_worker, (stop, reports, deliveries, steps)
+    )
+    waiting: dict[futures.Future[Outcome], Item] = {}
+    lost: list[Item] = []
+    try:
+        while True:
+            for item in itertools.islice(remaining, jobs * (1 + QUEUED_PER_WORKER) - len(waiting)):
+                lost.append(item)  # `submit` raises if the pool has just broken
+                if unstarted:  # each of the first items starts a worker
+                    deliveries.put(pickled_work)
+                    unstarted -= 1
+                with hide_unguarded_script():
+                    waiting[executor.submit(_work_on, item)] = item
+                lost.pop()
+            if not waiting:
+                return lost
+            done = futures.wait(waiting, POLL_INTERVAL, futures.FIRST_COMPLETED).done
+            while not reports.empty():
+                on_progress(*reports.get())
+            for future in done:
+                outcome = future.result()
+                yield waiting.pop(future), outcome
+    except BrokenProcessPool:
+        for future, item in waiting.items():
+            if future.done() and future.exception() is None:
+                yield item, future.result()
+            else:
+                lost.append(item)
+        return lost
+    except BaseException as error:
+        # Stop the work in progress promptly, after Ctrl-C or an error in the caller.
+        stop.set()
+        steps.wait_for_workers(context, waiting, error)
+        raise
+    finally:
+        stop.set()
+        executor.shutdown(cancel_futures=True)
+        _close_deliveries(deliveries)
+
+
+def _close_deliveries(deliveries: Queue[bytes]) -> None:
+    """Close the queue, and let its thread end.
+
+    Otherwise that thread frees the queue's semaphores, and if the interpreter exits at that moment, Python
+    reports them as leaked. ``join_thread`` would wait forever for large work that no worker has read.
+    """
+    deliveries.close()
+    if (feeder := getattr(deliveries, "_thread", None)) is not None:
+        feeder.join(_FEEDER_SECONDS)
+
+
+def is_stopping() -> bool:
+    """Return whether the pool is shutting down, so that long work should end."""
+    return _stop is not None and _stop.is_set()
+
+
+def report_progress(*progress: object) -> None:
+    """Call the ``on_progress`` of ``map_in_processes`` with these arguments, in the parent process."""
+    _report(*progress)
+
+
+def _start_worker(
+    stop: Event, reports: Queue[tuple[object, ...]], deliveries: Queue[bytes], steps: StepRequests
+) -> None:
+    global _stop, _report, _work
+    reports.cancel_join_thread()  # unread reports must not keep the worker alive
+    _stop, _report = stop, lambda *progress: reports.put(progress)
+    initialise_pool_worker(steps)
+    ending.prepare_process()
+    # Some versions of Python wait for a worker's children before they tell a pool such as joblib's to end.
+    Finalize(None, ending.join_threads, exitpriority=_BEFORE_OTHER_FINALIZERS)
+    _work = pickle.loads(deliveries.get())
+
+
+def _work_on(item: object) -> Any:
+    if is_stopping():
+        raise Interrupted("stopped")
+    return _work(item)
+
+
+def initialise_pool_worker(steps: StepRequests | None = None) -> None:
+    """Set up a pool worker to ignore Ctrl-C, which the parent process handles, and to exit with its
+    parent.
+    """
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    threading.Thread(target=_exit_with_parent, args=(steps,), daemon=True).start()
+
+
+def _exit_with_parent(steps: StepRequests | None) -> None:
+    """Answer the parent's requests until it ends, then exit. A killed parent cannot stop its workers."""
+    parent = multiprocessing.parent_process()
+    assert parent is not None
+    while not wait([parent.sentinel], REQUEST_POLL_SECONDS):
+        if steps is not None:
+            steps.answer()
+    os._exit(1)

@@ -1,0 +1,90 @@
+"""Find the user's code in a scenario, and the state in it that can make the modes of a run differ."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node.protocol._user_code import is_bundled
+from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.runner._user_code.torch_settings import watch_torch_settings
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from vicinal.node._shared_state.comparison import VariableDigests
+    from vicinal.node.protocol._script_copy import ScriptCopy
+    from vicinal.topologies import LoadedScenario
+
+# The scenario keys that name functions which only the runner calls.
+_RUNNER_KEYS = ("mechanism.expected", "mechanism.always", "mechanism.eventually")
+
+
+@contextmanager
+def watch_shared_state(
+    loaded: LoadedScenario,
+    stopped: Callable[[], bool],
+    warn: Callable[[str], None],
+) -> Iterator[Callable[[], bool]]:
+    """Give notice of the shared state that agents change in the ``with`` block, even if the run fails, and
+    of the settings of PyTorch that they inherit here.
+
+    Yield a replacement for ``stopped``. The run polls it from its first steps on, which lets the watch see a
+    change that is later undone.
+    """
+    paths = list_scenario_agent_code(loaded)
+    if not paths or len(loaded.graph) < 2:
+        yield stopped
+        return
+    from vicinal.node._shared_state.watch import SharedStateWatch
+
+    watch = SharedStateWatch(paths)
+
+    def poll() -> bool:
+        watch.poll()
+        return stopped()
+
+    try:
+        with watch_torch_settings(paths, warn):
+            yield poll
+    finally:
+        for notice in watch.finish().values():
+            warn(notice)
+
+
+def digest_agent_variables(loaded: LoadedScenario, *, without_script: bool = True) -> VariableDigests | None:
+    """Return the variables of the agents' code for comparison in another process, or None if there are none.
+
+    Args:
+        without_script: whether that process gets a copy of the script's code, instead of importing it.
+    """
+    if not (paths := list_scenario_agent_code(loaded)):
+        return None
+    from vicinal.node._shared_state.comparison import digest_variables
+
+    rules = loaded.rules
+    parameters = rules.get("parameters", ()) if "class" in rules else ()
+    return digest_variables(paths, without_script=without_script, parameters=parameters)
+
+
+def copy_agent_code(loaded: LoadedScenario, warn: Callable[[str], None]) -> ScriptCopy | None:
+    """Return a copy of the script's code that the agents run, as ``copy_script_code`` does."""
+    if not loaded._has_script_code:
+        return None
+    runner_plugins = (loaded.spec.environment.kind, loaded.spec.mechanism.name)
+    paths = [path for path in loaded._user_code_paths() if path not in runner_plugins]
+    tables = [loaded.private, *map(loaded._script_arguments.get, ("private", "utilities"))]
+    return copy_script_code([*list_scenario_agent_code(loaded), *paths], warn, tables)
+
+
+def list_scenario_agent_code(loaded: LoadedScenario) -> list[str]:
+    """Return ``module:name`` for each function or class of the user's that the agents run."""
+    if is_bundled(loaded.family) and not (loaded._has_script_code or loaded._user_code_paths()):
+        return []  # this spares building the rules
+    paths = list_agent_code(loaded.rules, loaded.private.values())
+    for plugin in (loaded.environment, loaded.family):
+        for key, path in plugin.classes(loaded.spec).items():
+            if ":" in path and not (key.startswith(_RUNNER_KEYS) or is_bundled(path)):
+                paths.append(path)
+    return list(dict.fromkeys(paths))
