@@ -6,9 +6,9 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from tests.broker.test_packets import packet, text
 from tests.node.process.memory_broker import ADDRESS
 from tests.node.process.virtual_time import elapsed, in_virtual_time
-from tests.runner.launch.faults.test_packets import packet, text
 from vicinal.broker._faults.proxy import FaultInjectingProxy
 
 PING = packet(0xC0, b"")

@@ -104,7 +104,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="what a table's cells hold: scores (highest is best), ranks (1 is best), choices (their names), "
         "or marks such as Ja=1,Vielleicht=0.5",
     )
-    add("--keep-last", action="store_true", help="keep only each person's last response")
+    add(
+        "--keep-last",
+        action="store_true",
+        help="keep only each person's last response, by timestamp or else by row",
+    )
     add("--ranks", metavar="SCORES", help="scores of the ranks: linear (default), harmonic, or like 5,3,1")
     add("--columns", nargs="+", metavar="NAME", help="the columns that hold scores, ranks or choices")
     add(

@@ -244,7 +244,7 @@ def test_a_series_goes_on_after_a_failed_seed_and_an_agent_that_is_behind_catche
     assert "diverged" in failed["failed"]
 
     runs = list_files(out / "recorder/runs")
-    assert "2 of 3 runs passed" in programs.start("recorder").finish(1).out
+    assert "3 runs, 1 failed" in programs.start("recorder").finish(1).out
     assert list_files(out / "recorder/runs") == runs
     assert main(["plot", str(out / "recorder/runs"), "--out", str(out / "series.svg")]) == 0
     assert "has finished the series" in programs.start("agent-b").finish(2).err
