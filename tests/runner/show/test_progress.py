@@ -362,7 +362,7 @@ def test_an_agent_that_dies_before_its_first_report_is_named_and_does_not_hold_b
     output, file = console()
     clock = Clock()
     with RunProgressDisplay(output, ["a", "b"], every=3.0, clock=clock) as shown:
-        shown.update_disconnected(["b"])
+        shown.update_disconnected(["b", "world"])  # a world is no agent
         assert file.getvalue() == "suspected down: b (reported by the broker)\n"
         shown.update("a", info(5, "", state="playing"))
         assert shown.phase == "running"

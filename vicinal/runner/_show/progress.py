@@ -195,7 +195,8 @@ class RunProgressDisplay:
 
     def update_disconnected(self, agents: Collection[str]) -> None:
         """Set the agents whose connection the broker has lost. They do not hold back the run's phase."""
-        self._update_suspects(_BROKER, dict.fromkeys(agents, "down"))
+        known = (agent for agent in agents if agent in self._rounds)  # a world has a connection too
+        self._update_suspects(_BROKER, dict.fromkeys(known, "down"))
         self._changed()
 
     @contextlib.contextmanager
