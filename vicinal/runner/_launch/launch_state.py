@@ -178,7 +178,7 @@ class LaunchState:
         missing = [
             agent for agent in self.shares[host] if agent not in self.reports and agent not in departed
         ]
-        if host in self.farewells and not missing:
+        if host in self.farewells and host not in self.doomed and not missing:
             return  # it has said goodbye, so nothing in its exit handlers can change the outcome
         final = host in self.doomed or host in self.failures or host in self.farewells
         is_revived = not final and self.revive(host, code)
