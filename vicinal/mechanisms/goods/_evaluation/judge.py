@@ -61,7 +61,6 @@ def judge(run: FinishedRun) -> dict[str, object]:
         tolerance: the limit on ``allocation_error``, which is only a target unless ``guaranteed``.
         floors, beyond_bounds: the agents' floors, and the largest violation of a bound relative to the
             largest share. Present only with floors or ceilings.
-        dependent_goods: present if a share is negative, but floors are refused for these utilities.
         price_search, optimality_error: why the price search was used, and the largest relative violation of
             the optimality conditions. Present only after a price search.
 
@@ -95,11 +94,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         rate = observed_convergence_rate(run.record, optimal)
         if rate is not None and len(run.record.agents) < len(run.results):
             sample[AGENT_SAMPLE] = [len(run.record.agents), len(run.results)]
-    has_negative_share = any(x < 0 for shares in allocation.values() for x in shares)
-    may_depend = has_negative_share and len(comparisons[0].multiplier) > 1
-    depends = may_depend and not all(build(utility).separable for utility in run.game.private.values())
     return {
-        **({"dependent_goods": True} if depends else {}),
         "allocation": allocation,
         "prices": prices,
         "taxes": taxes,
@@ -208,10 +203,9 @@ def _share_bound_checks(result: Result) -> Iterator[Check]:
     if below := sorted((x, i) for i, x in least.items() if x < -rounding):
         x, agent = below[0]
         others = f" and of {len(below) - 1} more" if len(below) > 1 else ""
-        text = f"of {agent}{others}"
-        statement = f"{text}: sold to the others"
-        if not result.numbers.get("dependent_goods"):
-            text += "; see environment.floor"
+        text = f"of {agent}{others}; see environment.floor"
+        statement = f"of {agent}{others}: sold to the others"
+        if len(result.multiplier) == 1:  # several goods may depend on each other, and then have no floor
             statement += "; environment.floor = 0 forbids this"
         yield shown("negative share", x, text, value=f"{x:.6g}", group=group, statement=statement)
     if (beyond := result.numbers.get("beyond_bounds")) is not None:
