@@ -105,7 +105,9 @@ def test_a_crash_keeps_the_prints_and_names_the_line(writer, mode):
     assert "b wrote two\n" in program.out
     error = program.err.splitlines()[-1]
     assert "the process of agent b was killed" in error
-    assert f"{writer.folder.name}{Path('/')}{line_of('ctypes.string_at')}" in error
+    assert line_of("ctypes.string_at") in error
+    if sys.platform != "win32":  # there, a pipe has the code page's encoding
+        assert f"{writer.folder.name}/writers.py" in error
     assert_whole(writer, agents="ac")
 
 

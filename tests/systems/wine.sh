@@ -19,7 +19,8 @@ venv=$folder/venv-$version
 
 export WINEPREFIX=$folder/prefix WINEARCH=win64 WINEDEBUG=${WINEDEBUG:--all} LC_ALL=C.UTF-8
 # Wine 8's own ucrtbase lacks functions that NumPy 2 calls, and conda-forge's Python brings Microsoft's.
-export WINEDLLOVERRIDES="ucrtbase=n,b;mscoree=;mshtml=;winemenubuilder.exe=d"
+# Wine's debugger would outlive an agent that a test crashes.
+export WINEDLLOVERRIDES="ucrtbase=n,b;mscoree=;mshtml=;winemenubuilder.exe=d;winedbg.exe=d"
 export WINEPATH="Z:$base;Z:$base/Library/bin"
 
 # Run a Windows program. Wine 8 gives Python usable standard streams only if they are pipes.
