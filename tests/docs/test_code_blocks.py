@@ -25,6 +25,8 @@ EXCUSE = re.compile(r"hardware|root|Docker|several machines|(tests/\S+\.py)")
 UNSHOWN_WARNINGS = {
     "the images will have Python": "it depends on the reader's Python",
     "all_agree: needs --virtual": "the guide explains that only a simulation checks `always`",
+    "finished, not checked": "it is the verdict of a sweep or comparison without an expected answer",
+    " periods of 15 min, from ": "every run on meter files says how it has read them",
 }
 
 

@@ -70,7 +70,11 @@ print(missing)
 
 @pytest.mark.further_cases(core=[name_run(run) for run in RUNS if run.is_relative_to(NEWEST)])
 @pytest.mark.parametrize("run", RUNS, ids=name_run)
-def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys):
+def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys, monkeypatch):
+    # Several releases have a module of the same name, so forget those of other runs.
+    monkeypatch.setattr(sys, "path", [folder for folder in sys.path if str(tmp_path.parent) not in folder])
+    for module in run.glob("*.py"):
+        sys.modules.pop(module.stem, None)
     directory = shutil.copytree(run, tmp_path / run.name)
     assert main(["check", str(directory), "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["verdict"] == "pass"
