@@ -139,7 +139,7 @@ def build_template(mechanism: str) -> str:
             lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
             # A section may recommend values for new files where its defaults must stay for existing ones.
             recommended = getattr(section, "template_values", {})
-            lines += _format_section(section, {**recommended, **data.get(name, {})})
+            lines += _format_section(section, {**data.get(name, {}), **recommended})
     return "\n".join(lines) + "\n"
 
 
