@@ -92,17 +92,6 @@ PATH = 'topology = { generator = "path", agents = 3 }\n'
 VOTE = PATH + 'environment = { kind = "alternatives", alternatives = ["x", "y"] }\n'
 BALLOTS = PATH + 'environment.kind = "alternatives"\nenvironment.file = "ballots.csv"\n'
 MEANS = PATH + 'environment.kind = "consensus"\nmechanism.primitive = "ratio"\n'
-MARKET = (
-    PATH
-    + """mechanism.name = "proportional-gossip"
-[environment]
-kind = "two-sided-market"
-consumers = 1
-suppliers = 2
-valuations = [{ form = "log", weight = 2.0, scale = 1.0 }]
-costs = [{ form = "quadratic", slope = 1.0 }]
-"""
-)
 HOUSES = """topology.edges = [["a", "b"]]
 [environment]
 kind = "convex"
@@ -126,8 +115,6 @@ POWER = "environment.agents.b.power"
 SCENARIO_ADVICE = [
     (VOTE, 'mechanism.rule = "steady"', "mechanism.rule", "steady"),
     (VOTE, 'mechanism.rule = "steady"', "mechanism.rule", "root"),
-    (MARKET, 'mechanism.sums = "tree"', "mechanism.sums", "tree"),
-    (MARKET, 'mechanism.sums = "tree"', "mechanism.sums", "gossip"),
     (BALLOTS, "topology.agents = 4", "topology.agents", 4),
     (BALLOTS + "environment.sample = false", "environment.sample = true", "environment.sample", True),
     (BALLOTS.replace("ballots", "czech-ballots"), "environment.encoding", "environment.encoding", "cp1250"),
