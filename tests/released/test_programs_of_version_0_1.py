@@ -30,7 +30,7 @@ def test_numbered_nodes_below_an_unknown_header_are_edges(tmp_path, header, weig
     (tmp_path / "g.csv").write_text("{}\n1,2,{}\n2,3,{}\n3,1,{}\n".format(header, *weights))
     loaded = scenario_from_arguments(tmp_path / "g.csv", capacities=[3.0])
     assert loaded.resolved()["topology"]["edges"] == [["1", "2"], ["1", "3"], ["2", "3"]]
-    assert any("edges join" in note for note in loaded.notes)
+    assert any("with the ends in the columns" in note for note in loaded.notes)
 
 
 @pytest.mark.parametrize("text", ["no,a,b\n1,1,2\n2,2,3\n", "line,hv,lv,km\n1,11,12,5\n2,12,13,4\n"])
