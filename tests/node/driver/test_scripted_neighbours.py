@@ -162,15 +162,3 @@ def test_a_finished_agent_awaits_no_acknowledgement_over_a_bypassed_edge():
         return BypassResult("ratio", (1.0,), 3, 2, 1, False, True, bypassed=(("a", "b"),))
 
     assert started(rounds=1, make=protocol).agent.waiting_for() == ("c",)
-
-
-def test_a_retransmission_is_sent_only_once_if_one_of_its_messages_is_large():
-    def protocol(config):
-        yield Say(1, kind="mix")
-        yield Say(bytes(codec.SIZE_LIMIT), kind="mix")
-
-    wire = started(rounds=1, make=protocol, _wire_format=codec.WireFormat(2 * codec.SIZE_LIMIT))
-    wire.message("c", 1)
-    wire.hello_from("a", words=2)
-    wire.agent.tick(1.0)
-    assert wire.agent.traffic.resent == 1

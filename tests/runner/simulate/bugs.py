@@ -5,6 +5,7 @@ realistic bugs. The simulator must detect each bug.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node._driver.membership import MembershipHandler
@@ -13,16 +14,26 @@ from vicinal.node._driver.states import JOINING, LINGERING
 from vicinal.node._driver.tick_synchroniser import TickSynchroniser
 
 
+class WrappedRetransmissions(RoundSynchroniser):
+    """A synchroniser that sends its requests and answers through ``retransmit(send, neighbour)``."""
+
+    def _request_message(self, j, now):
+        self.retransmit(partial(super()._request_message, j, now), j)
+
+    def _answer_retransmit_request(self, j, behind):
+        self.retransmit(partial(super()._answer_retransmit_request, j, behind), j)
+
+
 class OneRound(AgentDriver):
     """A faulty agent that keeps only its latest round's messages, so it cannot retransmit earlier ones to a
     lagging neighbour.
     """
 
-    class Keeper(RoundSynchroniser):
-        def _retransmit_to(self, *what, **how):
+    class Keeper(WrappedRetransmissions):
+        def retransmit(self, send, neighbour):
             conversation = self.agent.conversation
             conversation.kept = conversation.kept[-1:]
-            super()._retransmit_to(*what, **how)
+            send()
 
     def create_synchroniser(self):
         return self.Keeper(self)
@@ -35,16 +46,16 @@ class AcknowledgesReceipt(AgentDriver):
 
     delivered: set = set()  # noqa: RUF012 - deliberately shared by all agents of the run
 
-    class Keeper(RoundSynchroniser):
-        def _retransmit_to(self, *what, **how):
+    class Keeper(WrappedRetransmissions):
+        def retransmit(self, send, neighbour):
             agent = self.agent
             kept, newest = agent.conversation.kept, agent.round
             agent.conversation.kept = [
                 outgoing
                 for round_, outgoing in zip(range(newest - len(kept) + 1, newest + 1), kept, strict=True)
-                if (agent.id, what[0], agent.epoch, round_) not in agent.delivered
+                if (agent.id, neighbour, agent.epoch, round_) not in agent.delivered
             ]
-            super()._retransmit_to(*what, **how)
+            send()
             agent.conversation.kept = kept
 
     def create_synchroniser(self):
