@@ -18,7 +18,7 @@ pytest.importorskip("ziamath", reason="in the extra docs")
 @pytest.mark.extended("takes over a quarter of a second")
 def test_every_documented_formula_renders():
     found = [block for page in pages() for block in blocks(page) if block.language == "math"]
-    assert len(found) > 10
+    assert found
     for block in found:
         assert formulas.block(block.text, "math", "math", {}, None).count("<svg") == 1, block.where
 

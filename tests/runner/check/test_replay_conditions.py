@@ -69,7 +69,7 @@ def test_an_async_agent_that_reports_another_value_or_none(async_run):
 
 def test_an_async_agent_that_is_down_only_in_the_replay(async_run, monkeypatch):
     replayed = {"a": async_run.accounts["a"]}
-    monkeypatch.setattr(virtual_run, "run_async_agents_virtually", lambda *arguments, warn: (replayed, 1))
+    monkeypatch.setattr(virtual_run, "run_async_agents_virtually", lambda *arguments, **_: (replayed, 1))
     check = virtual_run.check_by_replay(async_run)
     assert (check.verdict, check.number) == ("fail", 1)
     assert "agent b" in repr(check)
@@ -80,7 +80,7 @@ def test_async_agents_in_processes_are_not_replayed(async_run):
 
 
 def test_a_replay_that_raises(async_run, monkeypatch):
-    def fail(*arguments, warn):
+    def fail(*arguments, **options):
         raise RunFailed("agent a raised")
 
     monkeypatch.setattr(virtual_run, "run_async_agents_virtually", fail)

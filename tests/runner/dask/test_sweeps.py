@@ -200,7 +200,7 @@ def test_the_runs_of_a_lost_worker_start_again_on_another(url, cluster, scenario
             Path("gate").touch()
 
     # The workers get their first runs in the order of their addresses, so the third one waits at the gate.
-    monkeypatch.setattr("vicinal.runner._sweep.python_api._warn", open_gate)
+    monkeypatch.setattr("vicinal.runner._sweep.python_api.log_notice", open_gate)
     call_after_first_row(monkeypatch, lambda: cluster.scale(2))
     grid = {"mechanism.rules.fault": ["none", "neither", "wait"]}
     remote = sweep(scenario, grid, workers=url, out="remote")
