@@ -1,9 +1,16 @@
 """Test that what agents write and print in containers is kept."""
 
+import os
+import signal
+
 import pytest
 
+from tests.runner.deploy import test_docker
 from tests.runner.deploy.deployment import WAIT, Deployment
+from tests.runner.deploy.test_docker import engine as engine
 from tests.runner.launch.written import assert_whole, write_scenario
+from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal.topologies import load_scenario
 
 
 @pytest.mark.extended("starts real processes")
@@ -20,4 +27,25 @@ def test_agents_that_fail_or_are_stopped_leave_whole_files(compose, tmp_path, mo
         assert deployment.processes["agent-b"].wait(WAIT) == 1
         deployment.processes["agent-a"].terminate()
         assert deployment.processes["agent-a"].wait(WAIT) == 1
+    assert_whole(tmp_path)
+
+
+@pytest.mark.docker
+@pytest.mark.timeout(2 * test_docker.WAIT)
+def test_agents_under_docker_leave_whole_files(engine, tmp_path):
+    scenario = load_scenario(write_scenario(tmp_path))
+    project = write_project(scenario, ComposeOptions(tmp_path / "project"))
+    folder = tmp_path / "written"
+    folder.mkdir(exist_ok=True)
+    folder.chmod(0o777)  # the containers have a user of their own
+    test_docker.override(project, **{f"agent-{name}": {"volumes": [f"{folder}:{folder}"]} for name in "ab"})
+    if mounts := os.environ.get(test_docker.MOUNTS):
+        test_docker.mount_read_only(project, mounts.split(":"))
+    running = test_docker.RunningProject(project)
+    try:
+        assert running.process.wait(test_docker.WAIT) == 0, running.said
+    finally:
+        if running.process.poll() is None:
+            os.killpg(running.process.pid, signal.SIGTERM)
+            running.process.wait(test_docker.WAIT)
     assert_whole(tmp_path)
