@@ -385,5 +385,5 @@ def test_sender_of_a_message_too_large_to_forward_is_named():
     wire = playing(make=gathering)
     wire.message("a", 0, body=("x" * 300,))
     body = np.zeros(codec.SIZE_LIMIT // 8 - 10)
-    with pytest.raises(AgentError, match=r"exceeds the limit of 1048576; c sent 10485\d\d bytes \("):
+    with pytest.raises(AgentError, match=r"exceeds the limit of 1048576; c sent 10485\d\d bytes$"):
         wire.message("c", 0, body=body)
