@@ -206,74 +206,24 @@ async def _collect_final_reports(
         ended.set()
 
     collector = ReportCollector(loaded.parts(access.run), options.watch, options.warn, end, access.hosts)
-    unseen_statuses = {
-        topics.status(access.run, name) for name in access.hosts or (*loaded.agents, *loaded._worlds)
-    }
-    last_join: float | None = None
-    is_continued = session is not None and session.has_data()
+    last_join = _LastJoin(loaded, access, session)
 
     def receive(topic: str, payload: bytes) -> None:
-        nonlocal last_join
         if session is not None and session.receive(topic, payload):
             return
-        if options.times_from_last_join and topic in unseen_statuses:
-            unseen_statuses.remove(topic)
-            if not unseen_statuses and _is_first_status(payload, loaded, is_continued=is_continued):
-                last_join = time.monotonic()
+        if options.times_from_last_join:
+            last_join.receive(topic, payload)
         collector.receive(topic, payload)
 
     async with AsyncExitStack() as stack:
+        recorder = None
         if loaded.spec.record.every:
-            config = {
-                "run": access.run,
-                "directory": str(run_dir),
-                "client": access.client,
-                **access.recorder,
-                "place": access.place,
-                "agents": sorted(loaded._recorded_with_world),
-                "patient": access.patient,
-            }
-            callbacks: dict[str, Any] = {"over": all_recorded.set}
-            if session is not None:
-                config["ledger"] = str(session.ledger)
-                callbacks |= {"recorded": session.note_news, "again": session.note_subscription}
-            recorder = RecorderProcess(
-                config, options.warn, restart=loaded.spec.recovery.restart, **callbacks
-            )
+            recorder = _create_recorder(loaded, access, run_dir, options, all_recorded.set)
             stack.push_async_callback(recorder.stop)
-        else:
-            recorder = None
         connection = ReconnectingConnection(access.client, address, access.judge["client_id"], receive)
         if loaded._keeps_arrays:
             connection.workload = workload_with_reports(loaded)
-        stack.push_async_callback(connection.close)
-        opened = asyncio.Event()
-        subscriptions = [topics.all_reports(access.run), topics.all_status(access.run)]
-        if session is not None:
-            subscriptions.append(session.greetings)
-        interruptions = collector.interruptions
-        interruptions.broker = address
-        interruptions.client = access.client
-        keeping = connection.keep(
-            subscriptions,
-            opened.set,
-            patient=access.patient,
-            on_loss=lambda reason: interruptions.note_lost_connection(),
-        )
-        connection_task = asyncio.create_task(keeping, name="judge")
-        stack.push_async_callback(_cancel_and_wait, connection_task)
-        opening = asyncio.create_task(opened.wait(), name="opened")
-        stack.push_async_callback(_cancel_and_wait, opening)
-        connect_timeout = options.patience if access.patient else None
-        await asyncio.wait(
-            {connection_task, opening}, timeout=connect_timeout, return_when=asyncio.FIRST_COMPLETED
-        )
-        if connection_task.done():
-            raise UserError(str(connection_task.exception())) from connection_task.exception()
-        if not opening.done():
-            raise UserError(
-                f"{address}: not reached within {options.patience:g} s; check that the broker is running"
-            )
+        connection_task = await _subscribe_to_reports(stack, connection, access, address, options, collector)
         if recorder is not None:
             await recorder.start()
         stall_timeout = max(options.patience, loaded.spec.synchrony.step_timeout or 0.0)
@@ -284,15 +234,7 @@ async def _collect_final_reports(
             )
             stall_timeout += fault_stall_seconds
             required_tasks["fault injection failed"] = injection_task
-        if not collector.unreported_agents:
-            options.on_late_start()
-        else:
-            options.on_ready(run_dir)
-        if options.ready is not None:
-            try:
-                options.ready.touch()
-            except OSError as error:
-                raise UserError(f"ready file {options.ready}: {error.strerror}") from None
+        _announce_readiness(options, run_dir, is_late=not collector.unreported_agents)
         started = collector.moved = time.monotonic()
         background_task = None
         if session is not None:
@@ -312,7 +254,7 @@ async def _collect_final_reports(
                 raise RunFailed(description) from None
             raise
         finally:
-            interruptions.warn_of_outages(loaded)
+            collector.interruptions.warn_of_outages(loaded)
         if session is not None and background_task is not None:
             await _cancel_and_wait(background_task)
             session.send_receipts(connection, collector)
@@ -321,7 +263,7 @@ async def _collect_final_reports(
             raise collector.failure
         seconds: float | None = time.monotonic() - started
         if options.times_from_last_join:
-            seconds = None if last_join is None else ended_at - last_join
+            seconds = last_join.seconds_until(ended_at)
         if recorder is not None and (connection.losses or access.patient):
             # The recorder may have missed telemetry if it connected later than the agents, so wait for them
             # to retransmit it. The recorder warns of any remaining gaps when it stops.
@@ -337,21 +279,131 @@ async def _collect_final_reports(
     return collector, seconds
 
 
-def _is_first_status(payload: bytes, loaded: LoadedScenario, *, is_continued: bool) -> bool:
-    """Return whether a status is that of an agent which has not begun its run yet.
+def _create_recorder(
+    loaded: LoadedScenario,
+    access: RecorderAccess,
+    run_dir: Path,
+    options: ObserveOptions,
+    on_all_recorded: Callable[[], None],
+) -> RecorderProcess:
+    """Return the process that writes the agents' measurements into ``run_dir``, without starting it."""
+    config = {
+        "run": access.run,
+        "directory": str(run_dir),
+        "client": access.client,
+        **access.recorder,
+        "place": access.place,
+        "agents": sorted(loaded._recorded_with_world),
+        "patient": access.patient,
+    }
+    callbacks: dict[str, Any] = {"over": on_all_recorded}
+    if (session := options.session) is not None:
+        config["ledger"] = str(session.ledger)
+        callbacks |= {"recorded": session.note_news, "again": session.note_subscription}
+    return RecorderProcess(config, options.warn, restart=loaded.spec.recovery.restart, **callbacks)
 
-    Its command may have been repeated, as after a first attempt without a broker. In a directory that
-    ``is_continued``, it may instead have lost the state of a run that has begun.
+
+async def _subscribe_to_reports(
+    stack: AsyncExitStack,
+    connection: ReconnectingConnection,
+    access: RecorderAccess,
+    address: Address,
+    options: ObserveOptions,
+    collector: ReportCollector,
+) -> asyncio.Task[None]:
+    """Open the judge's connection, and wait until it receives the agents' reports and statuses. Return the
+    task that keeps it open until ``stack`` closes.
+
+    Raises:
+        UserError: if the broker refuses the connection, or is not reached in time.
     """
-    try:
-        decoded = status.decode_status(payload)
-    except Malformed:
-        return False  # the collector counts it
-    if decoded.incarnation and is_continued:
-        return False
-    if loaded._has_async_agents:
-        return not decoded.nonce
-    return decoded.state == status.JOIN and decoded.words <= 1  # the first message is ready before the start
+    stack.push_async_callback(connection.close)
+    opened = asyncio.Event()
+    subscriptions = [topics.all_reports(access.run), topics.all_status(access.run)]
+    if options.session is not None:
+        subscriptions.append(options.session.greetings)
+    interruptions = collector.interruptions
+    interruptions.broker = address
+    interruptions.client = access.client
+    keeping = connection.keep(
+        subscriptions,
+        opened.set,
+        patient=access.patient,
+        on_loss=lambda reason: interruptions.note_lost_connection(),
+    )
+    connection_task = asyncio.create_task(keeping, name="judge")
+    stack.push_async_callback(_cancel_and_wait, connection_task)
+    opening = asyncio.create_task(opened.wait(), name="opened")
+    stack.push_async_callback(_cancel_and_wait, opening)
+    connect_timeout = options.patience if access.patient else None
+    await asyncio.wait(
+        {connection_task, opening}, timeout=connect_timeout, return_when=asyncio.FIRST_COMPLETED
+    )
+    if connection_task.done():
+        raise UserError(str(connection_task.exception())) from connection_task.exception()
+    if not opening.done():
+        raise UserError(
+            f"{address}: not reached within {options.patience:g} s; check that the broker is running"
+        )
+    return connection_task
+
+
+def _announce_readiness(options: ObserveOptions, run_dir: Path, *, is_late: bool) -> None:
+    """Tell the caller and the health check that recording has begun. It ``is_late`` if every agent has
+    already reported its result.
+    """
+    if is_late:
+        options.on_late_start()
+    else:
+        options.on_ready(run_dir)
+    if options.ready is not None:
+        try:
+            options.ready.touch()
+        except OSError as error:
+            raise UserError(f"ready file {options.ready}: {error.strerror}") from None
+
+
+class _LastJoin:
+    """Notes when the last agent, or the last host, of a run sends its first status."""
+
+    def __init__(
+        self, loaded: LoadedScenario, access: RecorderAccess, session: RecordingSession | None
+    ) -> None:
+        senders = access.hosts or (*loaded.agents, *loaded._worlds)
+        self._unseen_topics = {topics.status(access.run, name) for name in senders}
+        self._loaded = loaded
+        self._is_continued = session is not None and session.has_data()
+        self._time: float | None = None
+
+    def receive(self, topic: str, payload: bytes) -> None:
+        if topic not in self._unseen_topics:
+            return
+        self._unseen_topics.remove(topic)
+        if not self._unseen_topics and self._is_first_status(payload):
+            self._time = time.monotonic()
+
+    def seconds_until(self, moment: float) -> float | None:
+        """Return the seconds from the last join to a reading of ``time.monotonic``, or None if that join was
+        missed.
+        """
+        return None if self._time is None else moment - self._time
+
+    def _is_first_status(self, payload: bytes) -> bool:
+        """Return whether a status is that of an agent which has not begun its run yet.
+
+        Its command may have been repeated, as after a first attempt without a broker. If the run directory
+        already has data, it may instead have lost the state of a run that has begun.
+        """
+        try:
+            decoded = status.decode_status(payload)
+        except Malformed:
+            return False  # the collector counts it
+        if decoded.incarnation and self._is_continued:
+            return False
+        if self._loaded._has_async_agents:
+            return not decoded.nonce
+        # The first message is ready before the start.
+        return decoded.state == status.JOIN and decoded.words <= 1
 
 
 async def _start_fault_injection(
