@@ -25,7 +25,7 @@ def test_the_examples_print_the_output_shown(page, tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     found = list(blocks(page))
     outputs = [k for k, block in enumerate(found) if block.language == "text" and block.title]
-    assert outputs, f'{page.name} has no output block; fence it as text with title="it prints"'
+    assert outputs, f'{page.name} has no output block; fence it as text with title="Output"'
     for block in found[: outputs[-1] + 1]:
         reader.work_through(block)
 

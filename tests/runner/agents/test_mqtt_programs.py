@@ -8,7 +8,7 @@ import gmqtt
 import pytest
 
 from benchmarks import mqtt_programs
-from benchmarks.mqtt_programs import DEVICES, MISTAKES, PROGRAMS, explore_program
+from benchmarks.mqtt_programs import MISTAKES, PROGRAMS, explore_program
 from tests.docs.blocks import DOCS, blocks
 from vicinal.agents import Failure, Simulation, explore, mqtt_broker
 from vicinal.runner._agents.mqtt import narration
@@ -196,16 +196,13 @@ def read_from_guide(name):
 @pytest.mark.parametrize("mistake", ["no will", "will not retained", None])
 def test_the_guides_final_crashes_show_mistakes_with_wills(mistake):
     stay_dead = read_from_guide("stay_dead_after_a_crash")
-    device = DEVICES[0]
+    dead_is_offline = read_from_guide("dead_is_offline")
+    device = "d1"
 
     async def agent(node):
         if node.id == device:
             await stay_dead(node)
         await (mqtt_broker(node, show=True) if node.id == "broker" else mqtt_programs.agent(node))
-
-    def dead_is_offline(net):
-        is_online = net.states["broker"]["retained"].get(f"status/{device}") == "online"
-        return not (is_online and "dead" in net.states[device])
 
     options = {"intercept": True, "duration": 30, "steps": 3000, "shrink": False}
     graph = {"broker": [device]}
