@@ -98,9 +98,18 @@ def forget_temporary_modules(tmp_path_factory: pytest.TempPathFactory):
     yield
     temporary = str(tmp_path_factory.getbasetemp())
     sys.path[:] = [folder for folder in sys.path if not str(folder).startswith(temporary)]
+    for folder in [folder for folder in sys.path_importer_cache if folder.startswith(temporary)]:
+        del sys.path_importer_cache[folder]  # loading a user's module visits every entry
     for name in sys.modules.keys() - known:
         if str(getattr(sys.modules[name], "__dict__", {}).get("__file__")).startswith(temporary):
             del sys.modules[name]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def freeze_the_objects_of_earlier_files():
+    """Exclude what earlier files have imported and cached from garbage collection, which speeds it up."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -204,6 +204,7 @@ def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     assert all("expected" in error for error in errors)
 
 
+@pytest.mark.further_cases(core=[".soc", ".toi", ".cat"])
 @pytest.mark.parametrize("suffix", [*preference_files.RANKING_FORMATS, preference_files.CATEGORY_SUFFIX])
 def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     head = "# NUMBER ALTERNATIVES: 3\n# NUMBER CATEGORIES: 2\n# ALTERNATIVE NAME 1: a\n"

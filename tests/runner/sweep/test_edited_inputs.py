@@ -42,6 +42,7 @@ def test_rows_from_several_jobs_equal_those_of_a_fresh_sweep_after_any_edit(quar
 
 
 @pytest.mark.processes
+@pytest.mark.extended("starts real processes")
 def test_jobs_keep_large_files_that_are_deleted_during_the_sweep(monkeypatch):
     monkeypatch.setattr(snapshot, "_MAX_PICKLED_BYTES", 0)
     before = sweep(out="before")
