@@ -44,7 +44,7 @@ def python(*arguments, folder):
     return done.stdout
 
 
-@pytest.mark.further_cases(core=[NEWEST.name])
+@pytest.mark.extended("takes up to half a minute; the core checks names, signatures and pinned results")
 @pytest.mark.parametrize("commit", COMMITS, ids=lambda path: path.name)
 def test_a_program_runs_beside_modules_of_the_user_s_own(commit, tmp_path):
     for name in ("runner", "node"):

@@ -28,6 +28,7 @@ def sweep(source, grid=None, **arguments):
     return vicinal.sweep(source, grid, lockstep=True, library="pyarrow", **arguments)["mean"].to_pylist()
 
 
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_grid_of_arrays_stores_each_once(jobs, tmp_path):
     problem = pair_problem()
