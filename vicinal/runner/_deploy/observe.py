@@ -311,8 +311,8 @@ async def _subscribe_to_reports(
     options: ObserveOptions,
     collector: ReportCollector,
 ) -> asyncio.Task[None]:
-    """Open the judge's connection, and wait until it receives the agents' reports and statuses. Return the
-    task that keeps it open until ``stack`` closes.
+    """Connect the judge, and subscribe to the agents' reports and statuses. Return the task that keeps the
+    connection open until ``stack`` closes.
 
     Raises:
         UserError: if the broker refuses the connection, or is not reached in time.
