@@ -85,9 +85,7 @@ def play(tmp_path):
 
     yield started
     for each in played:
-        if each.process.poll() is None:
-            os.killpg(each.process.pid, signal.SIGTERM)
-            each.process.wait(WAIT)
+        each.stop()
 
 
 def hold(made):

@@ -100,6 +100,12 @@ class RunningProject:
     def said(self):
         return (self.out / "said").read_text()
 
+    def stop(self):
+        """Stop the script if it still runs, and wait until it has removed its containers."""
+        if self.process.poll() is None:
+            os.killpg(self.process.pid, signal.SIGTERM)
+            self.process.wait(WAIT)
+
     def container(self, service):
         of = [f"label=com.docker.compose.{key}={value}" for key, value in self._labels(service).items()]
         return docker("ps", "--all", "--quiet", *(word for label in of for word in ("--filter", label)))
@@ -116,6 +122,21 @@ class RunningProject:
         ]
 
 
+def start_project(project):
+    """Start the project, with the directories of ``MOUNTS`` in every container."""
+    if mounts := os.environ.get(MOUNTS):
+        mount_read_only(project, mounts.split(":"))
+    return RunningProject(project)
+
+
+def assert_project_succeeds(project):
+    running = start_project(project)
+    try:
+        assert running.process.wait(WAIT) == 0, running.said
+    finally:
+        running.stop()
+
+
 @pytest.fixture
 def play(engine, tmp_path):
     """Yield a function that starts the tree-7 demo after applying ``change`` to the project."""
@@ -127,16 +148,12 @@ def play(engine, tmp_path):
             ComposeOptions(tmp_path / "tree", **options),
         )
         change(project)
-        if mounts := os.environ.get(MOUNTS):
-            mount_read_only(project, mounts.split(":"))
-        played.append(RunningProject(project))
+        played.append(start_project(project))
         return played[-1]
 
     yield started
     for each in played:
-        if each.process.poll() is None:
-            os.killpg(each.process.pid, signal.SIGTERM)
-            each.process.wait(WAIT)
+        each.stop()
 
 
 def override(project, **services):
@@ -359,9 +376,7 @@ def test_a_project_from_a_wheel_builds_its_images_with_the_user_s_packages(tmp_p
     try:
         assert played.process.wait(4 * WAIT) == 0, played.said
     finally:
-        if played.process.poll() is None:
-            os.killpg(played.process.pid, signal.SIGTERM)
-            played.process.wait(WAIT)
+        played.stop()
         for image in docker("images", "--format", "{{.Repository}}:{{.Tag}}", f"{prefix}-*").split():
             docker("image", "rm", image)
     (run_dir,) = (played.out / "runs").iterdir()

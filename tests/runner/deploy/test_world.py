@@ -3,8 +3,6 @@
 # ruff: noqa: F811  (the fixtures are imported)
 
 import json
-import os
-import signal
 
 import pytest
 
@@ -51,15 +49,7 @@ def test_the_services_of_a_compose_project_equal_the_loop(mosquitto, tmp_path):
 @pytest.mark.timeout(2 * test_docker.WAIT)
 def test_a_run_under_compose_equals_the_loop(engine, tmp_path):
     project = write_project_with_kills(tmp_path)
-    if mounts := os.environ.get(test_docker.MOUNTS):
-        test_docker.mount_read_only(project, mounts.split(":"))
-    running = test_docker.RunningProject(project)
-    try:
-        assert running.process.wait(test_docker.WAIT) == 0, running.said
-    finally:
-        if running.process.poll() is None:
-            os.killpg(running.process.pid, signal.SIGTERM)
-            running.process.wait(test_docker.WAIT)
+    test_docker.assert_project_succeeds(project)
     assert_equal_to_the_loop_despite_kills(project)
 
 

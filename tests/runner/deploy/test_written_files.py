@@ -1,8 +1,5 @@
 """Test that what agents write and print in containers is kept."""
 
-import os
-import signal
-
 import pytest
 
 from tests.runner.deploy import test_docker
@@ -39,13 +36,5 @@ def test_agents_under_docker_leave_whole_files(engine, tmp_path):
     folder.mkdir(exist_ok=True)
     folder.chmod(0o777)  # the containers have a user of their own
     test_docker.override(project, **{f"agent-{name}": {"volumes": [f"{folder}:{folder}"]} for name in "ab"})
-    if mounts := os.environ.get(test_docker.MOUNTS):
-        test_docker.mount_read_only(project, mounts.split(":"))
-    running = test_docker.RunningProject(project)
-    try:
-        assert running.process.wait(test_docker.WAIT) == 0, running.said
-    finally:
-        if running.process.poll() is None:
-            os.killpg(running.process.pid, signal.SIGTERM)
-            running.process.wait(test_docker.WAIT)
+    test_docker.assert_project_succeeds(project)
     assert_whole(tmp_path)
