@@ -65,7 +65,9 @@ def list_words():
 @cache
 def list_callables():
     texts = [*read_sources().values(), *(block.text for page in pages() for block in blocks(page))]
-    found = re.findall(r"(?m)(\w+)\(|^class (\w+)|^(?: {4})?(\w+)(?::| =)|[(,] ?(\w+):", "\n".join(texts))
+    found = re.findall(
+        r"(?m)\b(\w++)\(|^class (\w+)|^(?: {4})?(\w++)(?::| =)|[(,] ?(\w++):", "\n".join(texts)
+    )
     return {*dir(builtins), *(name for groups in found for name in groups)}
 
 

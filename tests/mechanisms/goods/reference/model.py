@@ -312,7 +312,7 @@ def strong_digraph(n: int, extra: float, seed: int) -> nx.DiGraph:
 
 def breadth_first_tree(graph: nx.Graph) -> nx.Graph:
     """Return a shortest-path tree rooted at the graph centre with the smallest id."""
-    root = min(nx.center(graph))
+    root = min(nx.center(graph, usebounds=True))
     tree = nx.Graph()
     tree.add_nodes_from(graph)
     tree.add_edges_from((i, parents[0]) for i, parents in nx.predecessor(graph, root).items() if parents)

@@ -4,6 +4,7 @@ equilibria and contraction bounds, and confirm the errata of the thesis.
 
 from __future__ import annotations
 
+import functools
 import math
 from dataclasses import replace
 from fractions import Fraction
@@ -374,23 +375,20 @@ def test_the_proofs_parameters_contract(kind):
 # Reference round counts, for capacity 0 and utilities sampled by ``thesis`` --------------------------------
 
 
-def table_instance(kind: str, graph: str, seed: int) -> tuple[Table, tuple[Array, ...], float]:
+@functools.cache
+def table_parameters(kind: str, graph: str, seed: int) -> tuple[Net, float, float]:
     net = Net(binary_tree(31) if graph == "tree" else erdos_renyi(31, 0.3, seed))
-    eps, delta = PROVED[kind, graph, seed if graph == "er" else 0]
+    return net, *proof(net, kind)
+
+
+def table_instance(kind: str, graph: str, seed: int) -> tuple[Table, tuple[Array, ...], float]:
+    net, eps, delta = table_parameters(kind, graph, seed if graph == "er" else 0)
     v = thesis(31, seed)
     if kind == "private":
         mechanism = Private(net, v, 1 - eps, delta, c=np.zeros(1))
         return mechanism, mechanism.nash(*private_optimum(v, mechanism.c)), 1e-3
     public = Public(net, v, 1 - eps, delta)
     return public, public.nash(*public_optimum(v)), 1e-5
-
-
-PROVED = {
-    (kind, graph, seed): proof(Net(binary_tree(31) if graph == "tree" else erdos_renyi(31, 0.3, seed)), kind)
-    for kind in ("private", "public")
-    for graph, seeds in (("tree", [0]), ("er", range(5)))
-    for seed in seeds
-}
 
 
 @pytest.mark.further_cases(core=["er-1-54"])
