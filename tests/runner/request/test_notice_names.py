@@ -22,7 +22,7 @@ from vicinal.runner._request.notices import log_notice
 from vicinal.runner._sweep.cell import NOTICE_NAMES_KEY
 from vicinal.runner._sweep.finished_cells import digest_sections
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.scenario import read_scenario_file
+from vicinal.topologies.scenario import LoadedScenario, read_scenario_file
 
 ISLANDS = [("a", "b"), ("c", "d")]
 BOTH = ["islands", "changed-types"]
@@ -132,9 +132,21 @@ def test_a_scenario_that_now_states_its_default_keeps_the_hashes_of_version_0_9(
     assert loaded.hash.startswith("0679a07965")
 
 
-def sweep(scenario, **settings):
+def sweep(scenario, out="sweep", **settings):
     overrides = {f"notices.{key}": value for key, value in settings.items()}
-    return vicinal.sweep(scenario, overrides=overrides, lockstep=True, out="sweep", library="pyarrow")
+    return vicinal.sweep(scenario, overrides=overrides, lockstep=True, out=out, library="pyarrow")
+
+
+@pytest.mark.parametrize("advisory", [True, False])
+def test_an_advisory_notice_fails_no_strict_run_or_sweep(advisory, scenario, monkeypatch, tmp_path):
+    notice = pickle.loads(pickle.dumps(Notice("slow", "a new notice", advisory)))
+    notes = LoadedScenario.notes
+    monkeypatch.setattr(LoadedScenario, "notes", property(lambda loaded: (*notes.__get__(loaded), notice)))
+    result, given = run(strict=True, ignore=BOTH)
+    assert "slow" in given
+    assert result.has_passed() == advisory
+    for _ in ("computed", "read from its file"):
+        assert sweep(scenario, tmp_path, strict=True, ignore=BOTH)["kept"].to_pylist() == [advisory]
 
 
 def test_a_sweep_judges_its_stored_rows_by_the_current_keys(scenario, caplog):

@@ -14,7 +14,7 @@ from vicinal.interface._generic.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal.interface._generic.answer_check import collect_convergence_notices
 from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import NOT_CHECKED
-from vicinal.node.protocol._notice import name_of, reword
+from vicinal.node.protocol._notice import Notice, is_advisory, name_of, reword
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import read_total_costs
 from vicinal.runner._request import limits as _limits
@@ -48,6 +48,8 @@ CONVERGENCE_NOTICES_KEY = "notices on convergence"
 NOTICES_KEY = "notices of the run"
 # The key of a row that maps each notice of its run to its name or None. It is no column.
 NOTICE_NAMES_KEY = "names of the notices"
+# The key of a row that lists those of its notices which never fail a strict run, if any. It is no column.
+ADVISORY_KEY = "advisory notices"
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +152,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
             row[SAMPLE_COLUMN] = sample[0]
         # The verdict names what the run has not checked.
-        row[NOTICE_NAMES_KEY] = {x: name_of(x) for x in result.list_notices() if x not in loaded.notes}
+        label_notices(row, [x for x in result.list_notices() if x not in loaded.notes])
         gaps = [notice for notice in result.list_notices() if notice.startswith(NOT_CHECKED)]
         notices = [notice for notice in notices if notice not in gaps]
         is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
@@ -195,7 +197,20 @@ def _store_notices(row: MetricsRow, notices: Sequence[str]) -> None:
     others = [reword(x, x.replace(NOT_CHECKED, "left open: ")) for x in notices if x not in on_convergence]
     if others:
         row[NOTICES_KEY] = list(dict.fromkeys(others))
-    row[NOTICE_NAMES_KEY] = row.get(NOTICE_NAMES_KEY, {}) | {text: name_of(text) for text in others}
+    label_notices(row, others)
+
+
+def label_notices(row: MetricsRow, notices: Sequence[str]) -> None:
+    """Enter in a row the names of these notices, and which of them are advisory."""
+    row[NOTICE_NAMES_KEY] = row.get(NOTICE_NAMES_KEY, {}) | {text: name_of(text) for text in notices}
+    if advisory := [text for text in notices if is_advisory(text)]:
+        row[ADVISORY_KEY] = list(dict.fromkeys([*row.get(ADVISORY_KEY, ()), *advisory]))
+
+
+def list_labelled_notices(row: MetricsRow) -> list[Notice]:
+    """Return the notices that ``label_notices`` has entered in a row."""
+    advisory = row.get(ADVISORY_KEY, ())
+    return [Notice(name, text, text in advisory) for text, name in row.get(NOTICE_NAMES_KEY, {}).items()]
 
 
 def _require_whole_record(result: Result) -> None:

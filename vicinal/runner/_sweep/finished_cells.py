@@ -22,6 +22,7 @@ from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._record.arrow import nullable_column, to_arrow_file
 from vicinal.runner._record.files import replace_atomically
 from vicinal.runner._sweep.cell import (
+    ADVISORY_KEY,
     CONVERGENCE_NOTICES_KEY,
     INCONCLUSIVE_KEY,
     METRICS,
@@ -468,6 +469,7 @@ class FinishedCells:
             CONVERGENCE_NOTICES_KEY,
             NOTICES_KEY,
             NOTICE_NAMES_KEY,
+            ADVISORY_KEY,
         )
         schema += [
             (name, pa.int64() if name in (*SENT_METRICS, SAMPLE_COLUMN) else pa.float64())

@@ -10,8 +10,7 @@ import json
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from vicinal.node.protocol._notice import name_of
-from vicinal.runner._sweep.cell import NOTICE_NAMES_KEY, list_input_notices, run_cell
+from vicinal.runner._sweep.cell import label_notices, list_input_notices, run_cell
 from vicinal.runner._sweep.grid import SweepCell
 
 if TYPE_CHECKING:
@@ -59,7 +58,7 @@ class RunRequest:
         path = folder / _SCENARIO_FILE
         path.write_text(self.scenario, encoding="utf-8")
         row = run_cell(replace(self.plan, source=str(path)), SweepCell((), self.seed))
-        row[NOTICE_NAMES_KEY] |= {text: name_of(text) for text in self.input_notices}
+        label_notices(row, self.input_notices)
         return {key: self._restore_paths(x, folder) if isinstance(x, str) else x for key, x in row.items()}
 
     def _restore_paths(self, message: str, folder: Path) -> str:
