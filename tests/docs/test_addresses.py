@@ -24,6 +24,7 @@ RELEASED = {
     "guides/large-workloads.md": "data sets",
     "guides/masked-sums.md": "totals",
     "guides/mqtt-programs.md": "mqtt",
+    "guides/plant.md": "plant",
     "guides/python.md": "python",
     "guides/running.md": "launch",
     "guides/study-a-mechanism.md": "study",

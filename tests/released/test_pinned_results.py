@@ -1,4 +1,4 @@
-"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.9.0."""
+"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.10.0."""
 
 import json
 import sys
@@ -29,6 +29,7 @@ from tests.released.pinned_results_0_9 import (
     compute_stored_run,
     compute_stored_sweep,
 )
+from tests.released.pinned_results_0_10 import compute_exchange, compute_program_digests
 from vicinal.topologies import load_scenario
 from vicinal.topologies.catalog import bundled
 
@@ -39,6 +40,7 @@ PINNED |= json.loads((Path(__file__).parent / "10f8de35/results.json").read_text
 PINNED |= json.loads((Path(__file__).parent / "7dbc8e6f/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "ccaf6640/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "fc5f69a4/results.json").read_text())
+PINNED |= json.loads((Path(__file__).parent / "322b1395/results.json").read_text())
 
 # The last bits depend on the processor's BLAS kernels.
 ROUNDING = 1e-9
@@ -302,3 +304,24 @@ def test_mqtt_clients_keep_the_digests_of_0_9(setting):
 @pytest.mark.parametrize("scenario", PINNED["hashes"])
 def test_a_bundled_scenario_keeps_the_hash_of_0_9(scenario):
     assert load_scenario(scenario).hash == PINNED["hashes"][scenario]
+
+
+@pytest.mark.further_cases(core=["world lockstep", "world lossy", "async virtual"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(case, marks=[pytest.mark.processes] if case.endswith(REAL_MODES) else [])
+        for case in PINNED["exchanges"]
+    ],
+)
+def test_a_world_and_async_agents_keep_the_values_counts_and_hash_of_0_10(case):
+    found, pinned = compute_exchange(*case.split()), PINNED["exchanges"][case]
+    assert found["values"] == pinned["values"]
+    assert found == allow_rounding(pinned)
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="asyncio takes other steps than in 3.11")
+@pytest.mark.further_cases(core=["crash"])
+@pytest.mark.parametrize("faults", PINNED["program digests"])
+def test_a_whole_program_keeps_the_digests_of_0_10(faults):
+    assert compute_program_digests(faults) == PINNED["program digests"][faults]

@@ -25,7 +25,7 @@ HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
 # The core of the suite has the program and the runs of this release.
-NEWEST = HERE / "fc5f69a4"
+NEWEST = HERE / "322b1395"
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 # The release whose modules lack the prefix "vicinal.".
@@ -95,7 +95,7 @@ def test_released_run_result_reads_back_with_its_stored_numbers(run):
     assert {key: found[key] for key in stored if key not in ("finished", "errors", "regrets")} == {
         key: value for key, value in stored.items() if key not in ("finished", "errors", "regrets")
     }
-    assert opened.result.passed
+    assert opened.result.passed == ("forbidden_notices" not in stored)
 
 
 def bind_old_calls(target, parameters):

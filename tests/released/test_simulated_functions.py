@@ -9,6 +9,9 @@ import pytest
 
 HERE = Path(__file__).parent
 LEFT_OUT = {
+    "322b1395/inputs/islands.toml": "has islands, which `simulate` refuses",
+    "322b1395/inputs/lengths.toml": "returns the round from which it has resumed",
+    "322b1395/inputs/ticks.toml": "sleeps for 200 s, so that it can be interrupted",
     "10f8de35/inputs/add.toml": "returns the round from which it has resumed",
     "7dbc8e6f/inputs/add.toml": "returns the round from which it has resumed",
     "ccaf6640/inputs/leader.toml": "has islands, which `simulate` refuses",
