@@ -121,9 +121,9 @@ def _check_encodable(round_: int, messages: BlockMessages) -> None:
     """Check that the messages of the first ``MAX_CHECKED_AGENTS`` agents can be encoded."""
     wire = messages._wire
     for i, say in islice(messages.says.items(), MAX_CHECKED_AGENTS):
-        direct = {str(j): message for j, message in say.to.items()}  # receivers are not part of a message
         try:
-            codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, direct)
+            for direct in say.to.values() or [None]:  # each receiver gets a message of its own
+                codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, direct)
         except (TypeError, ValueError) as error:
             error.add_note(format_round(i, round_, say.kind))
             messages._locate_refusal(error)

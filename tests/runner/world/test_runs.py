@@ -7,6 +7,7 @@ from pathlib import Path
 
 import networkx as nx
 import numpy as np
+import pandas as pd
 import pytest
 
 import vicinal
@@ -297,3 +298,59 @@ def test_the_step_of_a_world_is_named_as_such():
 
     run(act, look, [("a", "b")], lockstep=True)
     assert [step.partition(" in ")[0] for step in steps] == ["agent a", "agent b", "the world"]
+
+
+def report_reading(config):
+    reading = yield from config.world.act()
+    return [reading.dtype.name, reading.tolist()] if isinstance(reading, np.ndarray) else reading
+
+
+def typed_sensors(config):
+    while True:
+        types = {"a": "float32", "b": "int64", "c": "bool", "d": "uint8"}
+        yield {agent: np.array([0, 1], dtype) for agent, dtype in types.items()}
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_reading_keeps_the_type_of_its_array(mode):
+    values = run(report_reading, typed_sensors, **mode).values
+    assert list(values.values()) == [[name, [0, 1]] for name in ("float32", "int64", "bool", "uint8")]
+
+
+@pytest.mark.parametrize("mode", SIMULATED)
+def test_a_series_gives_all_readings_or_is_one(mode):
+    buses = pd.DataFrame({"v": [1.0, 1.5], "p": [2.0, 3.0]})
+
+    def give(readings):
+        return run(report_reading, lambda actions: readings, [(0, 1)], **mode).values
+
+    assert give(buses["v"]) == give(Say(to=buses["v"])) == {"0": 1.0, "1": 1.5}
+    assert give(dict(buses.iterrows())) == {"0": {"v": 1.0, "p": 2.0}, "1": {"v": 1.5, "p": 3.0}}
+    with pytest.raises(RunFailed, match="has the label 1 twice"):
+        give(buses["v"].loc[[0, 1, 1]])
+
+
+@pytest.mark.parametrize("mode", SIMULATED)
+def test_the_limit_of_a_message_holds_for_each_reading(mode):
+    def look(config):
+        yield Say()
+        return len(config.world.reading)
+
+    def camera(config):
+        while True:
+            yield dict.fromkeys(config.agents, np.zeros(config.rules["pixels"]))
+
+    assert run(look, camera, rules={"pixels": 50_000}, **mode).values["d"] == 50_000  # 4 times 0.4 MB
+    with pytest.raises(RunFailed, match="max_message_mib = 2"):
+        run(look, camera, rules={"pixels": 150_000}, **mode)
+
+
+def test_a_measurement_keeps_the_value_that_it_had_when_it_was_recorded():
+    def count(config):
+        state = np.zeros(2)
+        yield Say(to=dict.fromkeys(config.agents), record={"start": state})
+        while True:
+            state += 1
+            yield dict.fromkeys(config.agents)
+
+    assert run(report_reading, count, lockstep=True).world == {"steps": 1, "start": [0.0, 0.0]}
