@@ -299,3 +299,14 @@ def test_a_pass_says_whether_any_operation_returned(answers, caplog):
     assert bool(tried.operations) == answers
     assert str(tried).startswith("No failure" if answers else "No operation returned")
     assert ("linearizability was not tested" in caplog.text) != answers
+
+
+@pytest.mark.parametrize("sender", ["a", "nobody"])
+def test_a_search_in_which_nobody_sends_says_so(sender):
+    async def agent(node):
+        if node.id == sender:
+            node.broadcast(1)
+        await node.receive()
+
+    tried = explore({"a": ["b"]}, agent, duration=1, steps=500, always=[lambda net: net.now >= 0])
+    assert ("no agent ever sent a message" in str(tried).splitlines()[1]) == (sender == "nobody")

@@ -79,7 +79,8 @@ def test_another_version_of_python_does_not_read_the_pickle(script):
 @pytest.mark.parametrize(
     ("source", "named"),
     [
-        ("W = np.ones(2)\nSTEP = 0.1\nunused = [1]\ndef g(): return W\ndef f(): return g() * STEP", "W"),
+        ("W = np.ones(2)\ndef f(): return W", None),
+        ("W = [1, 1]\nSTEP = 0.1\nunused = [1]\ndef g(): return W\ndef f(): return g() * STEP", "W"),
         ("def f(w=[1]): pass", "the default of w in f"),
         ("f = functools.partial(lambda w, step: 0, w=[1], step=2)", "the argument w of <lambda>"),
         ("class S:\n    def mix(self): pass\nf = S().mix", "self in mix"),
@@ -107,6 +108,17 @@ def test_one_notice_names_the_copied_data(script, source, named):
     notices = []
     copy_script_code(["__main__:f"], notices.append)
     assert [re.search("copy of (.*);", notice)[1] for notice in notices] == ([named] if named else [])
+
+
+@pytest.mark.processes
+@pytest.mark.further_cases(core=["written"])
+@pytest.mark.parametrize(("step", "named"), [("W[0, 1]", []), ("W.fill(2)", ["W"])], ids=["read", "written"])
+def test_a_global_matrix_is_named_only_if_an_agent_changes_its_copy(script, step, named):
+    top = "import networkx\nW = np.eye(2)\nG = networkx.path_graph(2)"
+    main = script(top + MIX.format(f"{step}, G.degree[0]"))
+    notices = []
+    vicinal.run(PAIR, protocol=main.mix, plot=False, warn=notices.append)
+    assert [re.search("copy of (.*);", notice)[1] for notice in notices] == named
 
 
 @pytest.mark.parametrize(

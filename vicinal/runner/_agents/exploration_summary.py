@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 PERMANENT_CRASH = "permanent crash"  # its key in ``Exploration.faults``
 _FEW_RUNS = 100  # the summary of a shorter search advises a larger budget
 _NOTHING_RETURNED = "No operation returned, so linearizability was not tested"
+_NOTHING_SENT = "But no agent ever sent a message. Check that each agent takes its role."
 
 
 @dataclass
@@ -35,6 +36,7 @@ class Exploration:
         spared: the agents that were never crashed, paused or cut off.
         options_off: those of ``hold``, ``stall`` and, under ``intercept``, ``short_reads`` that were off.
         doubts: a notice for each condition without assertions that returned None, which counts as true.
+        is_silent: whether no agent sent a message in any run.
     """
 
     runs: int = 0
@@ -53,6 +55,7 @@ class Exploration:
     spared: tuple[str, ...] = ()
     options_off: tuple[str, ...] = field(default=(), compare=False)
     doubts: tuple[str, ...] = field(default=(), compare=False)
+    is_silent: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         def describe(counts: dict[str, int]) -> str:
@@ -67,6 +70,8 @@ class Exploration:
             f"Faults struck {struck} kinds of step, and spared the last {self.quiet:g} s.",
             f"Not tried: {', '.join(self.not_tried)}.",
         ]
+        if self.is_silent:
+            lines.insert(1, _NOTHING_SENT)
         if self.options_off:
             lines.append(f"Options that were off: {', '.join(self.options_off)}.")
         if self.spared:
@@ -105,6 +110,7 @@ def add_explorations(first: Exploration, second: Exploration) -> Exploration:
         spared=first.spared,
         options_off=first.options_off,
         doubts=tuple(dict.fromkeys(first.doubts + second.doubts)),
+        is_silent=first.is_silent and second.is_silent,
     )
 
 

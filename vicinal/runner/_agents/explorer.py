@@ -177,6 +177,9 @@ class Explorer:
         self._struck_kinds |= world.struck & kinds
         tried.step_kinds = len(kinds)
         tried.step_kinds_struck = len(self._struck_kinds)
+        if tried.is_silent or not tried.runs:
+            senders = (member for member in world.members.values() if member.count_traffic().sent)
+            tried.is_silent = not (world.delivered or any(senders))
         tried.runs += 1
         tried.steps += world.steps + _RUN_COST
         if world.snapshot.digest is not None:  # only the final snapshot has one

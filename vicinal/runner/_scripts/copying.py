@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.node._async.agent_function import function_name
+from vicinal.node._shared_state.contents import is_global_matrix
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values, read_cell
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._shared_state.watch import describe_copied_data
 from vicinal.node.protocol._script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol._user_code import is_bundled, is_user_file
 from vicinal.node.protocol.imports import import_object
@@ -35,7 +36,8 @@ def copy_script_code(
     none.
 
     Args:
-        warn: receives a notice that names the data in the copy.
+        warn: receives a notice that names the data in the copy, except for global matrices, which the agents'
+            processes watch.
         input_tables: the tables of all agents' private inputs, which the code must not reach.
     Raises:
         UserError: naming what cannot be copied.
@@ -49,11 +51,7 @@ def copy_script_code(
     tables = [table for table in input_tables if not isinstance(table, str | None)]
     copy, data_labels = copy_with_labels(objects, list(objects.values()), tables)
     if data_labels and warn is not None:
-        notice = (
-            f"every agent's process gets the same copy of {', '.join(data_labels)}; pass an agent's own data "
-            "in private, and return its results, because changes to a copy do not come back"
-        )
-        warn(Notice("shared-state", notice))
+        warn(describe_copied_data(data_labels))
     return copy
 
 
@@ -87,7 +85,7 @@ def copy_with_labels(
     labels = [
         label
         for label, part in _list_variables(entry_points, pickler.definitions)
-        if not pickler.part_ids.isdisjoint(map(id, _list_data(part)))
+        if not pickler.part_ids.isdisjoint(map(id, _list_data(part))) and not is_global_matrix(label, part)
     ]
     return copy, list(dict.fromkeys(labels))
 
