@@ -18,6 +18,7 @@ NOT_CHECKED = "not checked: "
 # The key of a result's numbers under which its evaluation lists gaps. It is absent if there are none.
 GAPS_KEY = "verdict_gaps"
 DOUBTS_KEY = "doubtful_conditions"  # likewise for `Evidence.doubts`
+ADVISORY_DOUBTS_KEY = "conditions_that_cannot_fail"  # the doubts that fail no strict run
 NO_FAULT_STRUCK = "the run ended before any of its fault events struck"
 
 

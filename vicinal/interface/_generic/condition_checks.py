@@ -13,7 +13,7 @@ from vicinal.node._arrays.references import bind_references, list_files, load_ar
 from vicinal.node._async.agent_function import describe_exception
 from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.conditions import Snapshot, require_conditions
-from vicinal.node.protocol._evidence import GAPS_KEY
+from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY, GAPS_KEY
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -59,8 +59,9 @@ def judge_return_values(names: list[str], values: Mapping[str, Any]) -> dict[str
         {"name": name, "kind": "eventually", "checked": True, "flaw": find_flaw(name, snapshot, checker)}
         for name in dict.fromkeys(names)
     ]
-    gaps = checker.count_evidence(snapshot).list_gaps()
-    return {"conditions": conditions, **({GAPS_KEY: gaps} if gaps else {})}
+    evidence = checker.count_evidence(snapshot)
+    remarks = {GAPS_KEY: evidence.list_gaps(), ADVISORY_DOUBTS_KEY: list(evidence.doubts)}
+    return {"conditions": conditions, **{key: texts for key, texts in remarks.items() if texts}}
 
 
 def condition_to_check(condition: Mapping[str, Any]) -> Check:
