@@ -1,0 +1,46 @@
+"""The last messages that async agents have received, for the diagram of a failed run."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.broker import codec
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from vicinal.node._process.async_agents.errors import Delivery
+
+KEPT_DELIVERIES = 40
+KEPT_PAYLOAD_BYTES = 16 << 10
+
+# The time and sender of a received message, and its payload or, above ``KEPT_PAYLOAD_BYTES``, its size.
+Arrival = tuple[float, str, bytes | int]
+
+
+def describe_arrivals(receiver: str, arrivals: Iterable[Arrival]) -> list[Delivery]:
+    """Return an agent's arrivals with a short text for each body."""
+    return [(at, receiver, sender, _describe_body(payload)) for at, sender, payload in arrivals]
+
+
+class DiagramWindow:
+    """The latest times of arrival in the final reports of one host's agents.
+
+    The diagram shows only the last ``KEPT_DELIVERIES`` messages of all agents, and describing an array takes
+    0.2 ms. A final report therefore leaves out the messages that would not be shown.
+    """
+
+    def __init__(self) -> None:
+        self._times: list[float] = []
+
+    def select(self, arrivals: Collection[Arrival]) -> list[Arrival]:
+        """Add an agent's arrivals, and return those that are among the latest so far."""
+        self._times = sorted([*self._times, *(at for at, _, _ in arrivals)])[-KEPT_DELIVERIES:]
+        return [arrival for arrival in arrivals if arrival[0] >= self._times[0]]
+
+
+def _describe_body(payload: bytes | int) -> str:
+    if isinstance(payload, int):
+        return f"{payload:,} bytes"
+    text = repr(codec.decode_checked(payload).body)
+    return text if len(text) <= 60 else f"{text[:57]}..."
