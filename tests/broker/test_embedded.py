@@ -9,6 +9,7 @@ import ctypes
 import errno
 import os
 import secrets
+import shlex
 import signal
 import socket
 import stat
@@ -32,6 +33,9 @@ from vicinal.broker.transport import Address, BrokerError
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
 
 SYS_PIDFD_OPEN = 434  # the number of Linux's system call
+
+# Begins a Python script. Unlike "#!PATH", it allows a space in the path. Python reads line 2 as text.
+SHEBANG = f"#!/bin/sh\n'''exec' {shlex.quote(sys.executable)} \"$0\" \"$@\" #'''\n"
 
 
 @pytest.fixture
@@ -225,7 +229,7 @@ async def test_server_that_cannot_be_executed(monkeypatch, scratch, tmp_path_fac
 
 async def test_server_that_never_answers(monkeypatch, scratch, heard_first, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
-    program.write_text(f"#!{sys.executable}\nprint('thinking', flush=True)\nimport signal\nsignal.pause()\n")
+    program.write_text(f"{SHEBANG}print('thinking', flush=True)\nimport signal\nsignal.pause()\n")
     program.chmod(0o700)
     monkeypatch.setattr(embedded, "find_server", lambda server: str(program))
     with pytest.raises(BrokerError, match=r"nats was not ready.*\nthinking"):
@@ -283,7 +287,7 @@ async def test_terminated_guard_stops_the_server(server):
 async def test_stubborn_server_is_killed(monkeypatch, scratch, heard_first, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
-        f"#!{sys.executable}\nimport signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n"
+        f"{SHEBANG}import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n"
         "print('up', flush=True)\nwhile True: signal.pause()\n"
     )
     program.chmod(0o700)
@@ -378,7 +382,7 @@ async def test_store_failure_is_detected_only_from_the_servers_own_log_lines(scr
     )
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
-        f"#!{sys.executable}\nprint({quoted!r})\n"
+        f"{SHEBANG}print({quoted!r})\n"
         f"print('[7] 2026/01/01 00:00:01.5 ' + {said!r}, flush=True)\nimport signal\nsignal.pause()\n"
     )
     program.chmod(0o700)
@@ -396,7 +400,7 @@ async def test_store_failure_is_detected_only_from_the_servers_own_log_lines(scr
 async def test_growing_log_keeps_only_its_tail(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
-        f"#!{sys.executable}\nfor k in range(150_000): print(f'{{k:099}}')\n"
+        f"{SHEBANG}for k in range(150_000): print(f'{{k:099}}')\n"
         "import signal\nprint('all said', flush=True)\nsignal.pause()\n"
     )
     program.chmod(0o700)
@@ -417,7 +421,7 @@ async def test_growing_log_keeps_only_its_tail(monkeypatch, scratch, tmp_path_fa
 async def test_long_final_output_of_the_server_is_read_completely(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
-        f"#!{sys.executable}\nimport signal, sys\n"
+        f"{SHEBANG}import signal, sys\n"
         "def end(*_):\n"
         "    print('x' * 1_000_000, flush=True)\n    open(sys.argv[1], 'w').close()\n    sys.exit()\n"
         "signal.signal(signal.SIGTERM, end)\nprint('up', flush=True)\nwhile True: signal.pause()\n"

@@ -9,7 +9,8 @@ import pytest
 
 from tests.docs import shell
 from tests.docs.blocks import DOCS, blocks
-from vicinal.broker.embedded import find_free_port, find_server
+from tests.ports import choose_free_port
+from vicinal.broker.embedded import find_server
 
 
 @pytest.mark.extended("starts real processes")
@@ -17,7 +18,7 @@ from vicinal.broker.embedded import find_free_port, find_server
 @pytest.mark.processes
 @pytest.mark.mosquitto
 def test_a_run_uses_the_mosquitto_of_the_page(tmp_path, monkeypatch):
-    port = str(find_free_port("127.0.0.1", 0))
+    port = str(choose_free_port())
     config, session, *_ = blocks(DOCS / "operation/brokers.md")
     monkeypatch.chdir(tmp_path)
     (tmp_path / config.file).write_text(config.text.replace("1883", port) + "\n")

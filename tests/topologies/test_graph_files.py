@@ -260,7 +260,7 @@ REFUSED = {
     ),
     "10,000 brackets": ("g.gml", "graph [ " * 10_000, "more than 100 nested brackets"),
     "10,000 elements": ("g.graphml", "<graphml>" * 10_000, "more than 100 nested elements"),
-    "10,000 lists": ("g.json", "[" * 10_000, "nested too deeply"),
+    "a million lists": ("g.json", "[" * 1_000_000, "nested too deeply"),
     "an edge to nowhere": (
         "g.gml",
         GML.format(f"{NODES} edge [ source 0 target 7 ]"),

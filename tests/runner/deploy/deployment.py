@@ -10,7 +10,6 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 import yaml
 
+from tests.ports import choose_free_port
 from vicinal.broker.embedded import find_server
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ class Deployment:
     def __init__(self, project: ComposeProject) -> None:
         self.project = project
         self.document: dict[str, Any] = yaml.safe_load((project.out / "compose.yaml").read_text())
-        self.ports = {port: _free_port() for port in (8883, 8884, 8885, 8886, 8230)}
+        self.ports = {port: choose_free_port() for port in (8883, 8884, 8885, 8886, 8230)}
         self.processes: dict[str, subprocess.Popen[str]] = {}
         # Avoid pytest's temporary directory, because the unprivileged broker process cannot access it.
         self.root = Path(tempfile.mkdtemp(prefix="vicinal-deployment-"))
@@ -185,9 +185,3 @@ class Deployment:
             return {}
         user, group = self.project.owner
         return {"user": user, "group": group, "extra_groups": []}
-
-
-def _free_port() -> int:
-    with socket.socket() as sock:
-        sock.bind(("127.0.0.1", 0))
-        return int(sock.getsockname()[1])

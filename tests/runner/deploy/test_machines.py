@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import shutil
-import socket
 import subprocess
 import sys
 import time
 
 import pytest
 
+from tests.ports import choose_free_port
 from tests.runner.deploy.lab import Loopback, read_retained_topics
 from tests.runner.launch.written import assert_whole, write_scenario
 from vicinal._cli.entry_point import main
@@ -44,12 +44,6 @@ record.plot = false
 mechanism = { name = "protocol", function = "lab_agents:average" }
 """
 SAME = ("values", "allocation", "prices", "taxes", "rounds", "messages")
-
-
-def free_port():
-    with socket.socket() as sock:
-        sock.bind(("127.0.0.1", 0))
-        return sock.getsockname()[1]
 
 
 def comparable(result):
@@ -94,7 +88,7 @@ def lab(mosquitto, deploy, out):
     with Loopback(out) as programs:
 
         def start(*options, **keywords):
-            deploy(*options, at=f"127.0.0.1:{free_port()}", **keywords)
+            deploy(*options, at=f"127.0.0.1:{choose_free_port()}", **keywords)
             programs.start("broker").wait_for_text(" running")
             return programs
 
@@ -329,7 +323,7 @@ def test_an_existing_broker_with_tls_serves_folders_that_were_moved(
     deploy()  # only for a certificate
     keys = shutil.copytree(out / "broker/secrets", tmp_path / "keys")
     shutil.copy(out / "recorder/secrets/ca.pem", tmp_path / "authority.pem")
-    port = free_port()
+    port = choose_free_port()
     (keys / "conf").write_text(
         f"listener {port} 127.0.0.1\nallow_anonymous true\nuser root\n"
         "certfile broker.pem\nkeyfile broker-key.pem\n"

@@ -8,8 +8,9 @@ import paho.mqtt.publish
 import pytest
 
 from tests.docs.blocks import DOCS, blocks
+from tests.ports import choose_free_port
 from tests.runner.agents.programs.running import crash, simulate, write
-from vicinal.broker.embedded import find_free_port, find_server
+from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 
 pytestmark = [
@@ -54,7 +55,7 @@ def test_the_lamp_is_deaf_after_a_restart_of_the_broker_unless_it_is_repaired(is
         mosquitto = find_server("mosquitto")
     except BrokerError as error:
         pytest.skip(str(error))
-    port = find_free_port("127.0.0.1", 0)
+    port = choose_free_port()
     script = next(one.text for one in blocks(DOCS / "guides/mqtt-programs.md") if SUBSCRIBE in one.text)
     script = script.replace('"broker", keepalive=5', f'"127.0.0.1", {port}, keepalive=2')
     if is_repaired:
