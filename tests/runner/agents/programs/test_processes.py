@@ -122,7 +122,9 @@ def test_restart_starts_it_again_after_the_delay(caplog):
 
 
 def test_restart_does_not_hide_a_program_that_cannot_start():
-    assert fail("no_such_module", restart=1).check == "ImportError"
+    failure = fail("no_such_module", restart=1)
+    assert failure.check == "ImportError"
+    assert "exited before it waited for anything, so it is not restarted" in str(failure)
 
 
 @pytest.mark.parametrize("where", ["main", "thread", "task", "kept task", "callback"])

@@ -80,3 +80,10 @@ def test_time_counts_from_the_first_row_or_from_the_agents_zero(tick, seconds):
     buffer = FrameBuffer(AGENTS, tick=tick)
     buffer.load(build_record(AGENTS, [4, 6], {"tax": np.ones((2, 3))}))
     assert decode(buffer, 4, 7)["time"][::2, 0].tolist() == seconds
+
+
+@pytest.mark.parametrize(("has_own_clocks", "seconds"), [(False, [10.0, 12.0]), (True, [0.0, 2.0])])
+def test_with_own_clocks_an_agents_time_counts_from_its_first_row(has_own_clocks, seconds):
+    buffer = FrameBuffer(AGENTS, began=BEGAN, has_own_clocks=has_own_clocks)
+    buffer.load(build_record(AGENTS, [0, 2], {"tax": np.ones((2, 3))}))
+    assert decode(buffer, 0, 3)["time"][::2, 0].tolist() == seconds
