@@ -31,5 +31,7 @@ def pytest_collection(session: pytest.Session) -> None:
     if worker is None or session.config.getoption("file_or_dir"):
         return
     files = sorted(path for path in TESTS.rglob("test_*.py") if path.with_name("__init__.py").exists())
+    is_ignored = session.config.hook.pytest_ignore_collect
+    files = [path for path in files if not is_ignored(collection_path=path, config=session.config)]
     for path in files[int(worker["workerid"].removeprefix("gw")) :: worker["workercount"]]:
         compile_without_running(".".join(path.relative_to(TESTS.parent).with_suffix("").parts))

@@ -6,7 +6,7 @@ plugin finds the places in the source that give a verdict, and watches which of 
 - each ``measured(...)`` and ``Check(...)``, under each of its names;
 - each ``Finding(...)`` of the conformance kit, and each ``count`` and ``see`` that leads to one.
 
-It sees only the tests' own processes. ``make test`` and ``make test-all`` load it with ``-p``.
+It sees only the tests' own processes. ``make check`` and ``make test-all`` load it with ``-p``.
 """
 
 from __future__ import annotations

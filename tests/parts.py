@@ -1,4 +1,4 @@
-"""Divide the suite into the core, which ``make test`` runs, and the extended part.
+"""Divide the suite into the core, which ``make check`` runs, and the extended part.
 
 A test belongs to the core unless one of these markers applies to it:
 

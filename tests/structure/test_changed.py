@@ -3,6 +3,7 @@
 import pytest
 
 from tests.changed import ELSEWHERE, ROOT, find_tests
+from tests.cheap_half import COSTLY
 
 # These folders test the same source as their parent, and run with it.
 PART_OF_PARENT = {"mechanisms/goods/reference", "mechanisms/goods/reproduction", "runner/judge/oracles"}
@@ -37,6 +38,8 @@ def test_the_paths_without_a_mirror_image_exist():
         ("node/_driver/agent.py", {"node/driver"}),
         ("vicinal/runner/_sweep/grid.py", {"runner/sweep"}),
         ("vicinal/runner/_virtual/simulated_agents.py", {"runner/virtual", "runner/simulate"}),
+        ("vicinal/_cli/deploy_command.py", {"cli", "runner/deploy"}),
+        ("vicinal/_cli/plot_command.py", {"cli", "runner/show/figures"}),
         ("node/_arrays/references.py", {"node", "runner/arrays"}),
         ("vicinal/runner/_deploy/dask/__init__.py", {"runner/deploy", "runner/dask"}),
         ("vicinal/mechanisms/trading/mechanism.py", {"mechanisms/trading", "mechanisms/test_vectorised.py"}),
@@ -44,3 +47,7 @@ def test_the_paths_without_a_mirror_image_exist():
 )
 def test_a_source_file_leads_to_its_tests(source, expected):
     assert {path.relative_to("tests").as_posix() for path in find_tests(source)} == expected
+
+
+def test_the_files_that_make_test_leaves_out_exist():
+    assert [path for path in COSTLY if not path.is_file()] == []

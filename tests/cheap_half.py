@@ -1,0 +1,37 @@
+"""A pytest plugin that selects the cheaper half of the core, which ``make test`` runs.
+
+``costly_files.txt`` lists the files that it leaves out, so a new file is in. They are those that take most
+time for the lines of source which only they reach. Reaching a line is not checking it, so ``make check`` runs
+the whole core.
+"""
+
+from pathlib import Path
+
+import pytest
+
+TESTS = Path(__file__).parent
+# Tests that run although their file is costly: the README's commands, and a real crash.
+KEPT = {
+    "docs/test_code_blocks.py": "test_a_guide_prints_what_it_shows_in_an_empty_folder[README.md]",
+    "runner/launch/test_membership.py": "test_whoever_is_ended_by_sigterm_or_killed_does_not_end_the_run",
+}
+COSTLY = {TESTS / name for name in (TESTS / "costly_files.txt").read_text("utf-8").split()}
+_KEPT_IN = {TESTS / name: test for name, test in KEPT.items()}
+
+
+def pytest_ignore_collect(collection_path):
+    return True if collection_path in COSTLY and collection_path not in _KEPT_IN else None
+
+
+def pytest_collection_modifyitems(items):
+    items[:] = [item for item in items if _KEPT_IN.get(item.path, item.name) == item.name]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    """Skip a file that imports cvxpy, if that is missing. ``make test`` installs it only from wheels."""
+    report = yield
+    if report.failed and "No module named 'cvxpy'" in str(report.longrepr):
+        report.outcome = "skipped"
+        report.longrepr = (str(collector.path), 0, "Skipped: needs cvxpy, which has no wheel for this Python")
+    return report
