@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, get_args
 
 from pydantic import BaseModel
@@ -79,6 +80,16 @@ def translate_validation_errors(error: ValidationError, data: Mapping[str, objec
     return problems
 
 
+def advise_on_misplaced_key(problem: Problem) -> Problem:
+    """Add where an unknown key belongs if the top level has it. TOML puts a line at the end of a file into
+    the file's last table.
+    """
+    key = problem.key.rpartition(".")[2]
+    if not problem.got.startswith("unknown key") or key not in fields_by_key(Scenario):
+        return problem
+    return replace(problem, expected=f"{problem.expected}; a line for `{key}` belongs above the first table")
+
+
 def _list_missing_environment_kind(data: Mapping[str, Any]) -> list[Problem]:
     """Return a problem if the mechanism cannot use the default environment, by which the keys were judged."""
     environment, mechanism = data.get("environment"), data.get("mechanism")
@@ -126,6 +137,8 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
     if kind == "crossed":
         got = "missing" if context["value"] is None else f"got {format_for_error(context['value'])}"
         return (*keys, context["key"]), got, context["expected"]
+    if keys == ("environment", "values") and isinstance(value, str):
+        expected += f"; to read a table, write utilities.file = {format_for_error(value)} instead"
     if keys == ("broker", "url"):
         got = "got a string that is not a broker URL"  # omit the value, which may contain a password
         if isinstance(value, str) and has_unencoded_login(value):

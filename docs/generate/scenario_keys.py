@@ -53,6 +53,12 @@ with examples, and [network mechanisms](../mechanisms/networks.md#scenarios) cov
 # Words with which a description spells out a type or a range.
 _FILLER = {"a", "an", "at", "finite", "from", "in", "least", "most", "of", "or", "to"}
 _LEFT_OUT = {"kind", "generator", "name", "family"}  # keys that select the variant of a table
+# The model of a scenario requires these tables, but the loader may fill them in.
+_FILLED_IN = {
+    "topology": "required, unless `utilities.file` lists the agents",
+    "environment": "required, except for your own agents",
+    "mechanism": "that of the environment, if it has one",
+}
 # The models for a user's own agents, which no plugin registers, and their headings.
 _OWN_CODE: dict[str, dict[type[BaseModel], str]] = {
     "environment": {PrivateInputsSection: "for your own agents"},
@@ -219,7 +225,8 @@ def _rows(model: type[BaseModel], section: str) -> list[str]:
         addition = _strip_repetition(described(field), f"{kind} {bounds} {title}")
         text = "<br>".join(_escaped(part) for part in (title, addition) if part)
         anchor = f'<span id="{_anchor(section, key)}"></span>'
-        cells = (f"`{key}`", kind, bounds, _default(field), anchor + text)
+        default = _FILLED_IN[key] if model is Scenario and field.is_required() else _default(field)
+        cells = (f"`{key}`", kind, bounds, default, anchor + text)
         rows.append("| " + " | ".join(cells) + " |")
     return rows
 
@@ -299,7 +306,7 @@ class TypeName(enum.StrEnum):
 
 def _type(annotation: Any) -> str:
     if get_origin(annotation) is Literal:
-        return " or ".join(f'`"{value}"`' for value in get_args(annotation))
+        return " or ".join(f"`{_toml(value)}`" for value in get_args(annotation))
     bare = _bare(annotation)
     if len(_options(bare)) > 1:
         return " or ".join(dict.fromkeys(_type(option) for option in _options(bare)))

@@ -105,6 +105,24 @@ def test_a_generator_that_an_earlier_run_used_gives_no_notice(define):
     assert notices == (["shared generators"], [])
 
 
+@pytest.mark.parametrize("agent_draws", ["never", "before", "after"])
+@pytest.mark.parametrize("generator", ["random", "numpy.random"])
+def test_only_the_draws_outside_an_import_count(define, tmp_path, monkeypatch, generator, agent_draws):
+    name = f"drawing_{generator[0]}_{agent_draws}"
+    (tmp_path / f"{name}_part.py").touch()
+    (tmp_path / f"{name}.py").write_text(f"import {generator}\n{generator}.random()\nimport {name}_part")
+    monkeypatch.syspath_prepend(tmp_path)
+    finders = list(sys.meta_path)
+    watch = start_watch(define("def entry(): pass"))
+    if agent_draws == "before":
+        sys.modules[generator].random()
+    __import__(name)
+    if agent_draws == "after":
+        sys.modules[generator].random()
+    assert list(watch.finish()) == ([] if agent_draws == "never" else ["shared generators"])
+    assert set(sys.meta_path) <= set(finders)
+
+
 @pytest.mark.parametrize("more", [0, 2])
 def test_a_notice_counts_the_variables_that_it_does_not_name(define, more):
     names = [f"v{k}" for k in range(MAX_NAMED_VARIABLES + more)]

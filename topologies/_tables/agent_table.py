@@ -145,9 +145,11 @@ def _validate_file(table: object, key: str) -> AgentTableFile:
         return AgentTableFile.model_validate(keys | {"file": str(keys["file"])})
     except ValidationError as error:
         name, fields = str(error.errors()[0]["loc"][0]), AgentTableFile.model_fields
+        value = format_for_error(keys[name])
+        if name in fields:
+            raise invalid(f"{key}.{name}", f"got {value}", str(fields[name].description)) from None
         known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
-        expected = str(fields[name].description) if name in fields else known
-        raise invalid(f"{key}.{name}", f"got {format_for_error(keys[name])}", expected) from None
+        raise invalid(f"{key}.{name}", f"unknown key with value {value}", known) from None
 
 
 def _read_file(

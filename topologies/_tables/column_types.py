@@ -35,8 +35,8 @@ class AgentTableFile(TableFile):
     - A cell can name a meter file. The columns ``floor`` and ``ceiling`` bound each agent's share of private
       goods.
     - A unit after a parameter, as in ``sigma (EUR)``, is ignored, except for times and prices of devices.
-    - Numbers may have a decimal point or comma, and marks between the thousands. ``(0.5)`` is -0.5, as in
-      accounting.
+    - Numbers may have a decimal point or comma, and marks between the thousands. All cells use the same
+      mark, so ``1,250`` is 1250 beside ``0.5``, and 1.25 beside ``0,5``. ``(0.5)`` is -0.5, as in accounting.
     - Without ``[topology]``, the agents are connected as a tree with four children each. With a generator,
       the nodes take the table's names in order, unless the table uses the generator's ids.
     """

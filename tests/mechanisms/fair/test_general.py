@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import sys
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -162,3 +163,10 @@ def test_identical_agents_swap_taxes_when_they_swap_reports(incentives):
     for a, b, c, d in itertools.product(types["a"], repeat=4):
         assert taxes(c, b, a, d)[[2, 1, 0, 3]] == pytest.approx(taxes(a, b, c, d), abs=1e-12)
         assert taxes(a, b, d, c)[[0, 1, 3, 2]] == pytest.approx(taxes(a, b, c, d), abs=1e-12)
+
+
+def test_without_scipy_the_error_has_the_install_command(monkeypatch):
+    monkeypatch.setitem(sys.modules, "scipy.optimize", None)
+    # No other test has these numbers, so their taxes are not cached.
+    with pytest.raises(ScenarioError, match=r"expected SciPy.*install .*scipy>="):
+        load_scenario("fair-unequal-3", ["mechanism.eps=0.00123"])

@@ -1,5 +1,6 @@
 """Test the messages about packages that the user's code imports and the images lack."""
 
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._deploy.compose import build_context
 from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal.runner._deploy.project_writer import read_variable
 from vicinal.topologies import load_scenario
 
 SCENARIO = """
@@ -68,18 +70,27 @@ def test_a_python_without_wheels_is_not_recommended(tmp_path, monkeypatch):
     monkeypatch.setattr(build_context, "sys", SimpleNamespace(version_info=(3, 15, 0)))
     warnings = []
     context = build_context.BuildContext({"Dockerfile": b"ARG VICINAL_PYTHON_IMAGE=python:3.12"})
-    context.warn_of_other_python(tmp_path, warnings.append)
+    assert context.with_running_python(tmp_path, warnings.append).base_image is None
     assert "must also run on 3.12" in warnings[0]
     assert "python:3.15" not in warnings[0]
 
 
 @pytest.mark.extended("takes over a second")
-@pytest.mark.parametrize(("minor", "warned"), [(12, False), (14, True)])
-def test_another_python_than_the_images_have_is_named(warnings_of, tmp_path, monkeypatch, minor, warned):
+@pytest.mark.parametrize(("minor", "image"), [(12, None), (14, "python:3.14-slim")])
+def test_the_images_get_this_python_unless_the_user_chooses(warnings_of, tmp_path, monkeypatch, minor, image):
     monkeypatch.delenv("VICINAL_PYTHON_IMAGE")
     monkeypatch.setattr(build_context, "sys", SimpleNamespace(version_info=(3, minor, 0)))
-    warnings = " ".join(warnings_of(with_dockerfile=True))
-    assert ("will have Python 3.12, but this is 3.14" in warnings) == warned
-    assert ("VICINAL_PYTHON_IMAGE=python:3.14-slim" in warnings) == warned
-    (tmp_path / "project/.env").write_text("VICINAL_PYTHON_IMAGE=python:3.14-slim\n")
-    assert "will have Python" not in " ".join(warnings_of(with_dockerfile=True))
+    env = tmp_path / "project/.env"
+
+    def generate():
+        assert "Python" not in " ".join(warnings_of(with_dockerfile=True))
+        (tag,) = set(re.findall(r"vicinal-agent:\S+", (tmp_path / "project/compose.yaml").read_text()))
+        return read_variable(env, "VICINAL_PYTHON_IMAGE"), tag
+
+    written, first_tag = generate()
+    assert written == image
+    assert generate() == (image, first_tag)
+    env.write_text("VICINAL_PYTHON_IMAGE=mine:1\n")
+    kept, tag = generate()
+    assert kept == "mine:1"
+    assert tag != first_tag, "Compose builds only the images that are missing"

@@ -11,7 +11,7 @@ from tests.runner.records import build_record
 from tests.runner.results import column, quantity, result_of, result_showing
 from vicinal.interface.checks import measured
 from vicinal.runner._record.arrow import write_pieces
-from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
+from vicinal.runner._show.data_frame import arrow_to_frame, choose_frame_library
 from vicinal.runner.errors import UserError
 
 
@@ -148,7 +148,8 @@ def test_frames_come_from_the_chosen_library_or_else_from_pandas(library):
 @pytest.mark.parametrize("choose", [choose_frame_library, lambda library: result_of().to_frame(library)])
 def test_a_missing_or_unknown_library_is_refused(monkeypatch, library, choose):
     monkeypatch.setitem(sys.modules, "polars", None)
-    with pytest.raises(UserError, match=library):
+    remedy = "install .*polars" if library == "polars" else "expected one of pandas"
+    with pytest.raises(UserError, match=f"{library}.*{remedy}"):
         choose(library)
 
 

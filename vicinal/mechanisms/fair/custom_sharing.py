@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 
 import numpy as np
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._missing_results import needs_all_results
 from vicinal.interface.checks import DEVIATION, FEASIBILITY, RATIONALITY, TAXES, measured
@@ -196,9 +197,7 @@ class FairSharing(SealedMechanism[float]):
             table = self._tabulate_shares_and_taxes(tuple(values))
         except Exception as error:  # the user's code may raise anything
             description = f"{type(error).__name__}: {error}"
-            raise invalid(
-                "mechanism.name", description, "finite, concave valuations and positive beliefs"
-            ) from error
+            raise invalid("mechanism.name", description, _describe_remedy(error)) from error
         self._require(
             "eps", table.gain <= _TOLERANCE, f"a smaller number: no taxes are truthful ({table.misreport})"
         )
@@ -336,3 +335,12 @@ class FairSharing(SealedMechanism[float]):
 def _list_checks(found: Result) -> Iterator[Check]:
     for name, number in found.numbers["violations"].items():
         yield measured(name, number, _TOLERANCE, _CHECK_DESCRIPTIONS[name])
+
+
+def _describe_remedy(error: Exception) -> str:
+    """Return what was expected, after an error in tabulating the shares and taxes."""
+    if not isinstance(error, ImportError):
+        return "finite, concave valuations and positive beliefs"
+    if str(error.name).partition(".")[0] == "scipy":
+        return f"SciPy, which solves for the taxes; install it with: {install_extra_command('taxes')}"
+    return "the packages that your mechanism imports to be installed"

@@ -10,7 +10,7 @@ import os
 import re
 import shutil
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from importlib.metadata import version
 from pathlib import Path
@@ -21,6 +21,7 @@ from vicinal.runner._deploy.project_writer import (
     foreign_file_error,
     is_generated_file,
     list_files,
+    read_variable,
     sets_variable,
 )
 
@@ -38,9 +39,10 @@ _GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", 
 
 @dataclass(frozen=True, slots=True)
 class BuildContext:
-    """The files from which the images are built, by name."""
+    """The files from which the images are built, by name, and the image that replaces their pinned base."""
 
     files: Mapping[str, bytes]
+    base_image: str | None = None
 
     @classmethod
     def collect(cls, requirements: str) -> BuildContext:
@@ -56,17 +58,27 @@ class BuildContext:
 
     @property
     def digest(self) -> str:
-        """A short hash of the files, for the images' tag.
+        """A short hash of the files and the base image, for the images' tag.
 
         Compose builds only images that are missing, so other code or packages need another tag.
         """
         digests = (hashlib.sha256(content).digest() for _, content in sorted(self.files.items()))
-        return hashlib.sha256(b"".join(digests)).hexdigest()[:12]
+        return hashlib.sha256(b"".join(digests) + (self.base_image or "").encode()).hexdigest()[:12]
 
-    def warn_of_other_python(self, project: Path, warn: Callable[[str], None]) -> None:
-        """Warn if the images get another Python than this one, unless the user has chosen their base."""
-        if os.environ.get(_BASE_VARIABLE) or sets_variable(project / ".env", _BASE_VARIABLE):
-            return
+    def list_missing_variables(self, project: Path) -> dict[str, str]:
+        """Return the variables to add to the project's ``.env``."""
+        if self.base_image is None or sets_variable(project / ".env", _BASE_VARIABLE):
+            return {}
+        return {_BASE_VARIABLE: self.base_image}
+
+    def with_running_python(self, project: Path, warn: Callable[[str], None]) -> BuildContext:
+        """Return the context whose images have this version of Python, unless the user has chosen their base.
+        Warn if they cannot have it.
+        """
+        if os.environ.get(_BASE_VARIABLE):
+            return self
+        if chosen := read_variable(project / ".env", _BASE_VARIABLE):
+            return replace(self, base_image=chosen)
         dockerfile = self.files[DOCKERFILE].decode()
         (in_images,) = re.findall(rf"ARG {_BASE_VARIABLE}=python:(\d+\.\d+)", dockerfile)
         running = "{}.{}".format(*sys.version_info)
@@ -75,12 +87,8 @@ class BuildContext:
                 f"the images will have Python {in_images}, but this is {running}, for which their pinned "
                 f"packages lack wheels; your code must also run on {in_images}"
             )
-        elif in_images != running:
-            warn(
-                f"the images will have Python {in_images}, but this is {running}; to build them with yours, "
-                f"add the line {_BASE_VARIABLE}=python:{running}-slim to {project / '.env'}, and run "
-                "`docker compose build` there"
-            )
+            return self
+        return self if in_images == running else replace(self, base_image=f"python:{running}-slim")
 
 
 def refuse_foreign_context(project: Path, context: BuildContext | None) -> None:

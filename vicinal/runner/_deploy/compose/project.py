@@ -132,7 +132,7 @@ def write_project(
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     text = dump_yaml(_build_document(plan, wishes, context), _COMMENT.format(name=loaded.spec.name))
     owner = current_owner() if current_owner()[0] else (NON_ROOT_UID, NON_ROOT_UID)
-    public_files = _collect_public_files(wishes, plan, text, user=f"{owner[0]}:{owner[1]}", run=run)
+    public_files = _collect_public_files(wishes, plan, context, text, user=f"{owner[0]}:{owner[1]}", run=run)
     try:
         public_files.refuse_foreign_files(out)
         refuse_foreign_secrets(out, "compose")
@@ -179,7 +179,7 @@ def write_self_contained_project(
         _build_document(plan, options, context), plan, NON_ROOT_UID
     )
     text = dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name))
-    public_files = _collect_public_files(options, plan, text, user=None, run=None)
+    public_files = _collect_public_files(options, plan, context, text, user=None, run=None)
     try:
         public_files.refuse_foreign_files(out)
         _refuse_foreign_folders(out)
@@ -236,9 +236,7 @@ def _collect_build_context(options: ComposeOptions, warn: Warn) -> BuildContext 
         option = "--with-dockerfile" if options.with_dockerfile else "--requirements"
         raise UserError(f"--build {options.checkout}: {option} builds from the installed vicinal; omit one")
     requirements = "" if options.requirements is None else read_requirements(options.requirements, warn)
-    context = BuildContext.collect(requirements)
-    context.warn_of_other_python(options.out, warn)
-    return context
+    return BuildContext.collect(requirements).with_running_python(options.out, warn)
 
 
 def _check_imports(
@@ -276,13 +274,22 @@ def generate_all_secrets(
 
 
 def _collect_public_files(
-    options: ComposeOptions, plan: DeploymentPlan, compose_text: str, *, user: str | None, run: str | None
+    options: ComposeOptions,
+    plan: DeploymentPlan,
+    context: BuildContext | None,
+    compose_text: str,
+    *,
+    user: str | None,
+    run: str | None,
 ) -> ProjectFiles:
     """Return the files that hold no secrets.
 
     Args:
         user, run: the containers' ``uid:gid`` and the run's id, or None if the project chooses them itself.
     """
+    variables = user_settings.choose_variables(options.out, user, run, options.broker_image)
+    if context is not None:
+        variables.update(context.list_missing_variables(options.out))
     return ProjectFiles(
         "compose",
         texts={
@@ -291,7 +298,7 @@ def _collect_public_files(
             "play.sh": _PLAY_SCRIPT.read_text("utf-8"),
         },
         ignored=("/.env", "/runs/", "/secrets/"),
-        variables=user_settings.choose_variables(options.out, user, run, options.broker_image),
+        variables=variables,
     )
 
 
