@@ -160,7 +160,8 @@ def _load_scenario(source: str, overrides: Sequence[str]) -> LoadedScenario:
     scenario = loaded.spec
     if loaded._has_async_agents:
         return loaded  # these runs end at their duration
-    if scenario.synchrony.mode == "rounds" and not nx.is_weakly_connected(loaded.graph):
+    is_joined = loaded._worlds or nx.is_weakly_connected(loaded.graph)
+    if scenario.synchrony.mode == "rounds" and not is_joined:
         raise UserError(
             f"{source}: topology: the graph has islands, which `vicinal simulate` cannot check; "
             "give it one island of at least two agents, or try the faults with `vicinal run --virtual`"

@@ -51,7 +51,7 @@ def test_equivocating_in_the_last_message_fails_the_guarantee():
         protocols = {i: lying(part, extra) if i == victim else allocate(part) for i, part in parts.items()}
         ended = lockstep.run(protocols, _hears(parts))
         reports = {
-            name: stepped._final_report(part, ended.results[name], ended.rounds, 0)
+            name: stepped.build_lockstep_report(part, ended.results[name], ended.rounds, 0)
             for name, part in parts.items()
         }
         verdicts[extra] = evaluate_reports(loaded, RunReports("test", "lockstep", reports, 1.0))

@@ -145,3 +145,4 @@ class AsyncInvariantChecker(InvariantChecker):
             self._configs, {i: a.result for i, a in world.agents.items()}, []
         ):
             self.record_violation(f"at the end: {violation}")
+        self._check_conditions(world)

@@ -11,6 +11,7 @@ import json
 import math
 import random
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.interface import plugins
@@ -28,6 +29,7 @@ from vicinal.runner._simulate.instances import (
     mechanisms_for_topology,
     shuffle_by_seed,
 )
+from vicinal.runner._simulate.scenario_verdict import find_broken_guarantees
 from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS, STORE_KINDS
 from vicinal.runner._virtual.link_faults import build_delivery_model
 from vicinal.runner._virtual.simulated_cpu import SimulatedCpu
@@ -473,7 +475,10 @@ def instance_from_scenario(loaded: LoadedScenario) -> SimulationInstance:
         # A mechanism's ``Workload`` generates random problems and checks their results. It is optional here:
         # the scenario supplies the problem, and the mechanism's ordinary checks can test the results.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
-        _INSTANCE_CACHE[loaded.hash] = SimulationInstance(str(loaded.spec.name), configs, workload)
+        workload = replace(workload, promises=workload.promises or partial(find_broken_guarantees, loaded))
+        _INSTANCE_CACHE[loaded.hash] = SimulationInstance(
+            str(loaded.spec.name), configs, workload, scenario=loaded
+        )
     return _INSTANCE_CACHE[loaded.hash]
 
 

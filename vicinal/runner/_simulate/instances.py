@@ -24,6 +24,7 @@ from vicinal.node.protocol._lockstep_wire import LockstepWire
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.node.protocol.block import BlockMessages, step_protocols_in_turn
 from vicinal.runner._judge import simulated_run
+from vicinal.runner._simulate.scenario_verdict import explain_failed_run
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._graphs.generators import numbered_agent_ids
 
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Workload
     from vicinal.node.protocol import Say
+    from vicinal.topologies import LoadedScenario
 
 RUN_ID = "sim"
 # The number of different random problem instances for each mechanism and topology.
@@ -72,6 +74,7 @@ class SimulationInstance:
         parts: each agent's configuration.
         workload: the workload that the instance was sampled from, which defines its guarantees.
         protocol: a generator function that takes a configuration and an optional snapshot.
+        scenario: the scenario, if the instance has all agents of one.
     """
 
     name: str
@@ -80,6 +83,7 @@ class SimulationInstance:
     protocol: Callable[..., Any] = protocol_of
     _reference: ReferenceRun | None = field(default=None, repr=False)
     _hashes_by_epoch: dict[int, Mapping[AgentId, list[int]]] = field(default_factory=dict, repr=False)
+    scenario: LoadedScenario | None = field(default=None, repr=False, kw_only=True)
 
     @property
     def guarantee_check(self) -> simulated_run.GuaranteeCheck:
@@ -109,10 +113,19 @@ class SimulationInstance:
         """
         if epoch not in self._hashes_by_epoch:
             configs = {i: replace(config, epoch=epoch) for i, config in self.parts.items()}
-            self._hashes_by_epoch[epoch] = (
-                replace(self, parts=configs, _reference=None, _hashes_by_epoch={}).reference_run().words
-            )
+            restarted = SimulationInstance(self.name, configs, self.workload, self.protocol)
+            self._hashes_by_epoch[epoch] = restarted.reference_run().words
         return self._hashes_by_epoch[epoch]
+
+    def _list_errors(
+        self, results: Mapping[AgentId, Any], records: simulated_run.MeasurementRounds
+    ) -> list[str]:
+        """Return what is wrong with the results of the fault-free run."""
+        errors = list(self.guarantee_check(self.parts, results, records))
+        if self.scenario is not None:
+            reasons = explain_failed_run(self.scenario, self.parts, results, len(records))
+            errors += [reason for reason in reasons if reason not in errors]
+        return errors
 
     def _run_lockstep_reference(self) -> ReferenceRun:
         hashes: dict[AgentId, list[int]] = {i: [] for i in self.parts}
@@ -137,7 +150,7 @@ class SimulationInstance:
                 ),
                 observe,
             )
-            broken = list(self.guarantee_check(self.parts, end.results, records))
+            broken = self._list_errors(end.results, records)
             results, rounds = end.results, end.rounds
         except Exception as error:  # report any exception in the fault-free run as a violated guarantee
             results, rounds = {}, len(records)
@@ -151,7 +164,7 @@ class SimulationInstance:
         try:
             world.run(FAULT_FREE_TIME_LIMIT)
             results = {i: agent.result for i, agent in world.agents.items()}
-            broken = list(self.guarantee_check(self.parts, results, []))
+            broken = self._list_errors(results, [])
         except Exception as error:
             broken = [f"{type(error).__name__}: {error}"]
         ticks = max(agent.round + 1 for agent in world.agents.values())

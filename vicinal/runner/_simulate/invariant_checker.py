@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 from vicinal.node._driver.states import GONE, JOINING, LINGERING
 from vicinal.node.protocol._islands import split_into_islands
 from vicinal.runner._simulate.instances import hash_message
+from vicinal.runner._simulate.scenario_verdict import find_failed_conditions
+from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -57,7 +59,9 @@ class InvariantChecker(abc.ABC):
         self.violations: list[str] = []
         self.steps = 0
         self.finished_at: float | None = None
-        self._loses_state_on_crash = case.store == "none"
+        self._instance = case.instance
+        self._store = case.store
+        self._may_have_lost_state = False
         self._islands = list(split_into_islands(case.instance.parts))
         self._hash = hashlib.sha256()
         self._trace = trace
@@ -105,7 +109,9 @@ class InvariantChecker(abc.ABC):
         if self._trace is not None:
             self._trace(f"{now:.6f} {what}")
         kind, _, rest = what.partition(" ")
-        if kind == "amnesia" or (kind == "crash" and self._loses_state_on_crash):
+        if kind == "amnesia" or (kind == "crash" and self._store not in RELIABLE_STORE_KINDS):
+            self._may_have_lost_state = True
+        if kind == "amnesia" or (kind == "crash" and self._store == "none"):
             # An agent that lost its state may return to an earlier round, so forget how far it had come.
             self._progress.pop(rest.split(" ")[0], None)
 
@@ -139,6 +145,16 @@ class InvariantChecker(abc.ABC):
             if unexpected := set(agent.rejected) - self.expected_drops:
                 self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(unexpected))}")
 
+    def _check_conditions(self, world: SimulatedWorld) -> None:
+        """Check ``eventually`` after an asynchronous run, unless faults removed an agent or its state."""
+        scenario, agents = self._instance.scenario, world.agents
+        if scenario is None or self._may_have_lost_state or world.lost:
+            return
+        if not any(agent.neighbours.absent for agent in agents.values()):
+            results = {i: agent.result for i, agent in agents.items()}
+            for violation in find_failed_conditions(scenario, self._instance.parts, results):
+                self.record_violation(f"at the end: {violation}")
+
 
 class SyncInvariantChecker(InvariantChecker):
     """An invariant checker for simulated runs in synchronous rounds. It compares every agent's messages and
@@ -149,7 +165,6 @@ class SyncInvariantChecker(InvariantChecker):
 
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
-        self._instance = case.instance
         self._reference: ReferenceRun = case.instance.reference_run()
         self._exact = case.store not in ("torn", "full")
         self._peers = {i: sorted({*p.hears, *p.heard_by}) for i, p in case.instance.parts.items()}

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._driver.states import JOINING
 from vicinal.node._process.agent_reports import build_final_report
 from vicinal.runner._judge.components import components_from_reports, valid_reports
+from vicinal.runner._judge.result_defaults import fill_report_defaults
 from vicinal.runner._simulate.instances import SimulationInstance
 from vicinal.runner._simulate.invariant_checker import InvariantChecker, bit_exact_repr
 from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS
@@ -44,7 +45,6 @@ class MembershipInvariantChecker(InvariantChecker):
         super().__init__(case, trace)
         if case.store in ("torn", "full"):
             self.expected_drops = self.expected_drops | {"body"}
-        self._instance = case.instance
         self._is_asynchronous = case.instance.is_asynchronous
         # This records which neighbours each agent considers present, separately for each attempt at the
         # computation (epoch).
@@ -162,15 +162,17 @@ class MembershipInvariantChecker(InvariantChecker):
         if (problem := world.describe_disagreement()) is not None:
             self.record_violation(f"at the end: {problem}")
         links = {(i, j) for i, config in self._instance.parts.items() for j in config.hears}
+        reports: Mapping[AgentId, Mapping[str, Any]] = self._final_reports
+        if (scenario := self._instance.scenario) is not None:  # a user's agents need not count each other
+            reports = fill_report_defaults(scenario.family, reports, scenario.graph)
         try:
-            components_from_reports(
-                valid_reports(self._final_reports, world.lost), links, free=self._is_asynchronous
-            )
+            components_from_reports(valid_reports(reports, world.lost), links, free=self._is_asynchronous)
         except RunFailed as error:
             self.record_violation(f"at the end, according to the final reports: {error}")
         if self._is_asynchronous:
             for group in surviving_components(world):
                 self._check_guarantees({i: world.agents[i] for i in group})
+            self._check_conditions(world)
 
     def _check_guarantees(self, agents: Mapping[AgentId, AgentDriver]) -> None:
         configs = {

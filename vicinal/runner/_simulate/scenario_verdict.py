@@ -1,0 +1,83 @@
+"""Judge the simulated runs of a scenario with the judge of ``vicinal run``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._generic.answer_check import EXPECTED_CHECK, describe_wrong_value
+from vicinal.runner._judge.result import evaluate_reports
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._judge.simulated_run import describe_failed_check, find_size_errors
+from vicinal.runner._judge.split_runs import restrict_scenario_to_agents
+from vicinal.runner._modes.unrecorded_run import run_unrecorded
+from vicinal.runner._virtual.lockstep import build_lockstep_report
+from vicinal.runner.errors import RunFailed, UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._judge.simulated_run import MeasurementRounds
+    from vicinal.topologies import LoadedScenario
+
+    Configs = Mapping[AgentId, AgentConfig]
+    Results = Mapping[AgentId, Any]
+
+
+def explain_failed_run(loaded: LoadedScenario, configs: Configs, results: Results, rounds: int) -> list[str]:
+    """Return why ``vicinal run`` fails a scenario, given its results without faults; nothing if it passes."""
+    result = _judge(loaded, configs, results, rounds)
+    if result.has_passed() or _passes_on_virtual_network(loaded):
+        return []
+    reasons = []
+    for check in result._broken:
+        wrong_value = describe_wrong_value(result.numbers) if check.name == EXPECTED_CHECK else ""
+        reasons.append(describe_failed_check(check) + wrong_value)
+    if stall := result.explain_stall():
+        reasons.append(f"stalled: {stall}")
+    if result.stopped_unsatisfied:
+        reasons.append(f"{result.stopped_unsatisfied} agents did not converge")
+    return reasons
+
+
+def _passes_on_virtual_network(loaded: LoadedScenario) -> bool:
+    """Return whether a scenario passes with its own faults and timing, for which its answer may be meant."""
+    if loaded.spec.faults is None and loaded.spec.synchrony.mode == "rounds":
+        return False  # it would give the same bits again
+    try:
+        return run_unrecorded(loaded, lockstep=False, warn=None).has_passed()
+    except (RunFailed, UserError):
+        return False
+
+
+def find_broken_guarantees(
+    loaded: LoadedScenario, configs: Configs, results: Results, records: MeasurementRounds
+) -> Iterator[str]:
+    """Yield the failed checks of a mechanism among some connected agents, if they have converged.
+
+    A protocol function has none. Its ``expected`` and ``eventually`` speak of all agents.
+    """
+    if loaded.spec.mechanism.name == "protocol":
+        return
+    yield from find_size_errors(configs, results)
+    result = _judge(loaded, configs, results, len(records))
+    if not result.stopped_unsatisfied:
+        yield from map(describe_failed_check, result._broken)
+
+
+def find_failed_conditions(loaded: LoadedScenario, configs: Configs, results: Results) -> Iterator[str]:
+    """Yield the conditions of a protocol function that the results of all its agents fail."""
+    if loaded.spec.mechanism.name == "protocol":
+        failed = _judge(loaded, configs, results, 0)._broken
+        yield from (describe_failed_check(check) for check in failed if check.name != EXPECTED_CHECK)
+
+
+def _judge(loaded: LoadedScenario, configs: Configs, results: Results, rounds: int) -> Result:
+    reports = {
+        i: build_lockstep_report(config, results[i], rounds, 0) | {"absent": dict.fromkeys(config.absent)}
+        for i, config in configs.items()
+    }
+    if any(config.absent for config in configs.values()):
+        loaded = restrict_scenario_to_agents(loaded, reports, reports)
+    return evaluate_reports(loaded, RunReports("sim", "lockstep", reports, 0.0))
