@@ -17,8 +17,10 @@ from mango import Agent, AgentAddress, activate, create_mqtt_container, create_t
 from benchmarks.peers.work import Job, Node, launch, print_figures, print_results, read_job, ready
 
 
-def find_half(agent: int) -> int:
-    """Return 1 for the agents below the root's second edge, and 0 for the others. One edge joins the two."""
+def find_half(agent: int, job: Job) -> int:
+    """Return an agent's process, 0 or 1. One edge joins the two halves of a tree."""
+    if job.get("complete"):
+        return int(2 * agent >= job["agents"])
     while agent > 2:
         agent = (agent - 1) // 2
     return 1 if agent == 2 else 0
@@ -85,13 +87,13 @@ async def play_all(agents: list[Averaging]) -> None:
 
 
 async def play_over_tcp(half: int, job: Job) -> None:
-    """Run one half of the tree."""
+    """Run one half of the graph."""
     addresses = [("127.0.0.1", port) for port in job["ports"]]
     container = create_tcp_container(addr=addresses[half])
     create_agent = TunedAveraging if job.get("by_reference") else Averaging
     agents = []
-    for node in (Node(i, job) for i in range(job["agents"]) if find_half(i) == half):
-        homes = {j: find_half(j) for j in node.neighbours}
+    for node in (Node(i, job) for i in range(job["agents"]) if find_half(i, job) == half):
+        homes = {j: find_half(j, job) for j in node.neighbours}
         targets = [(AgentAddress(addresses[home], f"n{j}"), home == half) for j, home in homes.items()]
         agents.append(container.register(create_agent(node, targets), suggested_aid=f"n{node.me}"))
     async with activate(container):

@@ -52,7 +52,7 @@ if __name__ == "__main__":
         agents = [run_agent(f"a{i}", base=Averaging) for i in range(job["agents"])]
         addresses = [agent.prepare(i, job) for i, agent in enumerate(agents)]
         for i, agent in enumerate(agents):
-            for j in list_neighbours(i, len(agents)):
+            for j in list_neighbours(i, job):
                 agent.connect(addresses[j], handler="heard")
         # Wait for the subscriptions to take effect. ZeroMQ does not confirm them, and drops earlier messages.
         time.sleep(1.0)

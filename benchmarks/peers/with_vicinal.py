@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def average(config: Any) -> Generator[Say, Any, dict[str, Any]]:
     """Average with the neighbours, and return the same data as ``Node.result``."""
     me, job = int(config.agent), config.rules
-    weights = {str(j): w for j, w in work.compute_weights(me, job["agents"]).items()}
+    weights = {str(j): w for j, w in work.compute_weights(me, job).items()}
     own_weight = 1 - sum(weights.values())
     x = work.initial_vector(me)
     total = 0.0
@@ -37,9 +37,15 @@ async def average_async(node: Any) -> None:
     """Average with the neighbours, and leave the result in the agent's state."""
     logic = work.Node(int(node.id), node.rules)
     outgoing = logic.start()
+    # A broadcast would cross between two hosts once for all receivers, and mango sends to each.
+    sends_to_each = node.rules["complete"]
     while True:
         for message in outgoing:
-            node.broadcast(message)
+            if sends_to_each:
+                for neighbour in node.neighbours:
+                    node.send(neighbour, message)
+            else:
+                node.broadcast(message)
         if logic.done:
             break
         sender, (round_, vector) = await node.receive()
@@ -49,9 +55,10 @@ async def average_async(node: Any) -> None:
 
 def run_agents(job: work.Job) -> list[dict[str, Any]]:
     """Run the job, and return the agents' results."""
-    edges = work.list_edges(job["agents"])
+    edges = work.list_edges(job)
     overrides = job.get("overrides", {})
     rules = {key: job[key] for key in ("agents", "rounds", "processes")}
+    rules["complete"] = job.get("complete", False)
     if job.get("is_async"):
         from vicinal.agents import launch
 

@@ -2,6 +2,7 @@
 
 Agents on a binary tree average 33 float64 with Metropolis weights. In each round, an agent sends its vector
 to its neighbours and waits for theirs, without a global barrier. Agent 0, the root, measures all processes.
+With the job's option ``complete``, all agents are neighbours.
 
 This module imports only NumPy, because it runs in the other frameworks' environment.
 """
@@ -40,20 +41,22 @@ def read_job() -> Job:
     return job | {"processes": [os.getpid(), *job.get("processes", ())]}
 
 
-def list_edges(agents: int) -> list[tuple[int, int]]:
-    """Return each agent's edge to its parent."""
-    return [((i - 1) // 2, i) for i in range(1, agents)]
+def list_edges(job: Job) -> list[tuple[int, int]]:
+    """Return each edge once."""
+    return [(i, j) for i in range(job["agents"]) for j in list_neighbours(i, job) if i < j]
 
 
-def list_neighbours(agent: int, agents: int) -> list[int]:
-    """Return an agent's parent and children."""
-    return [j for j in ((agent - 1) // 2, 2 * agent + 1, 2 * agent + 2) if 0 <= j < agents]
+def list_neighbours(agent: int, job: Job) -> list[int]:
+    """Return an agent's parent and children, or all others."""
+    if job.get("complete"):
+        return [j for j in range(job["agents"]) if j != agent]
+    return [j for j in ((agent - 1) // 2, 2 * agent + 1, 2 * agent + 2) if 0 <= j < job["agents"]]
 
 
-def compute_weights(agent: int, agents: int) -> dict[int, float]:
+def compute_weights(agent: int, job: Job) -> dict[int, float]:
     """Return the Metropolis weight of each neighbour."""
-    neighbours = list_neighbours(agent, agents)
-    return {j: 1 / (1 + max(len(neighbours), len(list_neighbours(j, agents)))) for j in neighbours}
+    neighbours = list_neighbours(agent, job)
+    return {j: 1 / (1 + max(len(neighbours), len(list_neighbours(j, job)))) for j in neighbours}
 
 
 def initial_vector(agent: int) -> np.ndarray:
@@ -99,8 +102,8 @@ class Meter:
             self._began_at = time.monotonic()
         elif round_ == UNTIMED_ROUNDS + rounds:
             self.figures["rounds_per_second"] = rounds / (time.monotonic() - self._began_at)
-            messages = rounds * 2 * (self._job["agents"] - 1)
             cpu_seconds = read_cpu_seconds(self._processes) - self._cpu_before
+            messages = rounds * 2 * len(list_edges(self._job))
             self.figures["us_per_message"] = 1e6 * cpu_seconds / messages
         elif round_ == count_all_rounds(self._job) - 1:
             self.figures["mib"] = read_memory_mib(self._processes)
@@ -111,7 +114,7 @@ class Node:
 
     def __init__(self, me: int, job: Job) -> None:
         self.me = me
-        self._weights = compute_weights(me, job["agents"])
+        self._weights = compute_weights(me, job)
         self.neighbours = list(self._weights)
         self._own_weight = 1 - sum(self._weights.values())
         self._x = initial_vector(me)
@@ -173,7 +176,7 @@ def print_figures(job: Job, results: Sequence[dict[str, Any]]) -> None:
     results = sorted(results, key=lambda result: result["agent"])
     matrix = np.zeros((agents, agents))
     for i in range(agents):
-        weights = compute_weights(i, agents)
+        weights = compute_weights(i, job)
         matrix[i, [i, *weights]] = [1 - sum(weights.values()), *weights.values()]
     initial = np.array([initial_vector(i) for i in range(agents)])
     expected = np.linalg.matrix_power(matrix, count_all_rounds(job)) @ initial

@@ -16,8 +16,9 @@ def average(job):
     return [node.result() for node in nodes]
 
 
-def test_a_run_that_skips_half_of_its_rounds_fails_although_it_has_converged(capsys):
-    work.print_figures(JOB, average(JOB))
+@pytest.mark.parametrize("job", [JOB, JOB | {"complete": True}], ids=["tree", "complete"])
+def test_a_run_that_skips_half_of_its_rounds_fails_although_it_has_converged(capsys, job):
+    work.print_figures(job, average(job))
     assert "rounds_per_second" in capsys.readouterr().out
     with pytest.raises(AssertionError, match="wrong totals"):
-        work.print_figures(JOB, average(JOB | {"rounds": 200}))
+        work.print_figures(job, average(job | {"rounds": 200}))
