@@ -95,8 +95,11 @@ def main(arguments: argparse.Namespace) -> int:
         return run_agents(folder, arguments.run, _print_line)
     # A Compose or Kubernetes project has the files of both the recorder and the broker.
     if kinds == [folders.RECORDER_FILE] and not has_broker:
+        from vicinal.runner._deploy.machines.recorder import repair_after_power_cut
+
         with folders.occupy_folder(folder):
             turns = folders.list_turns(folder, folders.RECORDER_FILE, arguments.run)
+            repair_after_power_cut(folder, turns)
             if turns[0].seeds:
                 return _record_series(folder, turns, arguments)
             return print_run_result(_record(folder, turns[0], arguments), arguments)

@@ -141,3 +141,25 @@ def test_files_are_joined_even_if_the_system_refuses_a_thread(tmp_path, early_jo
     write(writer, range(4))
     writer.close()
     assert (len(names_in(tmp_path)), read_record(tmp_path).round.tolist()) == (2, [0, 1, 2, 3])
+
+
+@pytest.mark.parametrize("read", [read_record, parquet.read_downsampled_record])
+def test_an_unfinished_record_has_only_the_later_of_two_rows(tmp_path, read):
+    writer = ChunkWriter(tmp_path, "r")
+    write(writer, [0, 2])
+    writer.write([TelemetryBatch("a", ("x",), np.array([0]), np.zeros(1), np.array([[5.0]]))])
+    assert read(tmp_path).value.tolist() == [5.0, 2 / 7]
+    merge_chunks(tmp_path)
+    assert read(tmp_path).value.tolist() == [5.0, 2 / 7]
+
+
+def test_the_name_of_the_merged_file_is_on_the_disk_before_any_chunk_goes(tmp_path, monkeypatch):
+    write(ChunkWriter(tmp_path, "r"), range(2))
+    synced = []
+
+    def note_files(folder):
+        synced.append(sorted(path.name for path in folder.rglob("*.parquet")))
+
+    monkeypatch.setattr(parquet, "sync_directory", note_files)
+    merge_chunks(tmp_path)
+    assert synced == [["part-00000.parquet", "part-00001.parquet", "telemetry.parquet"]]

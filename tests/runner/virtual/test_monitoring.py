@@ -115,7 +115,8 @@ def test_a_run_records_more_rounds_than_an_agent_can_buffer(
     monkeypatch.setattr(virtual_time, "EVENTS_PER_CLOCK_CHECK", 4)
     monkeypatch.setattr(virtual_time, "EVENTS_PER_AGENT_AND_COLLECTION", events_per_collection)
     play(configure(rounds=60), tmp_path, latency=latency)
-    assert sorted(read_record(tmp_path).value) == sorted([*range(60)] * 2)
+    # The first two messages both belong to round 0, which keeps the later value.
+    assert sorted(read_record(tmp_path).value) == sorted([*range(1, 60)] * 2)
 
 
 def estimate_vectors(config, resume=None):
@@ -123,7 +124,7 @@ def estimate_vectors(config, resume=None):
         yield Say(record={"estimate": np.full(config.rules["length"], float(k))})
 
 
-@pytest.mark.parametrize(("length", "rows", "notices"), [(2000, 24, 0), (2001, 0, 1)])
+@pytest.mark.parametrize(("length", "rows", "notices"), [(2000, 22, 0), (2001, 0, 1)])
 def test_each_long_estimate_is_compared_before_the_next_displaces_it(
     length, rows, notices, monkeypatch, tmp_path
 ):
@@ -204,7 +205,7 @@ def test_lockstep_counts_direct_messages_as_a_network_does():
 @pytest.mark.parametrize("inspects", [False, True])
 def test_lockstep_records_always_but_counts_costs_only_if_it_inspects_messages(inspects, tmp_path):
     lockstep.run_scenario_in_lockstep(configure(rounds=3), tmp_path, inspects_messages=inspects)
-    assert (len(read_record(tmp_path)), read_costs(tmp_path) is not None) == (6, inspects)
+    assert (len(read_record(tmp_path)), read_costs(tmp_path) is not None) == (4, inspects)
 
 
 def test_the_progress_of_a_vectorised_run_has_the_first_agent_s_measurements(monkeypatch):

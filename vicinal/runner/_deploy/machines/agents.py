@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
+import signal
 import subprocess
 import sys
 import threading
@@ -22,6 +24,12 @@ if TYPE_CHECKING:
     from vicinal.node._process.start_message import StartMessage
 
 _FAILED_FILE = "failed"
+_NO_RESULT_FILE = "no-result"  # the recorder closed the run before this folder's agents had finished
+_NEW_NAME_ADVICE = (
+    "name a new run with --run, or copy this folder again if you have repeated `vicinal deploy`"
+)
+# A process gives itself these signals, so a replay would crash again. Others come from outside.
+_CRASH_SIGNALS = ("SIGSEGV", "SIGBUS", "SIGFPE", "SIGILL", "SIGABRT", "SIGTRAP")
 
 
 def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
@@ -57,8 +65,7 @@ def _play_series(folder: Path, turns: list[folders.Turn], name: str, announce: C
     finished = [turn.position for turn in turns if turn.finished_file(folder).exists()]
     first = max(finished, default=-1) + 1
     if first == len(turns):
-        raise UserError(f"{folder}: has finished the series {name}; name a new one with --run")
-    failed = []
+        raise UserError(f"{folder}: has finished the series {name}; {_NEW_NAME_ADVICE}")
     for turn in turns[first:]:
         failed_file = turn.finished_file(folder).with_name(_FAILED_FILE)
         failed_file.unlink(missing_ok=True)
@@ -70,16 +77,41 @@ def _play_series(folder: Path, turns: list[folders.Turn], name: str, announce: C
             finally:
                 process.terminate()
                 process.wait()
+        if code < 0 and (crash := _name_crash(-code)):
+            _report_crash(folder, turn, crash, announce)
+            failed_file.touch()
         if failed_file.exists():
-            failed.append(str(turn.seed))
-        elif code < 0:
+            continue
+        if code < 0:
             raise RunFailed(f"{folder}: signal {-code} killed the run {turn.name}; repeat the command")
-        elif code:
+        if code:
             return code
-    if failed:
-        raise RunFailed(f"{folder}: has played the series {name}, and failed with seed {', '.join(failed)}")
-    announce(f"{folder}: has finished the series {name}")
+    if failed := _list_marked_seeds(folder, turns, _FAILED_FILE):
+        raise RunFailed(f"{folder}: has played the series {name}, and failed with seed {failed}")
+    if closed := _list_marked_seeds(folder, turns, _NO_RESULT_FILE):
+        announce(f"{folder}: has played the series {name}, without a result for seed {closed}")
+    else:
+        announce(f"{folder}: has finished the series {name}")
     return 0
+
+
+def _list_marked_seeds(folder: Path, turns: list[folders.Turn], file: str) -> str:
+    return ", ".join(str(turn.seed) for turn in turns if turn.finished_file(folder).with_name(file).exists())
+
+
+def _name_crash(number: int) -> str | None:
+    return next((name for name in _CRASH_SIGNALS if getattr(signal, name) == number), None)
+
+
+def _report_crash(folder: Path, turn: folders.Turn, crash: str, announce: Callable[[str], None]) -> None:
+    """Fail a run in place of the process that has crashed in it, so that the recorder moves on."""
+    from vicinal.node._process.standalone import StandaloneHost
+
+    start = folders.read_settings(folder, folders.name_for_seed(folders.AGENTS_FILE, turn.seed), turn.name)
+    error = RunFailed(f"the process of {folder.resolve().name} crashed with {crash} in the run {turn.name}")
+    announce(f"error: {error}")
+    host = StandaloneHost(cast("StartMessage", start), None, stay=False, quiet=True)
+    asyncio.run(host._publish_failure(error))
 
 
 def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None]) -> int:
@@ -97,7 +129,7 @@ def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None])
     # wait for neighbours that have left.
     had_finished = finished_file.exists()
     if had_finished and not start["stores"]:
-        raise UserError(f"{folder}: has finished the run {name}; name a new run with --run")
+        raise UserError(f"{folder}: has finished the run {name}; {_NEW_NAME_ADVICE}")
     try:
         state.mkdir(exist_ok=True)
         start["life"] = standalone.increment_start_count(state / "starts")
@@ -113,6 +145,11 @@ def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None])
         if turn.seeds:
             return 1  # a signal has ended it before the recorder moved on
     except RunClosed:
+        if not host.has_results:
+            (state / _NO_RESULT_FILE).touch()
+            finished_file.touch()
+            announce(f"{folder}: has no result in the run {name}; the recorder has moved on")
+            return 0
         code = 0
     except (BadCertificate, BrokerRefused) as error:
         raise UserError(folders.explain_refusal(error)) from None

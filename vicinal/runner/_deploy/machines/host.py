@@ -10,7 +10,11 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker import topics
 from vicinal.node._driver.states import GONE
 from vicinal.node._process.standalone import StandaloneHost
+from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node.protocol._world import find_world
+from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.errors import AgentError, DuplicateAgent
+from vicinal.node.protocol.imports import extend_import_path, import_object
 from vicinal.runner._deploy.machines.folders import OUTDATED_FOLDER
 from vicinal.runner._deploy.machines.messages import Greeting, Receipt
 
@@ -26,6 +30,7 @@ if TYPE_CHECKING:
 RECORDER_WAIT_SECONDS = 20.0
 _NOTICE_AFTER_SECONDS = 3.0
 _POLL_SECONDS = 0.1
+_REPAIR_ADVICE = "the series waits until you have mended that and repeated this command"
 
 
 class RunClosed(AgentError):
@@ -33,11 +38,18 @@ class RunClosed(AgentError):
 
 
 class MustNotRun(AgentError):
-    """The folder is outdated, or a copy of it is running. That is no failure of the run."""
+    """The folder is outdated, runs elsewhere too, or lacks a module. That is no failure of the run."""
 
 
 class NoRecorder(AgentError):
     """A series has no recorder to tell it when the next run begins."""
+
+
+def _is_caused_by_import(error: BaseException | None) -> bool:
+    """Return whether an error began as a failed import, such as one inside the user's function."""
+    while error is not None and not isinstance(error, ImportError):
+        error = error.__cause__
+    return error is not None
 
 
 class MachineHost(StandaloneHost):
@@ -67,6 +79,8 @@ class MachineHost(StandaloneHost):
             self._wait_advice = f"; if it has finished already, {remedy}"
 
     def _create_host(self) -> Host:
+        if self._turn.seeds:
+            self._require_importable_code()
         host = super()._create_host()
         for agent in host.outlets:
             host.listen(agent, topics.recorded(self._turn.lab, agent), self._receive_receipt)
@@ -77,6 +91,25 @@ class MachineHost(StandaloneHost):
             host.listen(first, topics.status(self._turn.lab, node), self._receive_greeting)
         return host
 
+    def _require_importable_code(self) -> None:
+        extend_import_path(self._start.get("import_path", ()))
+        for entry in self._start["agents"]:
+            config = AgentConfig.from_dict(entry["part"])
+            # The world's machine needs only the world's packages, and the others need none of those.
+            names = list_agent_code({**config.rules, "world": None}, [config.utility])
+            if config.agent == find_world(config.rules):
+                names = [config.rules["world"]]
+            try:
+                for name in names:
+                    import_object(name)
+            except ValueError as error:
+                raise MustNotRun(f"{error}; {_REPAIR_ADVICE}") from None
+
+    @property
+    def has_results(self) -> bool:
+        """Whether all of the folder's agents have computed their results."""
+        return len(self._results) == len(self._host.outlets)
+
     def _list_watchers(self) -> list[Coroutine[Any, Any, None]]:
         return [self._greet_after_connecting(), self._wait_for_recorder()]
 
@@ -84,8 +117,11 @@ class MachineHost(StandaloneHost):
         return {"machine": self._machine.describe() if is_final else {"start": self._machine.start}}
 
     async def _publish_failure(self, error: Exception) -> None:
-        if not isinstance(error, RunClosed | MustNotRun | NoRecorder | DuplicateAgent):
-            await super()._publish_failure(error)
+        if isinstance(error, RunClosed | MustNotRun | NoRecorder | DuplicateAgent):
+            return
+        if self._turn.seeds and _is_caused_by_import(error):
+            raise MustNotRun(f"{error}; {_REPAIR_ADVICE}")
+        await super()._publish_failure(error)
 
     async def _greet_after_connecting(self) -> None:
         while True:
@@ -142,7 +178,7 @@ class MachineHost(StandaloneHost):
 
     def _has_finished(self) -> bool:
         outlets = self._host.outlets
-        return len(self._results) == len(outlets) and all(
+        return self.has_results and all(
             hosted.driver.state is GONE and connection.is_open for hosted, connection in outlets.values()
         )
 

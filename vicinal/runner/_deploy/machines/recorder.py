@@ -15,11 +15,17 @@ from vicinal.node._process.wait_notices import NOTICE_AFTER_SECONDS
 from vicinal.node.protocol._world import name_world
 from vicinal.runner._deploy.machines import folders
 from vicinal.runner._deploy.machines.messages import Receipt
-from vicinal.runner._deploy.machines.session import AgentsBeganAnew, RecordingSession, list_run_directories
+from vicinal.runner._deploy.machines.session import (
+    AgentsBeganAnew,
+    RecordingSession,
+    list_run_directories,
+    remove_torn_files,
+)
 from vicinal.runner._deploy.observe import ObserveOptions, RecorderAccess, record_external_run
 from vicinal.runner._judge.result import result_from_json
 from vicinal.runner._launch.launch_state import abbreviate_agents
 from vicinal.runner._record.directory import read_json_object
+from vicinal.runner._record.files import sync_files
 from vicinal.runner._record.stored_code import load_for_display
 from vicinal.runner._request.notices import NoticeCollector
 from vicinal.runner.errors import RunFailed, UserError
@@ -48,6 +54,13 @@ def read_access(folder: Path, name: str) -> RecorderAccess:
             raise UserError(f"the run {name} has finished, and is in {run_dir}; name a new run with --run")
     access = RecorderAccess.read(folder / folders.RECORDER_FILE)
     return replace(access, run=settings["run"], place=settings["broker"])
+
+
+def repair_after_power_cut(folder: Path, turns: list[folders.Turn]) -> None:
+    """Make the unfinished directories of these runs fit to be continued."""
+    for turn in turns:
+        for run_dir in list_run_directories(folder / folders.RUNS_FOLDER, turn.run):
+            remove_torn_files(run_dir)
 
 
 def read_outcome(folder: Path, turn: folders.Turn) -> Result | str | None:
@@ -121,6 +134,7 @@ class MachinesRecorder:
                 return await self._record_session(session, access, patience)
         except RunFailed:
             if session.has_ended and turn.seeds:
+                sync_files(session.run_dir)
                 turn.finished_file(folder).parent.mkdir(exist_ok=True)
                 turn.finished_file(folder).touch()
             raise

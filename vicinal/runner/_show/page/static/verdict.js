@@ -31,7 +31,8 @@ export function showVerdict(box, sketch) {
   box.querySelector(".sign").textContent = sign;
   box.querySelector("h2").textContent = said?.startsWith("infeasible: ") ? `The problem is ${said}` : said ? `${title}: ${said}` : title;
   const { summary = [], notices = [], checks = [], groups = [] } = sketch.verdict ?? {};
-  box.querySelector(".summary").replaceChildren(...summary.map((line) => element("li", line)));
+  const lines = sketch.seeds ? [sketch.seeds, ...summary] : summary;
+  box.querySelector(".summary").replaceChildren(...lines.map((line) => element("li", line)));
   box.querySelector(".notices").replaceChildren(...notices.map((text) => element("li", `Notice: ${text}`)));
   showPeriodCharts(box, sketch.verdict?.charts ?? []);
   showOutcome(box.querySelector(".outcome"), sketch.verdict?.table);
