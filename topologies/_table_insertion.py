@@ -126,7 +126,9 @@ def insert_agent_table(
         return ParsedAgents()
     target = _Target(data, kind, kind.plugin_hooks.agent_table.split("."))
     notes: list[str] = []
-    table = read_agent_table(utilities, "utilities", nodes=nodes, folder=folder, notes=notes)
+    table = read_agent_table(
+        utilities, "utilities", nodes=nodes, folder=folder, notes=notes, is_positional=not target.takes_tables
+    )
     rows, paths = _label_rows(_index_rows_by_agent(table, nodes, target.takes_several_rows), notes)
     chosen_columns = utilities.get("columns") if is_file_reference(utilities) else None
     if target.takes_tables or not chosen_columns:

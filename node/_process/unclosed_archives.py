@@ -14,13 +14,16 @@ import sys
 from types import FunctionType, GeneratorType, ModuleType
 from typing import TYPE_CHECKING
 
-from vicinal.node._process.unclosed_files import complete_in_order, has_users_finalizer, select_files
+from vicinal.node._process.unclosed_files import (
+    ARCHIVE_PACKAGES,
+    complete_in_order,
+    has_users_finalizer,
+    select_files,
+)
 from vicinal.node.protocol._user_code import is_user_file
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
-
-_ARCHIVE_PACKAGES = ("gzip", "bz2", "lzma", "zipfile", "compression")
 
 
 @functools.cache
@@ -63,7 +66,7 @@ def free_archives_last() -> Iterator[Callable[[Iterable[object]], None]]:
 def _select_layers(objects: Sequence[object]) -> list[object]:
     """Return the archives and the plain files among these objects, or nothing if there is no archive."""
     files = [(type(file).__module__.partition(".")[0], file) for file in select_files(objects)]
-    archives = [file for package, file in files if package in _ARCHIVE_PACKAGES]
+    archives = [file for package, file in files if package in ARCHIVE_PACKAGES]
     return archives + [file for package, file in files if package == "_io"] if archives else []
 
 

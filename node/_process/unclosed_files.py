@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import gc
 import io
+import os
 import sys
+from itertools import chain, filterfalse
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._user_code import is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
+ARCHIVE_PACKAGES = ("gzip", "bz2", "lzma", "zipfile", "compression")
 # What these packages close is no output: temporary files, event loops and their transports.
 _LEFT_ALONE = ("tempfile", "asyncio", "uvloop")
 # The garbage collector lists this object until somebody calls ``gc.freeze``.
@@ -25,13 +28,36 @@ def skip_frozen_objects() -> None:
     _marker = []
 
 
-def complete_files() -> None:
-    """Complete all files of a process that is about to end."""
+def complete_files(*, with_arrow: bool = True) -> None:
+    """Complete all files of a process that is about to end.
+
+    Args:
+        with_arrow: whether to look for Arrow's streams too, which takes several times as long.
+    """
     objects = gc.get_objects()
     if id(_marker) not in map(id, objects):
         gc.unfreeze()
         objects = gc.get_objects()
-    complete_in_order(select_files(objects))
+    streams = _find_arrow_streams(objects) if with_arrow else []
+    complete_in_order(select_files(objects) + streams)
+
+
+def _find_arrow_streams(objects: Sequence[object]) -> list[object]:
+    """Return Arrow's streams that hold data back, those that compress first.
+
+    The garbage collector lists neither them nor the dicts and tuples that hold only such objects.
+    """
+    if (arrow := sys.modules.get("pyarrow.lib")) is None:
+        return []
+    streams: dict[int, list[object]] = {
+        id(arrow.CompressedOutputStream): [],
+        id(arrow.BufferedOutputStream): [],
+    }
+    while objects := list(filterfalse(gc.is_tracked, gc.get_referents(*objects))):
+        for found in objects:
+            if id(type(found)) in streams:
+                streams[id(type(found))].append(found)
+    return list(chain.from_iterable(streams.values()))
 
 
 def select_files(objects: Sequence[object]) -> list[object]:
@@ -41,11 +67,21 @@ def select_files(objects: Sequence[object]) -> list[object]:
     return [x for x in objects if id(type(x)) in closable]
 
 
-def complete_in_order(files: Iterable[object]) -> None:
-    """Flush files and close archives, each before the file that it writes to. Print what fails."""
+def complete_in_order(files: Sequence[object]) -> None:
+    """Flush files and close archives, each before the file that it writes to. Print what fails.
+
+    An archive without any data leaves its file as it is. Each process that imports a module opens that
+    module's log, and even an empty archive would break the stream that the caller is writing.
+    """
+    archives = {id(file) for file in files if _owns_compressed_file(file)}
+    for file in files:
+        if id(file) in archives:
+            vars(file)["flush"] = lambda *mode: None  # or the layers above would push its header to the disk
     failures = set()
     for file in sorted(files, key=_count_layers, reverse=True):
         try:
+            if id(file) in archives:
+                _divert_if_unused(file)
             _complete(file)
         except (ValueError, BrokenPipeError):
             continue  # it is closed, here or at its other end
@@ -54,6 +90,38 @@ def complete_in_order(files: Iterable[object]) -> None:
             failures.add(f"vicinal: an agent could not complete {name}: {error}\n")
     if failures and sys.stderr is not None:
         sys.stderr.write("".join(sorted(failures)))
+
+
+def _owns_compressed_file(file: Any) -> bool:
+    """Return whether this is an archive of the standard library that has opened its file by name."""
+    if not any(base.__module__.partition(".")[0] in ARCHIVE_PACKAGES for base in type(file).__mro__):
+        return False
+    # These attributes belong to gzip, to bz2 and lzma, to zstd, and to zipfile.
+    attributes = getattr(file, "__dict__", {})
+    return (
+        any(map(attributes.get, ("myfileobj", "_closefp", "_close_fp"))) or attributes.get("_filePassed") == 0
+    )
+
+
+def _divert_if_unused(archive: Any) -> None:
+    """If an archive is open for writing but has no data, send its header and its end to a scratch file."""
+    if not _is_unused(archive):
+        return
+    descriptor = getattr(archive, "fp", archive).fileno()
+    if os.fstat(descriptor).st_size > 0:  # an empty file becomes a valid, empty archive
+        import tempfile
+
+        with tempfile.TemporaryFile() as scratch:
+            os.dup2(scratch.fileno(), descriptor)
+
+
+def _is_unused(archive: Any) -> bool:
+    if not isinstance(archive, io.IOBase):  # a ZipFile
+        return archive.fp is not None and archive.mode != "r" and not archive.filelist
+    if archive.closed or not archive.writable() or archive.tell() > 0:
+        return False
+    below = getattr(archive, "myfileobj", None)  # gzip's header waits here, unless the user has flushed it
+    return below is None or (below.seekable() and below.tell() > below.raw.tell())
 
 
 def _complete(file: Any) -> None:

@@ -115,3 +115,13 @@ def test_streams_are_as_before_when_a_command_has_ended(monkeypatch):
             sys.stdout.write("an answer")
     assert sys.stdout is out
     assert sys.stderr is err
+
+
+@pytest.mark.extended("starts another program")
+def test_a_program_that_calls_the_command_gets_its_standard_output_back():
+    program = (
+        "import sys; from vicinal.command import main; "
+        f"sys.argv = ['vicinal', *{RUN}, '--json']; main(); main(); print('done')"
+    )
+    *results, last = subprocess.check_output([sys.executable, "-c", program], text=True).splitlines()
+    assert ([json.loads(line)["kept_promise"] for line in results], last) == ([True, True], "done")

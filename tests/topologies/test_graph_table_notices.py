@@ -393,3 +393,10 @@ def test_only_a_header_settles_further_cells_between_semicolons_or_bars(mark, ke
     edges, notice = read(text, **keys)
     assert f'add the header "source{mark}target"' in notice
     assert read(f"source{mark}target\n{text}", **keys) == (edges, "")
+
+
+def test_a_table_with_the_index_of_pandas_gets_the_advice_to_name_its_columns():
+    table = {"name": ["north", "quay"], "type": None, "hv_bus": [10, 11], "lv_bus": [11, 12], "mva": 0.63}
+    text = pd.DataFrame(table).to_csv()
+    assert "may be a header: name the columns of the ends, as in topology.columns" in read(text, "g.csv")[1]
+    assert read(text, "g.csv", columns=["hv_bus", "lv_bus"]) == ({"10 11", "11 12"}, "")

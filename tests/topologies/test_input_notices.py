@@ -171,3 +171,10 @@ def test_a_dict_with_a_table_of_agents_and_no_graph_is_a_scenario(tmp_path):
     mechanism = {"name": "protocol", "function": "tests.runner.arrays.agents:echo"}
     scenario = {"utilities": {"file": str(tmp_path / "loads.csv")}, "mechanism": mechanism}
     assert scenario_from_arguments(scenario).agents == ("a", "b")
+
+
+def test_a_chosen_column_that_is_empty_in_all_rows_is_refused(load):
+    table = "agent,load,rating,cost\na,1,,7\nb,2,,8\n"
+    with pytest.raises(ScenarioError, match=r"the column 'rating' of loads\.csv is empty in all rows"):
+        load(table, {"utilities.columns": ["load", "rating", "cost"]})
+    assert load(table, {"utilities.columns": ["agent", "load", "cost"]}) == ([1, 7], [])

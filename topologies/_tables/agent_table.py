@@ -66,6 +66,7 @@ def read_agent_table(
     nodes: Mapping[str, Hashable] | None = None,
     folder: Path = Path(),
     notes: list[str] | None = None,
+    is_positional: bool = False,
 ) -> list[AgentRow]:
     """Read a table of per-agent data from a file or a Python object, and return each row with its agent's
     name.
@@ -77,6 +78,7 @@ def read_agent_table(
         nodes: agent id -> node, if the graph is known.
         folder: the base of a relative path.
         notes: receives notices about what was left out.
+        is_positional: whether the chosen columns of a file become a list, so that none may be empty.
 
     Raises:
         Invalid: if the table has an unsupported type or does not identify the agents.
@@ -85,7 +87,7 @@ def read_agent_table(
     needs_names = not isinstance(table, Mapping) or is_file_reference(table)
     names = {normalise_name(str(name)) for pair in (nodes or {}).items() if needs_names for name in pair}
     if isinstance(table, str | Path) or (is_file_reference(table) and "file" not in names):
-        return _read_file(_validate_file(table, key), folder, key, names, notes)
+        return _read_file(_validate_file(table, key), folder, key, names, notes, is_positional=is_positional)
     if isinstance(table, Mapping):
         return [AgentRow("", agent, to_builtins_keeping_labels(values)) for agent, values in table.items()]
     if hasattr(table, "iloc") and table.ndim == 1:
@@ -153,7 +155,7 @@ def _validate_file(table: object, key: str) -> AgentTableFile:
 
 
 def _read_file(
-    table: AgentTableFile, folder: Path, key: str, names: set[str], notes: list[str]
+    table: AgentTableFile, folder: Path, key: str, names: set[str], notes: list[str], *, is_positional: bool
 ) -> list[AgentRow]:
     header, records, separator = read_cells(table, folder, key, notes)
     if key == "capacities" and any(possible_decimal_marks(name) and name != "0" for name in header):
@@ -170,6 +172,10 @@ def _read_file(
     if table.columns:
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
         headings = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
+        filled = {column, *(heading for row in rows for heading in row.said)}
+        if is_positional and (empty := [heading for heading in headings.values() if heading not in filled]):
+            got = f"the column {empty[0]!r} of {table.file} is empty in all rows"
+            raise invalid(f"{key}.columns", got, "only columns with a value for each agent")
         rows = [
             AgentRow(
                 row.place, row.agent, {new: row.said[old] for new, old in headings.items() if old in row.said}

@@ -5,11 +5,15 @@ from __future__ import annotations
 import contextlib
 import importlib
 import importlib.util
+import io
+import os
+import struct
 import sys
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal import _IMPORTED_AT_NS
 from vicinal.interface import plugins
 from vicinal.interface._importable import RELOADED_MARKER
 from vicinal.node.protocol.imports import import_object
@@ -17,7 +21,11 @@ from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from types import ModuleType
+
+# Linux dates files by a clock that is up to one tick of this length behind.
+_FILE_CLOCK_LAG_NS = 10_000_000
 
 # A scenario refers to user code as ``module:name``. For each such reference, this holds a snapshot of its
 # files at the last import.
@@ -42,6 +50,11 @@ def record_file_state(name: str, bundle: UserCodeBundle) -> None:
     _stamps.update({(name, path): _file_stamp(path) for path in bundle.mentioned.values()})
 
 
+def is_in_users_files(text: bytes) -> bool:
+    """Return whether this text occurs in a file of the user's code that a scenario has imported."""
+    return any(text in content for content in _contents.values())
+
+
 def _file_stamp(path: Path) -> int:
     return path.stat().st_mtime_ns if path.exists() else 0
 
@@ -57,11 +70,14 @@ def import_or_reload(name: str, folder: Path) -> UserCodeBundle:
     modules = before.modules | bundle.modules
     loaded = {key: sys.modules[key] for key in modules if _is_reloadable(key)}
     outdated = {key for key, path in modules.items() if _drop_outdated_bytecode(path)}
+    changed = [
+        p for p in bundle.mentioned.values() if _stamps.get((name, p), _file_stamp(p)) != _file_stamp(p)
+    ]
     edited = (
         before.list_edited_files()
         or any(key in loaded and modules[key] not in _contents for key in outdated)
         or any(_contents.get(p, bundle.contents[k]) != bundle.contents[k] for k, p in bundle.paths.items())
-        or any(_stamps.get((name, p), _file_stamp(p)) != _file_stamp(p) for p in bundle.mentioned.values())
+        or any(not _is_open_output(path, loaded.values()) for path in changed)
     )
     try:
         with suspend_snapshot():
@@ -80,18 +96,42 @@ def _is_reloadable(name: str) -> bool:
     return isinstance(loader, SourceFileLoader) and Path(loader.path).is_file()
 
 
-def _drop_outdated_bytecode(source: Path) -> bool:
-    """Delete bytecode that is older than its source, and return whether there was any.
+def _is_open_output(path: Path, modules: Iterable[ModuleType]) -> bool:
+    """Return whether a variable of these modules holds this file open for writing, as it does a log."""
+    files = (x for module in modules for x in list(vars(module).values()) if issubclass(type(x), io.IOBase))
+    for file in files:
+        with contextlib.suppress(OSError, ValueError):  # it is closed, or is no file on disk
+            if file.writable() and os.path.samestat(os.fstat(file.fileno()), path.stat()):
+                return True
+    return False
 
-    Python compares only the size and whole seconds, so it misses a quick edit of one digit.
+
+def _drop_outdated_bytecode(source: Path) -> bool:
+    """Delete bytecode that is older than its source. Return whether it shows that a module which has already
+    been imported may have run an earlier text.
     """
     cached = Path(importlib.util.cache_from_source(str(source)))
-    outdated = 0 < _file_stamp(cached) < _file_stamp(source)
-    if outdated:
-        # In a read-only folder the bytecode stays, and Python's own check decides whether it is stale.
-        with contextlib.suppress(OSError):
-            cached.unlink()
-    return outdated
+    if not 0 < _file_stamp(cached) < _file_stamp(source):
+        return False
+    # An import after the edit would have replaced the bytecode, unless Python may not write it.
+    is_kept_current = not sys.dont_write_bytecode and os.access(cached.parent, os.W_OK)
+    is_recent = _file_stamp(source) > _IMPORTED_AT_NS - _FILE_CLOCK_LAG_NS
+    may_be_stale = is_kept_current or is_recent or _passes_for_current(cached, source)
+    # In a read-only folder the bytecode stays, and Python's own check decides whether it is stale.
+    with contextlib.suppress(OSError):
+        cached.unlink()
+    return may_be_stale
+
+
+def _passes_for_current(cached: Path, source: Path) -> bool:
+    """Return whether Python accepts this bytecode. It compares only the size and whole seconds (PEP 552), so
+    it misses a quick edit of one digit.
+    """
+    try:
+        status = source.stat()
+        return cached.read_bytes()[8:16] == struct.pack("<II", int(status.st_mtime), status.st_size)
+    except OSError:  # another process has just deleted it
+        return True
 
 
 def _reload(name: str, modules: dict[str, ModuleType]) -> None:

@@ -1,13 +1,16 @@
 """Test which open objects the end of a host completes, and how the report of a crash is read."""
 
+import bz2
 import csv
 import gzip
 import io
+import lzma
 import sys
 import tempfile
 import zipfile
 from pathlib import Path
 
+import pyarrow as pa
 import pytest
 
 from vicinal.node._process import last_words, unclosed_archives, unclosed_files
@@ -93,3 +96,52 @@ def test_a_crash_is_placed_in_the_users_innermost_line(tmp_path):
     )
     assert last_words.read_crash(tmp_path / "0") == " in solve (/läufe/東.py, line 12)"
     assert last_words.read_crash(tmp_path / "1") == ""
+
+
+def list_layers(text):
+    return [text, text.buffer, getattr(text.buffer, "myfileobj", None), getattr(text.buffer, "_fp", None)]
+
+
+@pytest.mark.parametrize("module", [gzip, bz2, lzma])
+def test_an_unused_copy_of_a_log_leaves_the_file_as_it_is(complete, tmp_path, module):
+    log = tmp_path / "log"
+    log.write_bytes(b"the first half of the caller's stream")
+    with module.open(log, "at") as copy:
+        complete(*list_layers(copy))
+    assert log.read_bytes() == b"the first half of the caller's stream"
+
+
+def test_an_unused_copy_of_a_zip_file_leaves_it_as_it_is(complete, tmp_path):
+    (tmp_path / "log").write_bytes(b"a member without the directory")
+    with zipfile.ZipFile(tmp_path / "log", "a") as copy:
+        complete(copy, copy.fp)
+    assert (tmp_path / "log").read_bytes() == b"a member without the directory"
+
+
+@pytest.mark.parametrize("module", [gzip, bz2, lzma])
+@pytest.mark.parametrize(("before", "text"), [("old", "new"), ("", "")])
+@pytest.mark.parametrize("flushes", [False, True])
+def test_an_archive_with_buffered_text_or_a_new_file_is_completed(
+    complete, tmp_path, module, before, text, flushes
+):
+    log = tmp_path / "log"
+    log.write_bytes(module.compress(before.encode()) if before else b"")
+    with module.open(log, "at") as archive:
+        archive.write(text)
+        if flushes:
+            archive.flush()
+        complete(*list_layers(archive))
+        assert log.stat().st_size > 0
+        assert module.decompress(log.read_bytes()).decode() == before + text
+
+
+def test_the_streams_of_arrow_are_completed(complete, tmp_path):
+    streams = {
+        "packed": pa.output_stream(tmp_path / "packed", compression="gzip"),
+        "buffered": pa.output_stream(tmp_path / "buffered", buffer_size=100),
+    }
+    for stream in streams.values():
+        stream.write(b"row")
+    complete([streams])
+    assert gzip.decompress((tmp_path / "packed").read_bytes()) == b"row"
+    assert (tmp_path / "buffered").read_bytes() == b"row"

@@ -1,6 +1,11 @@
 """Test that what agents write and print is kept. ``tests/systems/test_ending.py`` has every local mode."""
 
+import asyncio
 import contextlib
+import gzip
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -75,3 +80,97 @@ def test_a_sweep_with_two_jobs_returns_if_a_step_uses_joblib(vicinal, tmp_path):
     options = ("--set=mechanism.function=pooled:add", "--lockstep", "--seeds=0-1", "--jobs=2")
     finished = vicinal("sweep", write_scenario(tmp_path), *options)
     assert finished.code == 0, finished.err
+
+
+WITH_LOG = """
+import gzip, pathlib
+from vicinal.mechanisms import Say
+
+LOG = gzip.open(pathlib.Path(__file__).with_name("log.gz"), "at")
+
+def greet(config):
+    yield Say(0)
+"""
+WRITES_LOG = """
+import vicinal
+from experiment import LOG, greet
+
+if __name__ == "__main__":
+    for row in range(2):
+        print(row, file=LOG, flush=True)
+        vicinal.CALL
+    LOG.close()
+"""
+
+
+@pytest.mark.extended("starts a script, and the core has the rule for each kind of archive")
+@pytest.mark.parametrize(
+    "call",
+    [
+        "run([(0, 1)], protocol=greet, plot=False)",
+        "run([(0, 1)], protocol=greet, plot=False, lockstep=True)",
+        "sweep([(0, 1)], protocol=greet, seeds=2, jobs=2, library='pyarrow', out=f'sweep{row}')",
+    ],
+    ids=["processes", "lockstep", "workers"],
+)
+def test_a_log_to_which_only_the_script_writes_stays_readable(tmp_path, call):
+    (tmp_path / "experiment.py").write_text(WITH_LOG)
+    (tmp_path / "study.py").write_text(WRITES_LOG.replace("CALL", call))
+    subprocess.run([sys.executable, "study.py"], cwd=tmp_path, check=True, timeout=60)
+    assert gzip.decompress((tmp_path / "log.gz").read_bytes()).split() == [b"0", b"1"]
+
+
+async def clean_up_slowly(node):
+    try:
+        await asyncio.Event().wait()
+    finally:
+        await asyncio.wait_for(asyncio.sleep(node.rules["seconds"]), 120)
+        Path(node.rules["folder"], node.id).touch()
+
+
+def run_with_cleanup(folder, seconds):
+    overrides = {"mechanism.name": "async", "mechanism.duration": 0.1, "notices.strict": True}
+    rules = {"folder": str(folder), "seconds": seconds}
+    return run([("a", "b")], protocol=clean_up_slowly, rules=rules, overrides=overrides, plot=False)
+
+
+@pytest.mark.processes
+@pytest.mark.extended("waits for real time")
+def test_the_finally_block_of_an_async_agent_may_wait(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))
+    assert run_with_cleanup(tmp_path, 0.5).notices == []
+    assert all((tmp_path / agent).exists() for agent in "ab")
+
+
+@pytest.mark.processes
+@pytest.mark.extended("waits for real time")
+def test_a_finally_block_that_overruns_is_named_and_fails_no_strict_run(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))
+    monkeypatch.setattr("vicinal.runner._launch.broker_run._USER_CODE_EXIT_SECONDS", 0.1)
+    result = run_with_cleanup(tmp_path, 100)
+    (notice,) = result.notices
+    assert (result.passed, notice.name) == (True, "unfinished-work")
+    assert "the process of agent a, b still ran a finally block" in notice
+
+
+WITH_ARROW = """
+import pathlib, pyarrow
+from vicinal.mechanisms import Say
+
+STREAMS = {}
+
+def write(config):
+    path = pathlib.Path(__file__).with_name(f"{config.agent}.arrow.gz")
+    STREAMS[config.agent] = pyarrow.output_stream(path, compression="gzip")
+    STREAMS[config.agent].write(b"row")
+    yield Say(0)
+"""
+
+
+@pytest.mark.extended("the core completes such streams without a process")
+@pytest.mark.parametrize("options", [(), ("--lockstep",)], ids=["processes", "lockstep"])
+def test_an_open_stream_of_arrow_is_completed(vicinal, tmp_path, options):
+    (tmp_path / "streams.py").write_text(WITH_ARROW)
+    finished = vicinal("run", write_scenario(tmp_path), "--set=mechanism.function=streams:write", *options)
+    assert finished.code == 0, finished.err
+    assert gzip.decompress((tmp_path / "a.arrow.gz").read_bytes()) == b"row"

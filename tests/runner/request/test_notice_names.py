@@ -4,11 +4,14 @@ import json
 import logging
 import pickle
 import re
+import subprocess
+import sys
 import time
 from pathlib import Path
 
 import networkx as nx
 import pytest
+import scipy.io
 import yaml
 
 import vicinal
@@ -78,6 +81,36 @@ def test_yaml_writes_a_notice_as_its_text(dump):
     assert dump([Notice("islands", "text")] * 2) == "- text\n- text\n"
 
 
+@pytest.mark.extended("starts another program")
+def test_yaml_may_be_imported_after_the_last_notice():
+    program = (
+        "from vicinal.node.protocol._notice import Notice; notice = Notice('islands', 'text'); "
+        "import yaml; print(yaml.safe_dump([notice]) + yaml.dump([notice]))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == ["-", "text"] * 2
+
+
+def test_savemat_writes_a_notice_as_its_text():
+    scipy.io.savemat("notice.mat", {"notice": Notice("islands", "text")})
+    assert scipy.io.loadmat("notice.mat")["notice"].tolist() == ["text"]
+
+
+@pytest.mark.parametrize(
+    ("ignored", "encoding", "passes"),
+    [("islands", "utf-8", True), ("doubtful-file", "utf-8", True), ("islands", "cp1252", False)],
+)
+def test_either_name_silences_the_islands_of_a_matrix_unless_more_is_in_doubt(ignored, encoding, passes):
+    Path("g.csv").write_text(",a,b,ü\na,0,2.5,inf\nb,2.5,0,inf\nü,inf,inf,0\n", encoding)
+    overrides = {"notices.ignore": [ignored, "changed-types"], "notices.strict": True}
+    overrides["topology.format"] = "matrix"
+    given = []
+    result = vicinal.run(
+        "g.csv", protocol=send_list, overrides=overrides, lockstep=True, plot=False, warn=given.append
+    )
+    assert [notice.name for notice in result.notices if "not connected" in notice] == ["doubtful-file"]
+    assert result.passed == (not given) == passes
+
+
 @pytest.mark.parametrize("ignored", BOTH)
 def test_an_ignored_notice_is_not_given_but_stays_in_the_stored_result(ignored):
     result, given = run(ignore=ignored)
@@ -91,7 +124,7 @@ def test_strict_fails_a_run_only_for_a_notice_that_is_not_ignored():
     assert run(strict=True, ignore=BOTH)[0].passed
     result, _ = run(strict=True, ignore=["islands"])
     assert not result.passed
-    assert "notices.strict forbids changed-types;" in result.verdict
+    assert result.verdict == "notices given, notices.strict forbids changed-types"
     assert vicinal.open_run(result.run_dir).verdict == result.verdict
 
 

@@ -327,3 +327,29 @@ def test_only_the_constants_that_agents_read_are_compared(user_module, write_pro
     module.STEP = settings.RATE = settings.COLOUR = 2
     named = set(list_differences(module))
     assert named == {f"{module.__name__}.STEP", f"{name}.RATE"}
+
+
+TABLES = """
+import pandas as pd
+CELLS = pd.DataFrame({"name": ["x", "y"], "charge": [5.0, 5.0], "count": pd.array([1, None], "Int64")})
+CELLS["age"] = pd.to_timedelta([1, 2], "s")
+PLANT = {"level": pd.Series([1.0, 2.0]), "names": pd.Series(["x"])}
+"""
+
+
+@pytest.mark.parametrize(
+    ("step", "named"),
+    [
+        ("CELLS['charge'] -= 1", "CELLS"),
+        ("PLANT['level'].iloc[0] += 1", "PLANT"),
+        ("CELLS.values, CELLS['charge'].sum(), PLANT['level'].loc[0]", None),
+    ],
+)
+def test_a_changed_table_of_pandas_is_named_but_fails_no_strict_run(write_protocol, step, named):
+    module = write_protocol(TABLES, step)
+    overrides = {"notices.strict": True, "record.every": 0}
+    result = vicinal.run(TRIANGLE, protocol=module.protocol, overrides=overrides, lockstep=True)
+    assert result.passed
+    assert [notice.split()[3] for notice in result.notices] == (
+        [f"{module.__name__}.{named},"] if named else []
+    )

@@ -17,6 +17,7 @@ from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.node.protocol._notice import Notice, is_advisory, name_of, reword
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import read_total_costs
+from vicinal.runner._record.directory import keep_path_valid
 from vicinal.runner._request import limits as _limits
 from vicinal.runner._request.notices import WARN_AT_ONCE, log_notice
 from vicinal.runner._sweep.grid import quote_literal_texts
@@ -141,10 +142,11 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             row[SAMPLE_COLUMN] = sample[0]
         gain = plan.gain and "gain" not in loaded.family.measures
         measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
-        if plan.curves or plan.sent:
-            result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
-        else:
-            result, metrics = measure(warn=notices.append)
+        with keep_path_valid(Path(os.curdir)):  # for the sweep's folder, and for the next run
+            if plan.curves or plan.sent:
+                result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
+            else:
+                result, metrics = measure(warn=notices.append)
         _require_whole_record(result)
         row |= metrics
         if isinstance(loaded.family, BareProtocol):

@@ -15,7 +15,7 @@ from multiprocessing.util import Finalize
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.broker._system.portability import limit_pool_size
-from vicinal.node._process import ending
+from vicinal.node._process import ending, unclosed_archives
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner._scripts.main_guard import hide_unguarded_script
 from vicinal.runner._threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
@@ -176,6 +176,7 @@ def _start_worker(
     _stop, _report = stop, lambda *progress: reports.put(progress)
     initialise_pool_worker(steps)
     ending.prepare_process()
+    unclosed_archives.close_archives_at_exit()
     # Some versions of Python wait for a worker's children before they tell a pool such as joblib's to end.
     Finalize(None, ending.join_threads, exitpriority=_BEFORE_OTHER_FINALIZERS)
     _work = pickle.loads(deliveries.get())

@@ -1,0 +1,46 @@
+"""Test that runs and sweeps are saved although the user's code changes the working folder."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+import vicinal
+from vicinal._cli.entry_point import main
+from vicinal.mechanisms import Say
+
+
+def compile_model(config):
+    os.chdir("model")
+    while True:
+        yield Say(to=dict.fromkeys(config.agents), record={"voltage": 1.5})
+
+
+def act(config):
+    yield from config.world.act()
+
+
+@pytest.fixture(autouse=True)
+def _model(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("model").mkdir()
+
+
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+def test_a_run_is_saved_under_its_relative_path(mode):
+    result = vicinal.run([(0, 1)], protocol=act, world=compile_model, out="r", plot=False, **{mode: True})
+    assert (result.run_dir, result.notices) == ("r", [])
+    assert vicinal.open_run("r").world == {"steps": 1, "voltage": 1.5}
+    assert set(result.to_frame("pandas", of="record")["value"]) == {1.5}
+    assert not list(Path("model").iterdir())
+
+
+def test_a_sweep_is_saved_under_its_relative_path():
+    rows = vicinal.sweep([(0, 1)], protocol=act, world=compile_model, seeds=2, out="s", library="pandas")
+    assert rows["world.voltage"].tolist() == [1.5, 1.5]
+    assert Path("s/sweep.parquet").is_file()
+
+
+def test_the_check_of_such_a_run_passes():
+    vicinal.run([(0, 1)], protocol=act, world=compile_model, out="r", plot=False, lockstep=True)
+    assert main(["check", "r"]) == 0
