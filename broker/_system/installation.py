@@ -25,7 +25,7 @@ EXTRA_REQUIREMENTS = {
     "privacy": ("cryptography>=42",),
     "xlsx": ("openpyxl>=3.1",),
     "ocpp": ("ocpp>=2.1,<3", "websockets>=15"),
-    "programs": ("greenlet>=3.1", "time-machine>=2.16"),
+    "programs": ("greenlet>=3.1", "time-machine>=2.19"),
     "fast": ("uvloop>=0.19",),
 }
 

@@ -5,6 +5,7 @@ import asyncio
 import aiomqtt
 import pytest
 
+import vicinal
 from vicinal.agents import Failure, Simulation, mqtt_broker
 
 
@@ -51,10 +52,44 @@ def test_publish_sends_each_message_once_even_if_the_broker_is_down_at_its_time(
     assert simulate(client, crash(3, 2), publish=publish).results["client"] == ["first", "second", "third"]
 
 
-@pytest.mark.parametrize("publish", [(1, "t", "x"), [(-1, "t", "x")], [(1, "t", 5)], [(1, "t/#", "x")]])
-def test_a_wrong_entry_of_publish_is_named(publish):
+@pytest.mark.parametrize(
+    "publish",
+    [
+        (1, "t", "x"),
+        [(-1, "t", "x")],
+        [(1, "t", 5)],
+        [(1, "t/#", "x")],
+        [(1, "t\0", "x")],
+        [(1, "\ud800", "x")],
+        [(1, "t", "\ud800")],
+        [(1, "é" * 32_768, "x")],
+        [(1, "t", "x" * 100)],
+    ],
+)
+def test_a_wrong_entry_of_publish_is_named(publish, monkeypatch):
+    if publish[0] == (1, "t", "x" * 100):  # the real limit is 256 MiB
+        monkeypatch.setattr("vicinal.runner._agents.interception.mqtt_server.MAX_BODY_BYTES", 100)
     with pytest.raises(Failure, match="publish: got"):
         simulate(lambda: asyncio.sleep(1), publish=publish)
+
+
+async def publish_at(node):
+    await mqtt_broker(node, publish=[(node.rules["at"], "valve/set", "OPEN")])
+
+
+@pytest.mark.parametrize(("time", "is_late"), [(9.9, False), (10, True), (60, True)])
+def test_a_message_after_the_end_gives_a_notice_that_fails_no_strict_run(time, is_late):
+    mechanism = {"name": "async", "function": f"{__name__}:publish_at", "duration": 10, "intercept": True}
+    overrides = {"notices.strict": True, "notices.ignore": ["not-checked"]}
+    result = vicinal.run(
+        [("a", "b")],
+        mechanism={**mechanism, "rules": {"at": time}},
+        overrides=overrides,
+        virtual=True,
+        plot=False,
+    )
+    assert result.has_passed()
+    assert ["never sends the message to 'valve/set'" in text for text in result.notices] == [True] * is_late
 
 
 def test_a_topic_with_a_newline_gives_a_notice(caplog):

@@ -43,6 +43,7 @@ _FUNCTIONS = {
     (os.name, "posix_spawn"): "a subprocess",
     (os.name, "system"): "a subprocess",
 }
+_SOCKET = socket.socket  # a test may put a mock in its place
 _SEED_CODE = random.Random.seed.__code__
 _GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
 # Log records carry the wall time, and a module may read it while it is imported. Neither affects the agent.
@@ -101,7 +102,7 @@ def _describe_builtin_call(function: Any) -> str | None:
     if isinstance(owner, type) and issubclass(owner, datetime.date):
         name = function.__name__
         return f"{owner.__name__}.{name}" if name in ("now", "utcnow", "today") else None
-    return "a socket" if isinstance(owner, socket.socket) else None
+    return "a socket" if isinstance(owner, _SOCKET) else None
 
 
 def _describe_python_call(frame: FrameType) -> str | None:

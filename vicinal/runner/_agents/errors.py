@@ -64,6 +64,10 @@ class Nondeterministic(AssertionError):
     """An agent's behaviour does not follow from the seed, so its runs cannot be replayed."""
 
 
+class MissingExtra(ImportError):
+    """The simulation needs a package that is not installed. That is no verdict on the agents."""
+
+
 def is_verdict(info: object) -> bool:
     """Return whether pytest's ``ExceptionInfo`` holds one of the exceptions above.
 

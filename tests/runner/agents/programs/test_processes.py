@@ -316,4 +316,5 @@ def test_a_wrong_argument_is_named(program, options, text):
 
 def test_without_the_extra_the_error_says_what_to_install(monkeypatch):
     monkeypatch.delattr(sys.modules[run_program.__module__], "Program")
-    assert "time-machine" in fail(print).reason
+    with pytest.raises(ImportError, match="time-machine"):
+        simulate(print).run()

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import math
+import socket
 from typing import TYPE_CHECKING, cast
 
 from vicinal.broker._faults.packets import MalformedPacketStream, PacketSplitter
+from vicinal.node.protocol._notice import Notice
 from vicinal.runner._agents.interception.mqtt_watch import BrokerRecord
 from vicinal.runner._agents.interception.socket_loop import SocketLoop
+from vicinal.runner._agents.interception.sockets import SimulatedSocket
 from vicinal.runner._agents.mqtt.broker import Broker
 from vicinal.runner._agents.mqtt.connection import Connection
 from vicinal.runner._agents.mqtt.packets import Connect, Message, UnknownLevel, parse_packet
@@ -27,6 +30,8 @@ _RESUBSCRIBE_SECONDS = 5  # a client that will subscribe again has done so by th
 _UNACCEPTABLE_LEVEL = 1  # a return code of CONNACK
 # The first bytes of other protocols. No packet of MQTT begins like this.
 _OTHER_PROTOCOLS = {b"\x16\x03\x01": "TLS", b"GET /": "WebSockets"}
+_MAX_TOPIC_BYTES = 65_535  # its length is sent in two bytes
+_HEADER_BYTES = 5  # of a PUBLISH: the lengths of its topic and its properties, and its packet id
 _OPENING_BYTES = max(map(len, _OTHER_PROTOCOLS))
 
 
@@ -87,14 +92,20 @@ async def mqtt_broker(
         raise ValueError(f"persistent: got {persistent!r:.100}; expected True or False")
     if not isinstance(show, bool):
         raise ValueError(f"show: got {show!r:.100}; expected True or False")
+    if socket.socket not in SimulatedSocket.__mro__ and not isinstance(socket.socket(), SimulatedSocket):
+        raise ValueError(
+            "mqtt_broker: the test has replaced socket.socket, which the broker and its clients need; "
+            "patch the program's own function instead. A Unix socket needs no fake"
+        )
     messages = sorted(map(_read_publication, publish), key=lambda timed: timed[0])
     watch = loop.sockets.tcp.mqtt
     watch.broker_ports.add(port)
     record = watch.records.setdefault((node.id, port), BrokerRecord())
+    record.planned = messages
     server = _Server(node, loop, port, persistent=persistent)
     if show:
         node.state.update(server.broker.show(record.last))
-    server.publish_in_turn(messages, record)
+    server.publish_in_turn(record)
     await server.serve()
 
 
@@ -102,11 +113,27 @@ def _read_publication(entry: object) -> tuple[float, Message]:
     match entry:
         case (int() | float() as time, str() as topic, str() | bytes() as payload) if 0 <= time < math.inf:
             try:
-                require_topic(topic)
+                return time, _build_message(topic, payload)
             except Malformed as error:
                 raise ValueError(f"publish: got {error}") from None
-            return time, Message(topic, payload.encode() if isinstance(payload, str) else payload, 1, False)
     raise ValueError(f"publish: got {entry!r:.100}; expected a list of entries such as (5, 'lamp/set', 'ON')")
+
+
+def _build_message(topic: str, payload: str | bytes) -> Message:
+    """Return a message of ``publish``, or raise ``Malformed`` if MQTT does not allow it."""
+    require_topic(topic)
+    try:
+        topic_bytes = len(topic.encode())
+        data = payload.encode() if isinstance(payload, str) else payload
+    except UnicodeEncodeError as error:
+        raise Malformed(f"the text {error.object!r:.60}, which UTF-8 cannot encode") from None
+    if "\0" in topic or topic_bytes > _MAX_TOPIC_BYTES:
+        raise Malformed(
+            f"the topic {topic!r:.60}, which has a null character or over {_MAX_TOPIC_BYTES:,} bytes"
+        )
+    if _HEADER_BYTES + topic_bytes + len(data) > MAX_BODY_BYTES:
+        raise Malformed(f"a payload of {len(data):,} bytes, but a whole packet holds {MAX_BODY_BYTES:,}")
+    return Message(topic, data, 1, False)
 
 
 class _Server:
@@ -154,25 +181,25 @@ class _Server:
             self._timer.cancel()
         self._timer = None if deadline == math.inf else self.loop.call_at(deadline, self._expire)
 
-    def publish_in_turn(self, messages: list[tuple[float, Message]], record: BrokerRecord) -> None:
+    def publish_in_turn(self, record: BrokerRecord) -> None:
         """Send each message at its time, except those that an earlier incarnation has sent."""
 
         def send_next() -> None:
-            self.broker.route(messages[record.published][1], None)
+            self.broker.route(record.planned[record.published][1], None)
             self.commit()
             record.published += 1
-            self.publish_in_turn(messages, record)
+            self.publish_in_turn(record)
 
-        if record.published < len(messages):
-            self.loop.call_at(messages[record.published][0], send_next)
+        if record.published < len(record.planned):
+            self.loop.call_at(record.planned[record.published][0], send_next)
 
     def _expire(self) -> None:
         self.broker.expire()
         self.commit()
 
-    def notice(self, text: str) -> None:
+    def notice(self, text: str, *, advisory: bool = False) -> None:
         """Give a notice once in a search."""
-        self._simulated_loop.notice_once(f"mqtt_broker {text}")
+        self._simulated_loop.notice_once(Notice(None, f"mqtt_broker {text}", advisory))
 
     def find_agent(self, address: tuple[str, int]) -> str:
         """Return the id of the agent at an address."""
@@ -242,10 +269,23 @@ class _Client(asyncio.Protocol):
         elif packet.has_authentication_method:
             self._refuse("enhanced authentication", "log in with a name and a password")
         else:
+            self._check_client_id(packet.client_id)
             self._connection = Connection(self, packet)
             self._connected_at = self._server.loop.time()
             self._restart_timer(packet.keep_alive)
             self._server.broker.open(self._connection)
+
+    def _check_client_id(self, client_id: str) -> None:
+        """Give a notice if another agent is connected with this client id."""
+        for other in self._clients:
+            has_id = other._connection is not None and other._connection.client_id == client_id
+            if has_id and not other._transport.is_closing() and other._name_peer() != self._name_peer():
+                peers = " and ".join(sorted([self._name_peer(), other._name_peer()]))
+                self._server.notice(
+                    f"has {peers} with the one client id {client_id!r:.60}, so each throws the other out. "
+                    "If the id comes from os.getpid(), which all agents share, patch that function",
+                    advisory=True,
+                )
 
     def _check_resubscription(self, connection: Connection) -> None:
         """Give a notice if a client goes on with subscriptions that only a persistent broker still has."""

@@ -9,15 +9,17 @@ from vicinal.runner._agents.mqtt.narration import Caption, Narrator, begins_mqtt
 
 if TYPE_CHECKING:
     from vicinal.runner._agents.interception.segments import Segment
+    from vicinal.runner._agents.mqtt.packets import Message
 
 _FIRST_WRITE = 2  # the number of a client's segment that follows "connect" and "connected"
 
 
 @dataclass
 class BrokerRecord:
-    """The last payload of each topic, and the number of messages of ``publish`` that a broker has sent."""
+    """The last payload of each topic, the timed messages of ``publish``, and how many of them were sent."""
 
     last: dict[str, str] = field(default_factory=dict)
+    planned: list[tuple[float, Message]] = field(default_factory=list)
     published: int = 0
 
 

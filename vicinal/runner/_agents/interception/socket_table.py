@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 from vicinal.runner._agents.interception.addresses import Resolver
 from vicinal.runner._agents.interception.sockets import DatagramSocket, SimulatedSocket, StreamSocket
 from vicinal.runner._agents.interception.udp import UdpStack
+from vicinal.runner._agents.interception.unix_socket import UnixSocket
 from vicinal.runner._agents.running_thread import RUNNING
 
 if TYPE_CHECKING:
@@ -62,14 +63,14 @@ class SocketTable:
             self.loop.refuse("a socket's file descriptor (fileno=)")
         if family == socket.AF_INET6:  # libraries that try it fall back to IPv4
             raise OSError(errno.EAFNOSUPPORT, "IPv6 is not simulated; configure the library for IPv4")
-        if RUNNING.thread is not None and fileno is None and family == getattr(socket, "AF_UNIX", None):
-            raise OSError(errno.EAFNOSUPPORT, "Unix sockets are not simulated")  # as if no daemon listened
+        is_unix = RUNNING.thread is not None and family == getattr(socket, "AF_UNIX", None)
         if type == -1:
             type = socket.SOCK_STREAM
         kind = _CLASSES.get(type & ~_TYPE_FLAGS)
-        if kind is None or fileno is not None or family not in (-1, socket.AF_INET):
+        if kind is None or fileno is not None or not (is_unix or family in (-1, socket.AF_INET)):
             return None
-        sock = self.open_socket(kind)
+        sock = self.open_socket(UnixSocket if is_unix else kind)
+        sock.type = kind.type
         sock.setblocking(not type & _NON_BLOCKING)
         if RUNNING.thread is not None and sock.getblocking():
             sock.settimeout(RUNNING.thread.program.process.socket_timeout)

@@ -55,7 +55,7 @@ class SimulatedSocket(_BaseSocket):
 
     def attach(self, table: SocketTable, descriptor: int) -> None:
         """Initialise the socket."""
-        self.belongs_to_program = RUNNING.thread is not None
+        self.program_mark = RUNNING.thread and RUNNING.thread.program.process.mark
         self._table = table
         self._descriptor = descriptor
         self._wake = functools.partial(table.loop.poll_soon, descriptor)

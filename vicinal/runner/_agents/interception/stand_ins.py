@@ -79,6 +79,9 @@ def _build_stand_ins() -> Iterator[_StandIn]:
         yield _StandIn(clock, lambda sources: sources.clock())
     for clock in (time.monotonic_ns, time.perf_counter_ns):
         yield _StandIn(clock, lambda sources: round(sources.clock() * 1e9))
+    if hasattr(time, "clock_gettime"):  # not on Windows
+        yield _StandIn(time.clock_gettime, functools.partial(_read_clock, time.clock_gettime))
+        yield _StandIn(time.clock_gettime_ns, functools.partial(_read_clock, time.clock_gettime_ns))
     for convert in (time.gmtime, time.localtime, time.ctime, time.asctime, time.strftime):
         yield _StandIn(convert, functools.partial(_convert_time, convert))
     yield _StandIn(os.urandom, lambda sources, size: sources.entropy.randbytes(size))
@@ -94,6 +97,15 @@ def _build_stand_ins() -> Iterator[_StandIn]:
     for name in random.__all__:
         if not isinstance(function := getattr(random, name), type):
             yield _StandIn(function, functools.partial(_draw, name))
+
+
+def _read_clock(real: Callable[[int], float], sources: AgentSources, clock: int) -> float:
+    if clock in (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID):
+        return real(clock)  # which the audit refuses
+    start = EPOCH if clock in (time.CLOCK_REALTIME, getattr(time, "CLOCK_TAI", None)) else 0
+    if real.__name__.endswith("_ns"):
+        return start * 10**9 + round(sources.clock() * 1e9)
+    return start + sources.clock()
 
 
 def _convert_time(convert: Callable[..., Any], sources: AgentSources, *args: Any) -> Any:
@@ -203,6 +215,17 @@ class _Bindings:
 
 
 _BINDINGS = _Bindings()
+
+
+@contextlib.contextmanager
+def restore_real_clocks() -> Iterator[None]:
+    """Give the module ``time`` its own functions for a while, even in the middle of a simulation."""
+    stand_ins = {name: value for name, value in vars(time).items() if isinstance(value, _StandIn)}
+    try:
+        vars(time).update({name: stand_in.real for name, stand_in in stand_ins.items()})
+        yield
+    finally:
+        vars(time).update(stand_ins)
 
 
 @contextlib.contextmanager

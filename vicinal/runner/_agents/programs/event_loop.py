@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 import weakref
 from asyncio.selector_events import BaseSelectorEventLoop
@@ -103,7 +104,8 @@ class ProgramLoop(SocketLoop):
     def call_soon(
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> CallbackHandle:
-        self._wake_thread()
+        if RUNNING.thread is None:  # as in asyncio, a call from another thread leaves the loop asleep
+            self._wake_thread()
         return super().call_soon(callback, *args, context=context)
 
     def call_soon_threadsafe(
@@ -111,7 +113,30 @@ class ProgramLoop(SocketLoop):
     ) -> CallbackHandle:
         if self.is_closed() and not self._owner.has_ended:
             raise RuntimeError("Event loop is closed")
+        self._wake_thread()
         return self.call_soon(callback, *args, context=context)
+
+    def poll_soon(self, descriptor: int) -> None:
+        before = len(self.ready)
+        super().poll_soon(descriptor)
+        if len(self.ready) > before:
+            self._wake_thread()
+
+    @property
+    def oversleeps(self) -> bool:
+        """Whether it has callbacks from another thread, which has not woken it."""
+        return self._idle_thread is not None and bool(self.ready)
+
+    def add_signal_handler(self, sig: int, callback: Any, *args: object) -> None:
+        try:
+            self._owner.signals.set_handler(
+                RUNNING.thread, sig, lambda *_: self.call_soon_threadsafe(callback, *args)
+            )
+        except ValueError as error:
+            raise RuntimeError(str(error)) from None
+
+    def remove_signal_handler(self, sig: int) -> bool:
+        return callable(self._owner.signals.set_handler(self._owner.main, sig, signal.SIG_DFL))
 
     def _require_ready_to_run(self) -> ProgramThread:
         if self.is_closed():

@@ -9,6 +9,7 @@ import concurrent.futures.thread
 import gc
 import itertools
 import logging
+import logging.config
 import platform
 import queue
 import select
@@ -32,11 +33,13 @@ _POOL: Any = concurrent.futures.thread
 _future_numbers = itertools.count()
 _REAL_LOCAL = _thread._local
 _close_socket = SimulatedSocket.close
+_real_shutdown = logging.shutdown
+_real_handle_loggers = vars(logging.config)["_handle_existing_loggers"]
 _real_monotonic = vars(threading)["_time"]
 # The modules of the standard library that have bound what a program needs replaced
 STANDARD_MODULES = frozenset(
     {"threading", "_threading_local", "concurrent.futures.thread", "queue", "selectors", "select", "socket"}
-    | {"asyncio", "atexit", "builtins", "os", "signal", "uuid", "_posixsubprocess"}
+    | {"asyncio", "atexit", "builtins", "os", "signal", "uuid", "_posixsubprocess", "fcntl"}
 )
 # These classes are written in C, and do not use `threading.Lock`.
 PYTHON_CLASSES = {_REAL_LOCAL: _threading_local.local, queue.SimpleQueue: vars(queue)["_PySimpleQueue"]}
@@ -62,6 +65,8 @@ def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]
     yield queue, "time", _read_monotonic
     for name in ("start_new_thread", "allocate_lock", "interrupt_main"):
         yield _thread, name, replace(getattr(_thread, name))
+    yield logging, "shutdown", _shut_down_logging
+    yield logging.config, "_handle_existing_loggers", _handle_existing_loggers
     yield SimulatedSocket, "close", _close_after_files
     yield SimulatedSocket, "_decref_socketios", _forget_file
     if hasattr(select, "poll"):  # not on Windows, whose selector keeps no function
@@ -78,12 +83,32 @@ def list_process_variables(loop_policy: object) -> Iterator[Variable]:
     yield _POOL._base, "Future", _NumberedFuture
     yield sys.modules[__name__], "_future_numbers", itertools.count()
     yield logging.getLogger("vicinal"), "_cache", {}
+    yield logging, "_handlerList", []  # `dictConfig` closes all of these
+    yield logging, "_handlers", weakref.WeakValueDictionary()
     yield platform, "_uname_cache", None  # a program's answers lack what a subprocess would tell
     yield platform, "_platform_cache", {}
 
 
 def _read_monotonic() -> float:
     return _real_monotonic() if RUNNING.thread is None else RUNNING.thread.loop.time()
+
+
+def _shut_down_logging(handlerList: Any = None) -> None:
+    """Replace ``logging.shutdown``, whose default is always the test's list."""
+    _real_shutdown(vars(logging)["_handlerList"] if handlerList is None else handlerList)
+
+
+def _handle_existing_loggers(existing: list[str], children: list[str], disable: bool) -> None:
+    """Let ``dictConfig`` and ``fileConfig`` silence the older loggers only for their own program."""
+    if RUNNING.thread is not None:
+        process = RUNNING.thread.program.process
+        for name in existing:
+            if isinstance(logger := logging.root.manager.loggerDict[name], logging.Logger):
+                if name in children:
+                    process.own_handlers(logger)
+                elif logger.disabled != disable:
+                    process.own_variable(logger, "disabled")
+    _real_handle_loggers(existing, children, disable)
 
 
 def _close_after_files(sock: SimulatedSocket) -> None:

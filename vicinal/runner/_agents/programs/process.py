@@ -1,8 +1,9 @@
-"""What a program would have to itself in a process: its modules, its arguments and its log handlers."""
+"""What a program would have to itself in a process, such as its modules, streams and log handlers."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import logging
@@ -18,9 +19,13 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node.protocol._user_code import is_user_file
 from vicinal.runner._agents.call_sites import is_outside_program
 from vicinal.runner._agents.programs.internals import list_process_variables
+from vicinal.runner._agents.programs.leftovers import StartMark, name_package, note_leftovers
+from vicinal.runner._agents.programs.streams import STANDARD_STREAMS, BorrowedStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
+
+    from vicinal.runner._agents.programs.file_locks import FileLock
 
 _compile = functools.lru_cache(compile)  # a search starts a program hundreds of times
 _TOOLS = ("tempfile", "bdb")  # temporary files outlast the run, and a debugger talks to its user
@@ -55,6 +60,12 @@ class Command:
         if self._file is not None or (isinstance(program, str) and ":" not in program):
             self.packages.add("__main__")
 
+    def list_named_packages(self) -> set[str]:
+        """Return what may be the packages that the program names, if it is a function of the test."""
+        names = getattr(getattr(self._program, "__code__", None), "co_names", ())
+        values = map(getattr(self._program, "__globals__", {}).get, names)
+        return {*map(_top_level, names), *map(name_package, values)}
+
     def run(self) -> object:
         """Run the main thread, and return what an entry point would pass to ``sys.exit``."""
         program = self._program
@@ -76,6 +87,9 @@ class Process:
 
     Attributes:
         socket_timeout: that of ``socket.setdefaulttimeout``.
+        file_locks: those of ``flock``, by descriptor.
+        standard_descriptors: those of the test's streams, which it may neither close nor redirect.
+        leftovers: the ids of its objects, once it has ended.
     """
 
     def __init__(self, command: Command, loop_policy: object) -> None:
@@ -87,7 +101,16 @@ class Process:
         self._hidden_names: list[str] = []
         self._module_count = self._outer_module_count = 0  # the names are listed only if these change
         self.socket_timeout: float | None = None
-        self._directory = Path.cwd()
+        self.file_locks: dict[int, FileLock] = {}
+        self.standard_descriptors = {0, 1, 2}
+        self.mark = StartMark()
+        self.leftovers: set[int] = set()
+        self._other_folder = os.getcwd()  # its own, or the test's while it has been entered
+        self._streams = {
+            name: BorrowedStream(stream, self.standard_descriptors, self.mark)
+            for name in STANDARD_STREAMS
+            if (stream := getattr(sys, name)) is not None
+        }
         self._loggers: list[logging.Logger] = [logging.root]  # those whose handlers are its own
         self._handlers_to_close: list[logging.Handler] = []
         callers_root = logging.RootLogger(logging.root.level)  # for notices
@@ -96,6 +119,7 @@ class Process:
             (sys, "argv", list(command.argv)),
             (sys, "path", [*command.folders, *sys.path]),
             (sys, "excepthook", sys.excepthook),
+            *((sys, name, self._streams.get(name)) for name in STANDARD_STREAMS),
             (threading, "excepthook", lambda details: None),
             (logging.root, "handlers", []),
             (logging.root, "level", logging.WARNING),
@@ -115,9 +139,13 @@ class Process:
         self._hidden_modules = {name: modules.pop(name) for name in self._hidden_names if name in modules}
         modules.update(self._own_modules)
         self._module_count = len(modules)
+        for name, stream in self._streams.items():
+            stream.lent = getattr(sys, name)  # the test may redirect it between two steps
         self._swap_variables()
+        self._swap_folder()
 
     def leave(self) -> None:
+        self._swap_folder()
         self._swap_variables()
         modules = sys.modules
         if len(modules) != self._module_count:
@@ -137,8 +165,22 @@ class Process:
         """Keep the changes to a logger's handlers in this process, which must have been entered."""
         if logger not in self._loggers:
             self._loggers.append(logger)
-            self._variables.append([vars(logger), "handlers", logger.handlers])
+            self.own_variable(logger, "handlers")
             logger.handlers = [one for one in logger.handlers if isinstance(one, logging.NullHandler)]
+
+    def own_variable(self, owner: object, name: str) -> None:
+        """Keep the assignments to an attribute in this process, which must have been entered."""
+        namespace = vars(owner)
+        if not any(variable[0] is namespace and variable[1] == name for variable in self._variables):
+            self._variables.append([namespace, name, namespace[name]])
+
+    def list_imported_packages(self) -> set[str]:
+        """Return the packages from which the globals of its modules come."""
+        return {name_package(value) for namespace in self._list_namespaces() for value in namespace.values()}
+
+    def note_leftovers(self) -> None:
+        """Remember its objects, because it has ended. It must not have been entered."""
+        self.leftovers = note_leftovers(self.mark, self._list_namespaces())
 
     def stop_logging(self) -> None:
         """Take its handlers away, since a killed process logs nothing. It must not have been entered."""
@@ -148,11 +190,25 @@ class Process:
                 variable[2] = [logging.NullHandler()]
 
     def close(self) -> None:
-        """Close its log files, and return to the first working directory."""
-        os.chdir(self._directory)
+        """Close its log files, and flush its output. It must have been entered."""
         _forget_log_levels()
         for handler in self._handlers_to_close:
             handler.close()
+        for stream in (sys.stdout, sys.stderr):
+            if not getattr(stream, "closed", True):
+                stream.flush()
+
+    def _list_namespaces(self) -> list[dict[str, Any]]:
+        return [vars(module) for module in self._own_modules.values() if type(module) is ModuleType]
+
+    def _swap_folder(self) -> None:
+        target = self._other_folder
+        with contextlib.suppress(FileNotFoundError):  # a program may remove the folder that it is in
+            self._other_folder = os.getcwd()
+            if self._other_folder == target:
+                return
+        with contextlib.suppress(FileNotFoundError):
+            os.chdir(target)
 
     def _is_own(self, name: str, file: object) -> bool:
         """Return whether a module is in one of its packages, or a user's file that it is first to import."""

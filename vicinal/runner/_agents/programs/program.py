@@ -5,26 +5,31 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import signal
 import threading
 import weakref
 from typing import TYPE_CHECKING, NoReturn
 
-import time_machine
-
 from vicinal.node._async.agent_function import describe_exception
 from vicinal.node.protocol._notice import Notice
-from vicinal.runner._agents.interception.stand_ins import EPOCH
+from vicinal.runner._agents.interception.stand_ins import EPOCH, restore_real_clocks
 from vicinal.runner._agents.loop import OutsideSimulation, Spinning
 from vicinal.runner._agents.programs import internals
 from vicinal.runner._agents.programs.event_loop import LoopPolicy, ProgramLoop
 from vicinal.runner._agents.programs.hosting import Host
+from vicinal.runner._agents.programs.leftovers import list_holders
 from vicinal.runner._agents.programs.process import Process
+from vicinal.runner._agents.programs.signals import SIGNAL_STATUS, OwnInterrupt, Signals
 from vicinal.runner._agents.programs.threads import Killed, Lock, ProgramThread
 from vicinal.runner._agents.running_thread import RUNNING
 from vicinal.runner._agents.setup import notice_once
 
+# An agent may import this module, and time-machine crashes unless the functions of `time` are compiled ones.
+with restore_real_clocks():
+    import time_machine
+
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from vicinal.runner._agents.interception.socket_loop import SocketLoop
     from vicinal.runner._agents.programs.process import Command
@@ -39,6 +44,7 @@ _ADVICE_ON_SPINS = (
     f"If the line waits for a lock or queue from before the program, {_FRESH}. "
     "If it waits for a device, use a fake."
 )
+_OVERSLEEPS = "an event loop sleeps although another thread has given it work; use loop.call_soon_threadsafe"
 # How the description of a refusal begins -> what to do
 _REMEDIES = {
     "multiprocessing": "let threads stand in, with mock.patch.multiple("
@@ -74,6 +80,8 @@ class Program:
         self.held = weakref.WeakKeyDictionary[Lock, None]()
         self.exit: asyncio.Future[object] = loop.create_future()
         self.process = Process(command, LoopPolicy(self))
+        self.signals = Signals(self)
+        self._command = command
         self._world = loop._world
         self._is_over = False
         self._main_result: BaseException | None = None
@@ -112,7 +120,16 @@ class Program:
             self._main_result = SystemExit(command.run() or 0)
         except (Exception, SystemExit, asyncio.CancelledError) as error:
             self._main_result = error
+        except OwnInterrupt:
+            self._main_result = SystemExit(SIGNAL_STATUS + signal.SIGINT)
         internals.shut_down_pools()
+
+    def interrupt_main(self, error: BaseException) -> None:
+        """Raise a signal handler's exception in the main thread. If that has ended, it ends the program."""
+        if self._main_result is None:
+            self.main.interrupt(error)
+        else:
+            self._exit(self._main_result, _ADVICE_ON_RESTART)
 
     def take_step(self, thread: ProgramThread, switch: Callable[[], object]) -> None:
         """Run a thread until it waits, with the program's globals in place and its time in ``datetime``."""
@@ -206,9 +223,22 @@ class Program:
             lines.append(f"and {len(self.threads) - _SHOWN_THREADS} more threads")
         if isinstance(self._main_result, SystemExit) and not self.main.is_alive:
             lines.append("thread MainThread has ended")
+        if any(loop.oversleeps for loop in self.loops):
+            lines.append(_OVERSLEEPS)
         lines += list(self._exceptions)[-_SHOWN_EXCEPTIONS:]
         return f"\nIn the program of agent {self.loop.sockets.host}:" + "".join(
             f"\n  {line}" for line in lines
+        )
+
+    def advise_on_leftovers(self, latest: Iterable[Program]) -> str:
+        """Return a line on the libraries that hold objects of other starts than these, or "" if none does."""
+        packages = self.process.list_imported_packages() | self._command.list_named_packages()
+        holders = list_holders(packages, {key for program in latest for key in program.process.leftovers})
+        if not holders:
+            return ""
+        return (
+            f"\nObjects of an earlier start are still held by {' and '.join(holders)}, which a new process "
+            f"would import anew. If they may be the cause, pass fresh={holders} to run_program"
         )
 
     def advise(self, error: BaseException) -> str:
@@ -241,13 +271,14 @@ class Program:
         for loop in self.loops:
             loop.silence_transports()
         for sock in list(self.loop.sockets.open.values()):
-            if sock.belongs_to_program:
+            if sock.program_mark is not None:
                 sock.close()
 
     def end(self) -> None:
         """Drop the sockets, then unwind the threads and tasks, and release their locks."""
         self.end_connections()
         self.process.stop_logging()
+        self.process.note_leftovers()
         try:
             for thread in list(self.threads):
                 thread.unwind()

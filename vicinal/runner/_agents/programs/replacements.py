@@ -8,8 +8,10 @@ from __future__ import annotations
 import _thread
 import asyncio
 import atexit
+import builtins
 import contextlib
 import functools
+import io
 import logging
 import os
 import sched
@@ -33,6 +35,11 @@ from vicinal.runner._agents.programs import internals
 from vicinal.runner._agents.programs.threads import Lock
 from vicinal.runner._agents.running_thread import RUNNING
 
+if sys.platform != "win32":
+    import fcntl
+
+    from vicinal.runner._agents.programs.file_locks import lock_file
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
@@ -43,8 +50,8 @@ _REGISTER_AT_EXIT = atexit.register
 _REFUSED = {
     "a subprocess": "os.fork os.forkpty os.system os.posix_spawn os.posix_spawnp os.execv os.execve "
     "os.startfile _posixsubprocess.fork_exec",
-    "a signal": "os.kill os.killpg os.abort signal.raise_signal signal.alarm signal.setitimer "
-    "signal.pthread_kill signal.sigwait _thread.interrupt_main",
+    "a signal": "os.killpg os.abort signal.alarm signal.setitimer signal.pthread_kill signal.sigwait "
+    "_thread.interrupt_main",
     "a selector": "select.epoll select.kqueue",
 }
 _THREAD_KEY = "_vicinal_thread"  # in the attributes of a `Thread`
@@ -117,6 +124,34 @@ def _register_at_exit(thread: ProgramThread, function: Any, /, *args: Any, **kwa
     return function
 
 
+def _kill(thread: ProgramThread, process_id: int, number: int) -> None:
+    # Signal 0 asks whether a process lives, which an id that all starts share cannot answer.
+    if process_id != os.getpid() or not number:
+        _refuse("a signal (os.kill)", thread)
+    thread.program.signals.send(thread, number)
+
+
+def _name_machine(real: os.uname_result, thread: ProgramThread) -> os.uname_result:
+    return os.uname_result((real.sysname, thread.loop.sockets.host, *real[2:]))
+
+
+def _keep_streams_open(real: Callable[..., object]) -> object:
+    def open_file(thread: ProgramThread, file: object, *args: object, **options: object) -> object:
+        if isinstance(file, int) and file in thread.program.process.standard_descriptors:
+            args = args[:5]  # those before `closefd`
+            options["closefd"] = False
+        return real(file, *args, **options)
+
+    return staticmethod(_in_program(real, open_file, during_imports=True))  # a class may hold it
+
+
+def _keep_streams_in_place(real: Callable[..., int]) -> object:
+    def duplicate(thread: ProgramThread, fd: int, fd2: int, inheritable: bool = True) -> int:
+        return fd2 if fd2 in thread.program.process.standard_descriptors else real(fd, fd2, inheritable)
+
+    return _in_program(real, duplicate)
+
+
 def _make_socket_pair(thread: ProgramThread, *args: object, **kwargs: object) -> tuple[object, object]:
     table = thread.loop.sockets
     listener, client = table.open_socket(StreamSocket), table.open_socket(StreamSocket)
@@ -173,8 +208,10 @@ def _build_functions() -> Iterator[tuple[object, object]]:
         threading.active_count: lambda thread: len(thread.program.threads),
         _thread.start_new_thread: _start_new_thread,
         os._exit: lambda thread, status: thread.program.exit_now(thread, status),
-        signal.signal: lambda thread, number, handler: signal.SIG_DFL,
-        getattr(signal, "pause", None): lambda thread: thread.suspend(),
+        signal.signal: lambda thread, number, handler: thread.program.signals.set_handler(
+            thread, number, handler
+        ),
+        getattr(signal, "pause", None): lambda thread: thread.program.signals.pause(thread),
         input: lambda thread, prompt="": thread.suspend(),  # nobody types
         socket.getdefaulttimeout: lambda thread: thread.program.process.socket_timeout,
         socket.setdefaulttimeout: lambda thread, seconds: setattr(
@@ -185,6 +222,22 @@ def _build_functions() -> Iterator[tuple[object, object]]:
     for real, simulated in always.items():
         if real is not None:
             yield real, _in_program(real, simulated, during_imports=True)
+    if sys.platform != "win32":
+        yield (
+            os.uname,
+            _in_program(os.uname, functools.partial(_name_machine, os.uname()), during_imports=True),
+        )
+        yield fcntl.flock, _in_program(fcntl.flock, lock_file)
+        yield (
+            fcntl.lockf,
+            _in_program(fcntl.lockf, lambda thread, *args: None),
+        )  # it stops only other processes
+    yield os.kill, _in_program(os.kill, _kill)
+    yield (
+        signal.raise_signal,
+        _in_program(signal.raise_signal, lambda thread, number: _kill(thread, os.getpid(), number)),
+    )
+    yield os.dup2, _keep_streams_in_place(os.dup2)
     yield atexit.register, _in_program(atexit.register, _register_at_exit)
     yield socket.socketpair, _in_program(socket.socketpair, _make_socket_pair)
     yield (
@@ -209,6 +262,8 @@ def _build_attributes() -> Iterator[internals.Variable]:
         _for_started_thread(thread_class.join, lambda t, timeout=None: t.join(timeout)),
     )
     yield thread_class, "is_alive", _for_started_thread(thread_class.is_alive, lambda t: t.is_alive)
+    for module in (builtins, io):
+        yield module, "open", _keep_streams_open(module.open)
     yield _POPEN, "__init__", _in_program(_POPEN.__init__, _refuse_command)
     yield ssl.SSLContext, "wrap_socket", _skip_tls_to_broker(ssl.SSLContext.wrap_socket)
     yield logger_class, "addHandler", _change_own_handlers(logger_class.addHandler)

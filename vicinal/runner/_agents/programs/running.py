@@ -9,6 +9,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 from vicinal.broker._system.installation import install_extra_command
+from vicinal.runner._agents.errors import MissingExtra
 from vicinal.runner._agents.interception.socket_loop import SocketLoop
 from vicinal.runner._agents.running_thread import RAN_PROGRAM, RUNNING
 
@@ -33,9 +34,12 @@ async def run_program(
 
     The program may start threads, block, run event loops and call ``datetime.now``. Threads switch only where
     they wait, so data races are not found. An exception that ends only a thread or a task gives a notice.
-    Signal and ``atexit`` handlers never run, ``input`` waits for ever, and TLS to ``mqtt_broker`` is skipped.
-    A crash closes the sockets, and then runs the ``finally`` blocks. Files and environment variables are
-    shared by all agents and runs. It needs the extra ``programs``.
+    It gets only the signals that it sends to itself, and ``atexit`` handlers never run. ``input`` waits for
+    ever, nobody answers on a Unix socket, and TLS to ``mqtt_broker`` is skipped. A crash closes the sockets,
+    and then runs the ``finally`` blocks.
+
+    Each start has its own standard streams, working folder, log handlers and file locks, and the agent's id
+    as its host name. Files, environment variables and the process id are shared by all agents and runs.
 
     Args:
         program: a file ``"bridge.py"``, a module ``"bridge"``, an entry point ``"bridge.cli:main"``, or a
@@ -50,6 +54,7 @@ async def run_program(
         SystemExit: if the program exits and has no ``restart``. If its main thread has raised an exception,
             that is raised instead. Either fails the test, unless the agent catches it.
         ValueError: outside such a simulation.
+        ImportError: without the extra ``programs``.
 
     Examples:
         >>> import time
@@ -64,7 +69,7 @@ async def run_program(
         {'door': 'open'}
     """
     if "Program" not in globals():
-        raise ImportError(f"run_program needs the extra `programs`: {install_extra_command('programs')}")
+        raise MissingExtra(f"run_program needs the extra `programs`: {install_extra_command('programs')}")
     loop: object = asyncio.get_running_loop()
     if not isinstance(loop, SocketLoop):
         raise ValueError(

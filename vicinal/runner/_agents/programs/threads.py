@@ -60,7 +60,9 @@ class ProgramThread:
         self._sockets: list[tuple[SimulatedSocket, bool]] = []  # those awaited, and whether for writing
         self._kills = 0
         self._empty_waits = 0  # in a row
+        self._interruption: BaseException | None = None
         self._greenlet = greenlet.greenlet(function)
+        self._waiting = self._greenlet  # or one that a library has started inside it, as SQLAlchemy does
         self._resumption = self.loop.call_soon(self._resume)
 
     @property
@@ -87,6 +89,9 @@ class ProgramThread:
             if self._kills > _KILL_ATTEMPTS:
                 self.abandon()
             raise Killed
+        if (error := self._interruption) is not None:
+            self._interruption = None
+            raise error
 
     def sleep(self, seconds: float) -> None:
         if not seconds >= 0:
@@ -127,7 +132,7 @@ class ProgramThread:
 
     def abandon(self) -> NoReturn:
         """Leave this thread for good, because it has caught the exception that should have ended it."""
-        _abandoned.append(self._greenlet)
+        _abandoned.extend([self._greenlet, greenlet.getcurrent()])
         self._kills = _KILL_ATTEMPTS + 1
         while True:
             self._switch_back()
@@ -138,6 +143,7 @@ class ProgramThread:
             self.abandon()
 
     def _switch_back(self) -> None:
+        self._waiting = greenlet.getcurrent()
         with outside_running_loop():
             assert self._greenlet.parent is not None
             self._greenlet.parent.switch()
@@ -152,6 +158,11 @@ class ProgramThread:
             if find_running_loop() is not self.loop:
                 self.program.run_agent_soon()
 
+    def interrupt(self, error: BaseException) -> None:
+        """End this thread's wait with an exception."""
+        self._interruption = error
+        self.wake()
+
     def poll(self) -> None:
         """Wake this thread if a socket for which it waits is ready."""
         if self._has_ready_socket():
@@ -164,7 +175,7 @@ class ProgramThread:
             self.alive.release()
 
     def describe(self) -> str:
-        return f"thread {self.public.name} waits{locate_frame(self._greenlet.gr_frame)}"
+        return f"thread {self.public.name} waits{locate_frame(self._waiting.gr_frame)}"
 
     def is_in_cycle(self) -> bool:
         """Return whether it waits for a lock whose holder waits, in the end, for this thread."""
@@ -192,7 +203,7 @@ class ProgramThread:
     def _switch_in(self) -> None:
         self._greenlet.parent = greenlet.getcurrent()
         with outside_running_loop():
-            self.program.take_step(self, self._greenlet.switch)
+            self.program.take_step(self, self._waiting.switch)
 
 
 class Lock:

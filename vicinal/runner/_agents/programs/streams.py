@@ -1,0 +1,52 @@
+"""The standard streams of a program, which pass its output on but let it change nothing of the test's."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Self
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+STANDARD_STREAMS = ("stdin", "stdout", "stderr", "__stdin__", "__stdout__", "__stderr__")
+
+
+class BorrowedStream:
+    """A stream of the test, or its buffer. Closing it or changing its settings has no effect.
+
+    Args:
+        descriptors: those that the program must not close. It adds its own when it is asked for it.
+    """
+
+    def __init__(self, lent: Any, descriptors: set[int], program_mark: object) -> None:
+        self.lent = lent
+        self.program_mark = program_mark
+        self._descriptors = descriptors
+
+    def __getattr__(self, name: str) -> Any:
+        value = getattr(object.__getattribute__(self, "lent"), name)
+        if name in ("buffer", "raw"):
+            return BorrowedStream(value, self._descriptors, self.program_mark)
+        return value
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.lent)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        """Do nothing."""
+
+    def fileno(self) -> int:
+        descriptor: int = self.lent.fileno()
+        self._descriptors.add(descriptor)
+        return descriptor
+
+    def detach(self) -> Any:
+        return self.buffer
+
+    def close(self) -> None:
+        """Do nothing."""
+
+    def reconfigure(self, **settings: object) -> None:
+        """Do nothing."""
