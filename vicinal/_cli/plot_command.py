@@ -59,8 +59,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--x",
         action="append",
         metavar="AXIS,...",
-        help="horizontal axis of curves: rounds, messages, bytes or seconds; several give a panel each "
-        "(default: rounds, and seconds for async agents)",
+        help="horizontal axis of curves: rounds, messages, bytes, seconds or a world's steps; several give a "
+        "panel each (default: rounds; seconds for async agents; steps in an overview that has only those)",
     )
     parser.add_argument(
         "--out",
@@ -92,7 +92,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--scale",
         default="auto",
         metavar="auto|linear|log",
-        help="vertical axes of curves (default: logarithmic for positive values that span several decades)",
+        help="vertical axes of curves (default: log for errors, and for values that fall 1,000 times)",
     )
     parser.add_argument("--font", metavar="NAME", help="font family, such as serif or Arial")
     parser.add_argument("--font-size", type=float, metavar="POINTS", help="font size (default: 9.5)")
@@ -154,7 +154,10 @@ def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> 
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)
     x = read_axes_option(arguments)
-    panel_names = panel_names or figure.default_panel_names(runs, x)
+    if not panel_names:
+        panel_names = figure.default_panel_names(runs, x, arguments.nodes)
+        if not x and len(runs) == 1:
+            x = tuple(figure.choose_overview_axes(runs[0], panel_names))
     with _report_unwritable(out):
         figure.draw_and_save_figure(
             runs, panel_names, out, agents=agents, nodes=arguments.nodes, look=style, x=x

@@ -50,6 +50,7 @@ class TradingPost(Mechanism):
         deterministic=True, standard_counts=True, records_measurements=True
     )
     name = "trading-post"
+    _move = "bid"
     environments = ("bandwidth",)
     section: ClassVar[type[Section]] = TradingPostSection
     protocols: ClassVar[Mapping[str, str]] = {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING
@@ -50,12 +51,14 @@ def get_outcome_table(result: Result) -> OutcomeTable:
     return result.tabulate_outcome() or tabulate_quantities(result.quantities)
 
 
-def counts_decisions(result: Result) -> bool:
-    """Return whether ``result.play_rounds`` counts decisions instead of rounds of messages. It counts
-    decisions if the outcome is a lottery. The agents build a lottery by deciding repeatedly, and each
-    decision takes several rounds.
-    """
-    return any(column["kind"] == "lottery" for column in result.get_presentation().get("layout", ()))
+def sort_names(names: Iterable[str]) -> list[str]:
+    """Sort names for a reader: as text, but with their numbers in order, so that 2 comes before 10."""
+
+    def split_numbers(name: str) -> list[Any]:
+        parts = re.split(r"((?:^-)?[0-9]{1,18})", name)
+        return [int(part) if k % 2 else part for k, part in enumerate(parts)]
+
+    return sorted(names, key=split_numbers)
 
 
 def estimate_rounding_error(result: Result, name: str) -> float:
@@ -91,7 +94,7 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
     if names := list_table_names(result):
         return replace(format_declared_table(result, names[0], limit), common=payments)
     table = get_outcome_table(result)
-    agents = list(table.rows)[:limit]
+    agents = sort_names(table.rows)[:limit]
     named_columns = _select_columns(result, table, private=private, abbreviated=limit is not None)
     is_vote = any(column.kind == "winner" for column in named_columns)
     max_entries = None if limit is None else _MAX_ENTRIES
@@ -180,6 +183,9 @@ def format_declared_table(result: Result, name: str, limit: int | None) -> Outco
     titles, numeric, cells = zip(*format_table(result, name), strict=True)
     rows = [list(map(replace_control_characters, row)) for row in zip(*cells, strict=True)]
     header = list(map(replace_control_characters, titles))
+    if header[0] == "agent":
+        ranks = {name: k for k, name in enumerate(sort_names(dict.fromkeys(row[0] for row in rows)))}
+        rows.sort(key=lambda row: ranks[row[0]])
     return OutcomeText([], header, list(numeric), rows[:limit], len(rows) - len(rows[:limit]))
 
 

@@ -22,15 +22,16 @@ from vicinal.runner._show.declared_tables import list_table_names, list_tables_a
 from vicinal.runner._show.outcome_summary import summarise_amounts
 from vicinal.runner._show.outcome_text import (
     OutcomeText,
-    counts_decisions,
     format_declared_table,
     format_outcome,
     replace_control_characters,
+    sort_names,
 )
 from vicinal.runner._show.plain_checks import list_plain_checks
+from vicinal.runner._show.round_counts import describe_play_rounds
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
 
     from rich.console import Console
 
@@ -323,9 +324,7 @@ def _check_to_row(check: Check) -> ResultRow:
 def _communication_rows(result: Result) -> list[ResultRow]:
     first_round_seconds = result.first_round_seconds
     virtual = result.mode == "virtual"
-    rounds_remark = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
-    if counts_decisions(result):
-        rounds_remark = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
+    rounds_remark = describe_play_rounds(result)
     if has_world(result):
         rounds_remark = f"{result.acting_rounds} of them for acting"
     is_asynchronous = result.synchrony == "free"
@@ -391,12 +390,11 @@ def _async_agent_rows(result: Result) -> list[ResultRow]:
     """Return the rows on the network of a run of async agents, which has seconds in place of rounds."""
     seconds, returned = result.numbers["ended_at"], len(result.numbers["returned"])
     down = [agent for component in result.components for agent in component.unheard]
-    names = ", ".join(down[:5]) + (" ..." if len(down) > 5 else "")
     rate = f"{result.messages / seconds:,.1f} per second" if seconds else ""
     size_remark = f"{format_bytes(result.bytes / result.messages)} per message" if result.messages else ""
     return [
         ResultRow("agents", f"{result.agents + len(down)}", f"diameter {result.diameter}"),
-        *([ResultRow("down at the end", f"{len(down)}", names)] if down else []),
+        *([ResultRow("down at the end", f"{len(down)}", _list_agents(down))] if down else []),
         ResultRow(
             "virtual time" if result.mode == "virtual" else "duration",
             format_duration(seconds),
@@ -414,8 +412,7 @@ def _membership_rows(result: Result) -> list[ResultRow]:
     rows = []
     for name, agents in (("left", result.left), ("died", result.died), ("joined late", result.joined)):
         if agents:
-            names = ", ".join(list(agents)[:5]) + (" ..." if len(agents) > 5 else "")
-            rows.append(ResultRow(name, f"{len(agents)}", names))
+            rows.append(ResultRow(name, f"{len(agents)}", _list_agents(agents)))
     components = result.components
     if rows or len(components) > 1 or any(component.epoch for component in components):
         sizes = ", ".join(str(component.size) for component in components[:8]) + (
@@ -425,14 +422,18 @@ def _membership_rows(result: Result) -> list[ResultRow]:
         rows.append(ResultRow("components", f"{len(components)}", f"with {sizes} agents, in epoch {epochs}"))
     for component in components:
         if component.stranded is not None:
-            rows.append(ResultRow("no result", ", ".join(component.reported[:5]), component.stranded, False))
+            rows.append(ResultRow("no result", _list_agents(component.reported), component.stranded, False))
         if component.unheard:
             rows.append(
                 ResultRow(
-                    "result unknown", ", ".join(component.unheard[:5]), "exited before reporting a result"
+                    "result unknown", _list_agents(component.unheard), "exited before reporting a result"
                 )
             )
     return rows
+
+
+def _list_agents(agents: Collection[str]) -> str:
+    return ", ".join(sort_names(agents)[:5]) + (" ..." if len(agents) > 5 else "")
 
 
 def _verdict_mark(holds: bool | None, ascii_only: bool) -> Text:

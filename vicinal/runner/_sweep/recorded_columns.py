@@ -17,7 +17,8 @@ MAX_RECORDED_NAMES = 16
 FINAL_PREFIX = "recorded."
 VALUES_PREFIX = "curve.value."
 COUNT_PREFIXES = ("curve.rounds.", "curve.messages.", "curve.bytes.")
-CURVE_PREFIXES = (VALUES_PREFIX, "curve.seconds.", *COUNT_PREFIXES)
+STEPS_PREFIX = "curve.steps"  # only runs with a world have it; alone, it belongs to the error
+CURVE_PREFIXES = (VALUES_PREFIX, "curve.seconds.", STEPS_PREFIX, *COUNT_PREFIXES)
 
 
 def is_curve_column(column: str) -> bool:

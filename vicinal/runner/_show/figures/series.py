@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 from numpy.typing import NDArray
 
+from vicinal.interface._generic.agent_errors import fill_forward
 from vicinal.interface.errors import format_name_list
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
 from vicinal.runner._judge.departures import find_departed_agents
+from vicinal.runner._show.figures.thinning import Thinning, find_gaps, has_more_on_disk, read_whole_curves
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.interface.legend import Quantity
+    from vicinal.runner._record.columns import Record
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 Vector = NDArray[np.float64]
+_VISIBLE_FRACTION = 0.01  # of a panel's height; about the width of a line
 _COMBINATIONS: dict[str, Callable[..., Vector]] = {"mean": np.nanmean, "sum": np.nansum}
 
 
@@ -42,6 +47,8 @@ class QuantitySeries:
         target: description of the targets.
         drawstyle: how matplotlib joins the points. An async agent's value holds until its next sample.
         departures: agent -> "left" or "died", if its line ends for that reason.
+        thinning: what the lines leave out.
+        dense_rows: the number of rows before ``thinning.gaps_from``, or None if there are no such gaps.
     """
 
     title: str
@@ -55,6 +62,8 @@ class QuantitySeries:
     target: str = "the optimum"
     drawstyle: Literal["default", "steps-post"] = "default"
     departures: Mapping[str, str] = field(default_factory=dict)
+    thinning: Thinning = field(default_factory=Thinning)
+    dense_rows: int | None = None
 
     def restrict_to_agents(self, names: Sequence[str], where: str) -> QuantitySeries:
         """Return the series restricted to these agents. A series of links is returned unchanged.
@@ -76,12 +85,14 @@ class QuantitySeries:
         )
 
 
-def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeries]:
+def series_of_quantity(
+    run: PlottedRun, quantity: Quantity, piece: Record | None = None
+) -> list[QuantitySeries]:
     """Return the recorded time series of a quantity, or [] if it was not recorded. A vector quantity gives
-    one series per entry, such as one per good.
+    one series per entry, such as one per good. A ``piece`` of the record takes the place of the run's.
     """
     if quantity.read is None:
-        rounds, values, names = run.record.goods(quantity.name)
+        rounds, values, names = (piece or run.record).goods(quantity.name)
         if rounds.size and rounds[0] == 1 and run.start_values:
             start = _tabulate_start_values(run, quantity.name, values.shape[2])
             # The first sample serves if a value did not change, or its agent departed without a report.
@@ -153,20 +164,48 @@ def series_by_key(run: PlottedRun, key: str) -> list[QuantitySeries]:
     ]
 
 
-def select_and_place(
-    all_series: Sequence[QuantitySeries], run: PlottedRun, agents: Sequence[str]
-) -> list[QuantitySeries]:
-    """Return a run's series at their positions on the horizontal axis, restricted to any ``agents``.
-    With ``run.combine``, the agents' lines become one.
+def read_drawn_series(run: PlottedRun, key: str, agents: Sequence[str]) -> list[QuantitySeries]:
+    """Return the series of ``series_by_key`` from all stored rounds, at their positions on the horizontal
+    axis, and restricted to any ``agents``. With ``run.combine``, the agents' lines become one.
 
     Raises:
         UserError: if one of the agents was not recorded.
     """
+    drawn = []
+    for quantity in run.quantities:
+        for entry, sample in enumerate(series_of_quantity(run, quantity) if quantity.key == key else ()):
+            series = _select_lines(sample, run, agents)
+            rounds, values = series.rounds, series.values
+            thinning = find_gaps(rounds, run.record.thinned_from)
+            if thinning.gaps_from is not None and quantity.read is None and has_more_on_disk(run):
+                tabulate = partial(_tabulate_piece, run, quantity, entry, sample, agents)
+                rounds, values, thinning = read_whole_curves(run, quantity.name, rounds[-1], tabulate)
+            dense = None if thinning.gaps_from is None else int(rounds.searchsorted(thinning.gaps_from))
+            x = run.locate_rounds(rounds, of_world=series.of == "world")
+            drawn.append(replace(series, rounds=x, values=values, thinning=thinning, dense_rows=dense))
+    return drawn
+
+
+def _select_lines(series: QuantitySeries, run: PlottedRun, agents: Sequence[str]) -> QuantitySeries:
     if agents:
-        all_series = [series.restrict_to_agents(agents, run.label) for series in all_series]
-    if run.combine:
-        all_series = [_combine_agents(x, run.combine) if x.of == "agent" else x for x in all_series]
-    return [replace(series, rounds=run.locate(series.rounds)) for series in all_series]
+        series = series.restrict_to_agents(agents, run.label)
+    return _combine_agents(series, run.combine) if run.combine and series.of == "agent" else series
+
+
+def _tabulate_piece(
+    run: PlottedRun,
+    quantity: Quantity,
+    entry: int,
+    sample: QuantitySeries,
+    agents: Sequence[str],
+    piece: Record,
+) -> tuple[NDArray[Any], Vector]:
+    """Return the rounds and values that a piece of the record gives the lines that ``sample`` would have."""
+    part = series_of_quantity(run, quantity, piece)[entry]
+    values = np.full((part.rounds.size, len(sample.names)), np.nan)
+    values[:, np.isin(sample.names, part.names)] = part.values[:, np.isin(part.names, sample.names)]
+    lines = _select_lines(replace(sample, rounds=part.rounds, values=values), run, agents)
+    return lines.rounds, lines.values
 
 
 def apply_combination(runs: Sequence[PlottedRun], combine: str | None, option: str = "") -> list[PlottedRun]:
@@ -196,6 +235,18 @@ def _combine_agents(series: QuantitySeries, combine: str) -> QuantitySeries:
         of="all",
         departures={},
     )
+
+
+def ends_at_values(series: QuantitySeries, values: Mapping[str, float]) -> bool:
+    """Return whether each agent's line ends at its entry of ``values``, as far as a figure can show."""
+    columns = [k for k, name in enumerate(series.names) if name in values]
+    if series.of != "agent" or not columns:
+        return False
+    filled = fill_forward(series.values[:, columns])
+    # An agent may update its value once more after its last record.
+    last_changes = np.nan_to_num(np.abs(filled[-1] - filled[-2:][0]))
+    slack = 2 * last_changes + _VISIBLE_FRACTION * (np.nanmax(filled) - np.nanmin(filled))
+    return bool((np.abs(filled[-1] - [values[series.names[k]] for k in columns]) <= slack).all())
 
 
 def describe_run_line(series: QuantitySeries, median: str) -> str:

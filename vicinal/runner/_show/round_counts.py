@@ -1,0 +1,33 @@
+"""Say what a run's rounds were spent on, in the same words in the table and in a figure's title."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal.runner._judge.result import Result
+
+
+def count_rounds_after_setup(result: Result) -> int:
+    """Return the rounds after the setup phase, provided that ``play_rounds`` counts rounds."""
+    return result.play_rounds + result.family._count_closing_rounds(result.numbers)
+
+
+def describe_moves(result: Result) -> str:
+    """Return a phrase such as "for 13 bids" if ``play_rounds`` counts moves of several rounds, or else ""."""
+    # Agents build a lottery by deciding repeatedly.
+    has_lottery = any(column["kind"] == "lottery" for column in result.get_presentation().get("layout", ()))
+    move = "decision" if has_lottery else result.family._move
+    if not move or result.synchrony == "free":
+        return ""
+    return f"for {result.play_rounds:,} {move}{'' if result.play_rounds == 1 else 's'}"
+
+
+def describe_play_rounds(result: Result) -> str:
+    """Return the remark beside a run's number of rounds, or "" if all of them were rounds of play."""
+    if moves := describe_moves(result):
+        return moves
+    count = count_rounds_after_setup(result)
+    if result.numbers.get("payment_rule") == "vcg":
+        return f"{count} to find the allocation, the others for setup and payments"
+    return f"{count} after setup" if count != result.rounds else ""
