@@ -89,7 +89,7 @@ def test_bands_and_the_command_take_a_combination_too(runs, capsys):
 @pytest.mark.extended("takes over a quarter of a second")
 def test_a_graph_shows_the_last_value_of_a_recorded_name(runs):
     axes = vicinal.plot(runs["skewed"], "graph", nodes="cost").axes
-    assert axes[1].get_ylabel() == "cost (as recorded)"
+    assert axes[1].get_ylabel() == "cost"
     assert axes[1].get_ylim() == (0, 40)
 
 

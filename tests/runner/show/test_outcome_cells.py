@@ -3,7 +3,14 @@
 import pytest
 
 from tests.runner.results import column, quantity, result_showing
-from vicinal.runner._show.outcome_text import estimate_rounding_error, format_declared_table, format_outcome
+from tests.runner.show.built_runs import build_result
+from vicinal.interface.legend import Quantity
+from vicinal.runner._show.outcome_text import (
+    estimate_rounding_error,
+    format_declared_table,
+    format_outcome,
+    get_outcome_table,
+)
 
 EUROS = {"units": {"amount": "kW", "money": "EUR"}}
 LIMIT = 10  # Any limit on the rows also abbreviates the cells.
@@ -175,3 +182,10 @@ def test_a_declared_table_keeps_five_digits_of_each_columns_scale(scale, values,
         column_scales={"periods": {"load.line_1": scale}},
     )
     assert by_title(format_declared_table(result, "periods", None)) == {"load line_1": expected}
+
+
+def test_people_read_agents_in_the_order_of_their_numbers():
+    names = ["-2", "-1", "1", "2", "10", "bus2", "bus10"]
+    result = build_result([Quantity("x", "x", "X", "kW", {name: [1.0] for name in sorted(names)})])
+    assert [row[0] for row in format_outcome(result, None).rows] == names
+    assert list(get_outcome_table(result).rows) == sorted(names)  # as in files and frames

@@ -183,8 +183,8 @@ def format_declared_table(result: Result, name: str, limit: int | None) -> Outco
     titles, numeric, cells = zip(*format_table(result, name), strict=True)
     rows = [list(map(replace_control_characters, row)) for row in zip(*cells, strict=True)]
     header = list(map(replace_control_characters, titles))
-    if header[0] == "agent":
-        ranks = {name: k for k, name in enumerate(sort_names(dict.fromkeys(row[0] for row in rows)))}
+    if header[0] == "agent" and (names := [row[0] for row in rows]) == sorted(names):
+        ranks = {name: k for k, name in enumerate(sort_names(names))}
         rows.sort(key=lambda row: ranks[row[0]])
     return OutcomeText([], header, list(numeric), rows[:limit], len(rows) - len(rows[:limit]))
 

@@ -39,16 +39,16 @@ def read_links(axes, lines):
 
 
 def test_each_agent_is_a_node_with_its_name_value_colour_and_links():
-    axes, bar = build_figure([with_values(-6.0, -1.25)], ["graph"]).axes
+    axes, bar = build_figure([with_values(-6.5, -1.25)], ["graph"]).axes
     lines, nodes = axes.collections
     agent_at = locate_agents(axes)
     assert [agent_at[tuple(point)] for point in nodes.get_offsets()] == ["a", "b", "c"]
     assert read_links(axes, lines) == ["ab", "bc"]
     assert lines.get_alpha() == 1
-    assert {agent_at[point]: value for point, [value] in find_notes(axes, ".")} == {"a": -6, "b": -1.25}
+    assert {agent_at[point]: value for point, [value] in find_notes(axes, ".")} == {"a": -6.5, "b": -1.25}
     assert_allclose(nodes.get_facecolors(), [*colormaps[SHADE_COLOUR_MAP]([0.0, 1.0]), to_rgba("white")])
     assert [text.get_color() for text in axes.texts if "." in text.get_text()] == ["white", "black"]
-    assert (bar.get_ylim(), bar.get_ylabel()) == ((-6, -1.25), "x (kW)")
+    assert (bar.get_ylim(), bar.get_ylabel()) == ((-6.5, -1.25), "x (kW)")
     assert all(axes.viewLim.fully_contains(*point) for point in agent_at)
     assert np.ptp(nodes.get_offsets()[:, 0]) > 0.7 * axes.viewLim.width
     assert np.mean(axes.get_xlim()) == pytest.approx(axes.dataLim.intervalx.mean())
