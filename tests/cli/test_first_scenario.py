@@ -14,7 +14,7 @@ from vicinal._cli.entry_point import main
 from vicinal._cli.show_command import format_scenario
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 from vicinal.topologies._authoring.schema import build_schema
-from vicinal.topologies._authoring.template import _find_example, build_template
+from vicinal.topologies._authoring.template import _OWN_EXAMPLES, _find_example, build_template
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import fill_default_plugins
@@ -35,15 +35,14 @@ def validator():
 @pytest.mark.further_cases(core=["dynamic-game"])
 @pytest.mark.parametrize(
     "name",
-    sorted({fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - {"consensus"}),
+    sorted(
+        {fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - {*_OWN_EXAMPLES}
+    ),
 )
 def test_a_template_states_the_problem_of_its_example(name, validator):
     Path("mine.toml").write_text(text := build_template(name), "utf-8")
     validator.validate(tomllib.loads(text))
-    recommended = {
-        "apex-voting": ["mechanism.rule=steady", "mechanism.lag=1"],
-        "proportional-gossip": ["mechanism.sums=tree"],
-    }.get(name, [])
+    recommended = ["mechanism.rule=steady", "mechanism.lag=1"] if name == "apex-voting" else []
     mine, example = load_scenario("mine.toml"), load_scenario(_find_example(name)[1], recommended)
     assert mine.family.name == name
     assert mine.resolved() | {"name": "", "title": ""} == example.resolved() | {"name": "", "title": ""}

@@ -46,6 +46,8 @@ PINNED |= json.loads((Path(__file__).parent / "322b1395/results.json").read_text
 ROUNDING = 1e-9
 # Convex agents solve their problems iteratively. Bills are in euros, so this is a hundredth of a cent.
 BILL_TOLERANCE = 1e-4
+# The numbers that some bundled mechanisms have gained since their keys were pinned.
+ADDED_NUMBERS = {"at_default_capacity", "bids", "interior_agents", "late_allocation", "late_bids", "prices"}
 # The names of the notices that bundled scenarios have.
 BUNDLED_NOTICES = {
     "network-corn-strategic-5": ["mechanism-caveat"],  # it is there to show that these prices do not converge
@@ -64,7 +66,7 @@ BUNDLED_NOTICES = {
 def assert_same_outcome(found, pinned, tolerance):
     assert found["passed"] == pinned["passed"]
     for row, expected in zip(found["rows"], pinned["rows"], strict=True):
-        assert row == {
+        assert {key: row[key] for key in list(row)[: len(expected)]} == {  # new columns come last
             key: pytest.approx(value, rel=tolerance, abs=tolerance) if isinstance(value, float) else value
             for key, value in expected.items()
         }
@@ -224,7 +226,11 @@ def test_agents_that_record_alike_keep_their_numbers_and_curves(recording):
 @pytest.mark.further_cases(core=["star-9"])
 @pytest.mark.parametrize("scenario", PINNED["verdicts"])
 def test_a_complete_run_keeps_its_verdicts(scenario):
-    assert compute_verdicts(scenario) == PINNED["verdicts"][scenario]
+    found, pinned = compute_verdicts(scenario), PINNED["verdicts"][scenario]
+    found["numbers"] = [
+        key for key in found["numbers"] if key in pinned["numbers"] or key not in ADDED_NUMBERS
+    ]
+    assert found == pinned
 
 
 @pytest.mark.skipif(sys.version_info >= (3, 12), reason="asyncio's streams take other steps than in 3.11")

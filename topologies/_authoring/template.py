@@ -52,7 +52,21 @@ topology.edges = [["attic", "bedroom"], ["bedroom", "kitchen"], ["kitchen", "cel
 environment = { kind = "private-inputs", values = { attic = 26, bedroom = 19, kitchen = 22, cellar = 13 } }
 mechanism = { name = "async", function = "my_agent:agent", duration = 5, eventually = ["my_agent:all_agree"] }
 faults.loss = 0.1
+
+[proportional]
+topology.links = "hub"
+mechanism.name = "proportional"
+[proportional.environment]
+kind = "two-sided-market"
+players.anna.valuation = { form = "log", weight = 6.0, scale = 1.0 }
+players.ben.valuation = { form = "linear", slope = 2.0 }
+players.mill-1 = { cost = { form = "quadratic", slope = 1.0 }, capacity = 4.0 }
+players.mill-2 = { cost = { form = "power", factor = 0.5, exponent = 3.0 }, capacity = 4.0 }
 """)
+_OWN_EXAMPLES["proportional-gossip"] = _OWN_EXAMPLES["proportional"] | {
+    "topology": {"edges": [["anna", "mill-1"], ["mill-1", "ben"], ["ben", "mill-2"], ["mill-2", "anna"]]},
+    "mechanism": {"name": "proportional-gossip"},
+}
 _PROTOCOL_SYNCHRONY = """
 [synchrony]
 exact = true                  # lockstep and virtual time give the same bits as separate processes"""
@@ -137,6 +151,8 @@ def build_template(mechanism: str) -> str:
         elif isinstance(section, BaseModel) and not unused and (name in data or name in _SECTIONS):
             summary = " ".join((type(section).__doc__ or "").split()).replace("``", "`")
             lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
+            for note in getattr(section, "template_notes", ()):
+                lines += _format_comment(note)
             # A section may recommend values for new files where its defaults must stay for existing ones.
             recommended = getattr(section, "template_values", {})
             lines += _format_section(section, {**data.get(name, {}), **recommended})

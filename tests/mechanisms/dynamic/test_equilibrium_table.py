@@ -35,9 +35,9 @@ def test_the_inspection_game_prints_and_exports_its_mixed_equilibrium(tmp_path, 
     scenario, folder = tmp_path / "inspection.toml", str(tmp_path / "run")
     scenario.write_text(INSPECTION)
     assert main(["run", str(scenario), "--lockstep", "--out", folder]) == 0
-    printed = [line.split() for line in capsys.readouterr().out.splitlines()]
-    assert ["1", "boss", "plain", "1", "inspect", "0.3333", "0.50"] in printed
-    assert ["1", "worker", "plain", "1", "shirk", "0.2500", "2.00"] in printed
+    printed = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
+    assert "1 boss plain 1 inspect 0.3333, trust 0.6667 0.50" in printed
+    assert "1 worker plain 1 work 0.75, shirk 0.25 2.00" in printed
 
     assert main(["export", folder, "--table", "equilibrium"]) == 0
     rows = list(csv.DictReader(io.StringIO(capsys.readouterr().out)))

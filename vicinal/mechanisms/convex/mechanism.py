@@ -49,6 +49,7 @@ class Clearing(Mechanism):
     name = "clearing"
     environments = ("convex",)
     section: ClassVar[type[Section]] = ClearingSection
+    _judges = ("vicinal.mechanisms.convex._evaluation.judge:evaluate_run",)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True

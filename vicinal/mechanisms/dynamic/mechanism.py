@@ -66,6 +66,7 @@ class DynamicGame(Mechanism):
         table_layout="vicinal.mechanisms.dynamic._evaluation.outcome_columns:list_outcome_columns",
         extra_tables=(Column("equilibrium"),),
     )
+    _judges = ("vicinal.mechanisms.dynamic._evaluation.judge:judge",)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True

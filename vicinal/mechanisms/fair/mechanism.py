@@ -43,6 +43,8 @@ class FairSharingMechanism(Mechanism):
         disclaimed={"pareto-efficiency": "fairness (eps > 0) costs welfare"},
     )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    _judges = ("vicinal.mechanisms.fair._evaluation.judge:judge",)
+    _strategy_fields: ClassVar[Mapping[str, str]] = {"reported_types": "kind"}
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
@@ -239,6 +241,8 @@ class PeakLoadPricing(FairSharingMechanism):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": PEAK_PRICE_PROTOCOL}
     deviations = FairSharingDeviations(PEAK_PRICE_PROTOCOL)
     says = ""
+    _strategy_fields: ClassVar[Mapping[str, str]] = {}
+    _last_columns = (Column("price", "prices"),)
 
     @accept_former_keyword("scenario", now="spec")
     def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:

@@ -75,6 +75,8 @@ class GoodsMechanism(Mechanism):
         solvers=({"solver": "best-response"}, {"solver": "price-search"}),
     )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
+    _judges = ("vicinal.mechanisms.goods._evaluation.judge:judge",)
+    _strategy_fields: ClassVar[Mapping[str, str]] = {"final_messages": "message"}
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True

@@ -57,6 +57,8 @@ class Maxmin(Mechanism):
         disclaimed={"pareto-efficiency": "all get the same amount, even if some could get more"},
     )
     outcome = OutcomeSpec(payment=None)
+    _judges = ("vicinal.mechanisms.maxmin._evaluation.judge:evaluate_run",)
+    _strategy_fields: ClassVar[Mapping[str, str]] = {"reported_links": "reports"}
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)
     name = "maxmin"

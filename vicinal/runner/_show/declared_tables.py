@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 _DIGITS = 5  # significant digits of a column's scale
 # The name of the table that each value of ``of`` selects in ``Result.to_frame`` and ``Result.to_csv``.
 TABLE_OF_ROW_KIND = {"bill": "bills", "period": "periods", "equilibrium": "equilibrium"}
+_EQUILIBRIUM_COLUMNS = ("stage", "agent", "type", "belief", "action", "probability", "expected_payoff")
 
 
 def list_table_names(result: Result) -> list[str]:
@@ -69,12 +70,34 @@ def _name_agent(column: str, labels: Mapping[str, str]) -> str:
     return ".".join([kind, labels.get(rest[0], rest[0]), *rest[1:]])
 
 
+def _merge_actions(table: Mapping[str, list[Any]]) -> dict[str, list[object]]:
+    """Return a dynamic game's equilibrium with one row per type, instead of one per action.
+
+    The expected payoff belongs to the type. Beside each action, it would read as indifference between them.
+    """
+    chances: dict[tuple[object, ...], dict[str, float]] = {}
+    for *type_, action, probability, payoff in zip(*table.values(), strict=True):
+        if rounded := round(probability, _DIGITS - 1):
+            chances.setdefault((*type_, payoff), {})[action] = rounded
+    rows = [(*type_, _format_strategy(actions), payoff) for (*type_, payoff), actions in chances.items()]
+    names = ("stage", "agent", "type", "belief", "strategy", "expected_payoff")
+    return {name: [row[k] for row in rows] for k, name in enumerate(names)}
+
+
+def _format_strategy(chances: Mapping[str, float]) -> str:
+    if len(chances) == 1:
+        return next(iter(chances))
+    return ", ".join(f"{action} {chance:g}" for action, chance in chances.items())
+
+
 def format_table(result: Result, name: str) -> list[tuple[str, bool, list[str]]]:
     """Return the title of each column of a declared table, whether it holds numbers, and its cells as text.
 
     Numbers are rounded by their column's scale, which hides the solver's noise.
     """
     table, scales = read_table(result, name), result.numbers.get("column_scales", {}).get(name, {})
+    if name == "equilibrium" and tuple(table) == _EQUILIBRIUM_COLUMNS:
+        table = _merge_actions(table)
     numbers = {column: [x for x in cells if isinstance(x, float)] for column, cells in table.items()}
     columns = []
     for column, cells in table.items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -55,6 +55,7 @@ class AssignmentReplay:
     ) -> None:
         self.agents = sorted(own)
         first = own[self.agents[0]]
+        self._item_names = first.get("names") or [str(k + 1) for k in range(len(first["scores"]))]
         self._preferences = tuple(normalised_preferences(i, own[i]) for i in self.agents)
         self.two_sided = matching_sides(first) is not None
         self.terms = derive_bidding_parameters(rules, two_sided=self.two_sided)
@@ -178,15 +179,14 @@ class AssignmentReplay:
         weights, column = self.market.own + self.market.theirs, self.market.maximise_welfare()
         return float(weights[np.arange(len(column)), column].sum()) / UNIT
 
-    def compare_with_equilibrium(self) -> dict[str, float]:
+    def compare_with_equilibrium(self) -> dict[str, Any]:
         """Compare the second half of the run with a competitive equilibrium whose incomes are the budgets.
 
         The result is empty for a matching and with forbidden pairs, where prices are personal.
 
         Returns:
-            delta, price_scale: the largest utility shortfall of an agent, and the price factor used.
-            support: the gap between the lottery and the optimal assignment for the mean bids, in tokens per
-                agent. It is 0 if only optimal assignments occurred.
+            The numbers ``delta``, ``price_scale``, ``support``, ``prices`` and ``late_allocation`` of
+            ``judge.evaluate_run``.
         """
         if self.two_sided or self.market.allowed is not None:
             return {}
@@ -206,7 +206,17 @@ class AssignmentReplay:
             "delta": distance.delta,
             "price_scale": distance.scale,
             "support": self.terms.unit * welfare_gap,
+            "prices": self._name_prices(prices),
+            "late_allocation": {
+                i: self.market.lottery_in_outcome_order(i, chances[k]).tolist()
+                for k, i in enumerate(self.agents)
+            },
         }
+
+    def _name_prices(self, prices: Vector) -> dict[str, float]:
+        """Return item -> price, given that of each matrix index. The places of an item have equal prices."""
+        items = (self.market.to_outcome_index(self.agents[0], k) for k in range(len(prices)))
+        return {self._item_names[item]: price for item, price in zip(items, prices.tolist(), strict=True)}
 
     def second_half_lotteries(self) -> Matrix:
         """Return each agent's probability of each matrix index in the second half of the run."""

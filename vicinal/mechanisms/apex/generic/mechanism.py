@@ -248,9 +248,18 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         return attainable, bound
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """Return the values that ``checks`` needs: the largest bound on any agent's gain from deviating,
-        the limit on that gain, and the mean token budget. If the agents have budgets of their own, add
-        ``total_budgets``: each one's tokens for the whole run.
+        """Return the values that ``checks`` needs. The runner adds the outcome, which is listed here too.
+
+        Returns:
+            allocation, sample: agent -> its mean share over all rounds, and its share in one drawn round.
+            utility: agent -> its mean utility, scaled to the range from 0 to 1. A sweep's ``welfare`` is not
+                their sum, but that of the unscaled values of ``utility()``.
+            mean_bid, spent: agent -> its mean bid lambda_i, and its total charge, both in tokens.
+            regret, bound: agent -> its gain in utility per round from the best constant bid found, and a
+                bound on that from any deviation. A sweep leaves these out, and has ``certificate``.
+            certificate, max_gain: the largest ``bound``, and its limit.
+            token_budget, total_budgets: the mean budget for the whole run, and each agent's if they differ.
+            exact_charges: whether the charges are the exact VCG prices.
         """
         rules = run.game.rules
         budgets = rules.get("token_budgets")

@@ -76,9 +76,28 @@ class _ReportedOutcome:
 def evaluate_run(run: FinishedRun) -> dict[str, object]:
     """Return the outcome of a finished run, with its cost, constraint violation and regret.
 
-    ``regret`` is the sum of what the agents could gain by changing their final messages, beyond what rounding
-    rules out. ``battery_overruns`` and ``min_power_gaps`` say by agent how far real devices could not follow,
-    and ``simultaneous_charging`` lists the periods in which a battery's variables still waste energy.
+    Returns:
+        status: ``optimal``, ``infeasible`` or ``stalled``.
+        allocation: agent -> its use in each period, or of each limit.
+        taxes: agent -> its payment for using the limits, in money.
+        limit_prices, loads: limit -> its price per unit and hour in each period, and the total use.
+        bills, by_period: the rows of ``to_frame(of="bill")`` and ``to_frame(of="period")``.
+        costs, cost, welfare: each agent's cost in money, their sum, and minus that sum.
+        optimal_cost: the central solver's least cost without rounding and repair; None if it failed.
+        rounding_cost, repair_cost: what it costs never to charge below ``min_power``, and never to charge and
+            discharge at once.
+        outside_cost: the cost of the total use at the tariff and the export price, which checks the bills.
+        regret: the sum of what the agents could gain by changing their final messages, beyond what rounding
+            rules out, in money.
+        turnover: the scale of money against which costs and regrets are judged.
+        export_premium: what the agents' own export prices earn beyond the common one, if that is not zero.
+        violation: the largest relative violation of a limit or of an agent's own constraints.
+        battery_overruns, min_power_gaps: agent -> how far a real device could not follow.
+        simultaneous_charging: agent -> the periods in which a battery's variables still waste energy.
+        price_rule, steps, tolerance: the method that found the prices, its number of steps, and its accuracy.
+        price_choice: ``nearest to zero`` if no smaller prices support the schedules, or ``not unique`` if the
+            agents could not establish that.
+        column_scales: the sizes by which the printed tables round their columns.
     """
     results = typed_results(run.results)
     tolerance = typed_rules(run.game.rules)["stopping"]["tolerance"]

@@ -31,6 +31,7 @@ from vicinal.mechanisms.fair._protocol.outcome_rules import (
     build_sharing_problem,
     compute_shares_and_taxes,
 )
+from vicinal.mechanisms.fair._protocol.posted_price import profit_maximising_price
 from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, fair_rules
 from vicinal.mechanisms.fair._protocol.strategies import reported_type_index, requested_nudge
 from vicinal.mechanisms.fair._scenario.environment import count_agents_by_type
@@ -53,12 +54,15 @@ _PRESCRIBED = "prescribed-shares"
 
 def judge(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' shares and taxes with those that their true types should give. Each connected
-    component of the network is evaluated separately.
+    component of the network is evaluated separately. The symbols are those of chapter 5 of Sinha's thesis.
 
     Returns:
-        allocation, due: each agent's actual share, and the share prescribed for the true types.
-        allocation_error: the largest difference between the two, in units of the good.
-        taxes, tax_sum: each agent's tax, and their sum.
+        allocation, due: agent -> [amount]: its share x_i, and the share prescribed for the true types.
+        taxes, tax_sum: each agent's tax t_i in money, and their sum.
+        price, prices: for ``peak-price``, the posted price in money per unit: that of the largest component,
+            and agent -> [price].
+        allocation_error: the largest difference between ``allocation`` and ``due``, in units of the good. A
+            sweep calls it ``distance``.
         gain: the largest gain from a different report, relative to the value of a share.
         loss: the largest loss from taking part, on the same scale; 0 if no agent loses.
         excess: the violation of the capacity or the minimum, in units of the good.
@@ -67,15 +71,21 @@ def judge(run: FinishedRun) -> dict[str, object]:
         tax_deviation: the sample standard deviation of the taxes.
         peak, efficient_peak: the total of the actual shares, and of the efficient ones.
         eps_max: the largest eps at which truth can be dominant; None if unlimited, or for other mechanisms.
+        room: for ``fair-bayesian``, the smallest expected loss from a misreport under balanced taxes, in
+            money. With ``taxes = "unique"``, it is the smallest loss in the iterated elimination.
         compulsory: the reason why individual rationality is not guaranteed; empty if it is.
         balanced: whether taxes must sum to zero.
         minimum_holds: whether every agent must get the minimum.
-        supply_cost: the cost of supplying ``peak``.
-        welfare, optimal_welfare: the actual and the optimal sum of valuations minus the supply cost.
+        supply_cost: the cost of supplying ``peak``, in money.
+        welfare, optimal_welfare: the actual and the optimal sum of valuations v minus the supply cost, in
+            money.
         benchmark_welfare: the optimum under the constraints that the mechanism respects. It differs from
             ``optimal_welfare`` for ``peak-price``, which ignores the minimum.
         efficient: whether the mechanism guarantees the optimum.
         amount_scale, tax_scale: the scales for relative errors of amounts and of money.
+
+    Strategies:
+        reported_types: agent -> its report phi_i, as an index into ``environment.types``.
     """
     results = fair_results(run.results)
     evaluations = [
@@ -112,7 +122,20 @@ def judge(run: FinishedRun) -> dict[str, object]:
             key: math.fsum(evaluation[key] for evaluation in evaluations)
             for key in ("supply_cost", "welfare", "optimal_welfare")
         },
+        **(_compute_posted_prices(run) if rules["mechanism"] == "peak-price" else {}),
     }
+
+
+def _compute_posted_prices(run: FinishedRun) -> dict[str, object]:
+    """Return ``price`` and ``prices``. The supplier's price depends on the size of the component."""
+    rules = fair_rules(run.game)
+    problem, prior = build_sharing_problem(rules), build_common_prior(rules).prior
+    prices = {
+        i: [profit_maximising_price(problem, prior, component.size)]
+        for component in run.finished_components
+        for i in component.reported
+    }
+    return {"price": next(iter(prices.values()))[0], "prices": prices}
 
 
 def _largest_allowed_eps(game: Game) -> float | None:

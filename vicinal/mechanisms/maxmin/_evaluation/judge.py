@@ -33,13 +33,17 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' allocations with the max-min optimum, separately in each connected component.
 
     Returns:
-        allocation, optimal_allocation: agent -> [amount].
-        off: the largest difference between an amount and its optimum.
-        welfare, optimal_welfare: the smallest amount.
-        gain: the largest gain from reporting one link more or fewer.
+        allocation, optimal_allocation: agent -> [u_i], its bandwidth as reached and as centrally computed.
+        off: the largest difference between a bandwidth and its optimum, in units of bandwidth.
+        welfare, optimal_welfare: the smallest bandwidth.
+        gain: the largest gain from reporting one link more or fewer, in units of bandwidth.
         overshoot: the largest relative excess over a supply.
         dominant_shares: present under dominant resource fairness. Welfare is then the smallest dominant
             share, and ``off`` and ``gain`` are relative to each agent's own amount.
+
+    Strategies:
+        reported_links: reporter -> agent -> the links R_i that the reporter says the agent needs. In Plaut's
+            Mechanism 1, each agent reports only its own. With ``truth = "nash"``, it reports those of all.
     """
     allocation: dict[str, list[float]] = {}
     optimal_allocation: dict[str, list[float]] = {}

@@ -41,13 +41,14 @@ def optimum_comparison_rows(found: Result) -> Iterator[Check]:
     yield measured(
         EFFICIENCY, allocation_error, found.tolerance, text, value=f"{allocation_error:.1e} off", group=group
     )
-    yield shown(
-        "price",
-        found.price_error,
-        "relative to the largest",
-        value=f"{found.price_error:.1e} off",
-        group=group,
-    )
+    if found.numbers.get("interior_agents") == 0:
+        text = "every agent gets nothing or all that it can, so no marginal utility determines the price"
+        yield Check(
+            "price", "does not apply", found.price_error, None, text, value="does not apply", group=group
+        )
+    else:
+        value = f"{found.price_error:.1e} off"
+        yield shown("price", found.price_error, "relative to the largest", value=value, group=group)
     text = f"{abs(welfare_loss):.1e} {'below' if welfare_loss >= 0 else 'above'} the optimum, in money"
     yield shown("welfare", found.welfare, text, group=group, statement="the sum of all utilities")
     # Allow a tiny extra loss, because agents shrink every allocation by a relative 1e-12 against rounding.

@@ -13,7 +13,7 @@ from vicinal.mechanisms.network._protocol.schema import (
     network_inputs,
 )
 from vicinal.mechanisms.network._scenario import rules as scenario
-from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection
+from vicinal.mechanisms.network._scenario.sections import VALUATION_FORMULAS, LinkEnvironmentSection
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -96,7 +96,8 @@ class SharedLinks(Environment):
 
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading and a description of the agent's utility function and links, for display."""
-        title = "[environment.valuations]  private utilities, and the links that each agent knows"
+        family = own["valuation"]["family"]
+        title = f"[environment.valuations]  private; {family}: v(x) = {VALUATION_FORMULAS[family]}"
         return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
 
     def legend(self, game: Game) -> Legend:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Any, Literal, cast
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, cast
 
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
@@ -22,7 +22,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.mechanism import UnicastMechanism
 
 
-VALUATION_FAMILY_NAMES = ("log", "exponential", "square-root", "alpha-fair", "quadratic")
+VALUATION_FORMULAS = {
+    "log": "w log(1 + x/s), or w log x for s = 0",
+    "exponential": "w (1 - exp(-x/s))",
+    "square-root": "w (sqrt(x + s) - sqrt(s))",
+    "alpha-fair": "w ((x + s)^(1-alpha) - s^(1-alpha)) / (1 - alpha), without the constant for s = 0",
+    "quadratic": "theta x^2 + sigma x",
+}
+VALUATION_FAMILY_NAMES = tuple(VALUATION_FORMULAS)
 
 
 def _parse_edge(value: Any) -> tuple[str, str, float | None]:
@@ -263,6 +270,10 @@ class LinkEnvironmentSection(Section):
         default_factory=dict,
         title="the upper bound on the demand of an agent that no row limits; linear constraints only",
         description="a table: agent id = its largest demand, a finite number > 0",
+    )
+    template_notes: ClassVar[tuple[str, ...]] = (
+        "The utility of the amount x in each family, where s is 1 by default:",
+        *(f"  {family}: {formula}" for family, formula in VALUATION_FORMULAS.items()),
     )
     valuations: ValuationsSection = Field(
         default_factory=ValuationsSection, title="the agents' utilities", description="a table"

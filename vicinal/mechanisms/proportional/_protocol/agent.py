@@ -129,7 +129,13 @@ def _run_player(
             residual = bidder.residual(bid, reply.total, posted)
             has_converged = residual <= reply.amount_tolerance(tolerance)
             tax = player.tax(amount, price)
-            measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
+            measurements = {
+                "allocation": amount,
+                "price": price,
+                "tax": tax,
+                "residual": residual,
+                "bid": bid,
+            }
         if heard.decision is not None or rounds == limit or reply.stalled:
             break
         next_bid = bidder.next_bid(bid, reply, first=not rounds, converged=has_converged)

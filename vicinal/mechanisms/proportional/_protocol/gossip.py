@@ -93,7 +93,7 @@ def run_gossip_player(
         bounded = bidder.safeguarded and clearing.search is not None
         has_converged = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
         tax = player.tax(amount, price)
-        measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
+        measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual, "bid": bid}
         # Stop if every player had converged in the previous round (``unconverged`` is 0). Converged players
         # keep their bids, so the outcome has not changed since.
         if not unconverged or rounds == limit or clearing.answer.stalled:

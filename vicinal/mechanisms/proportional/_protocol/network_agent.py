@@ -190,6 +190,7 @@ def _run_player(
             done = stalled(residual) or has_converged
             allocation, tax = trader.outcome(amounts, final_bids, totals)
             measurements = {"allocation": allocation, "tax": tax, "residual": residual}
+            measurements |= {f"bid.{e}": bid for e, bid in final_bids.items()}
         if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
         next_request = trader.amounts_and_bids_at({e: reply.price for e, reply in replies.items()})

@@ -9,6 +9,7 @@ from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER
 from vicinal.mechanisms.proportional._protocol.curves import CURVE_FORMS, build_curve
 from vicinal.mechanisms.proportional._protocol.market import MAX_MONEY
+from vicinal.mechanisms.proportional._scenario.sections import CURVE_FORMULAS
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.topologies._sections.value_types import Uniform
 
@@ -119,6 +120,18 @@ def curve_to_section(curve: CurveParameters) -> dict[str, object]:
     if ":" not in curve["form"]:
         return dict(curve)
     return {"form": curve["form"], "arguments": {key: x for key, x in curve.items() if key != "form"}}
+
+
+def describe_player(own: MarketInput) -> tuple[str, dict[str, Any]]:
+    """Return a heading with the formula of a player's curve, and its role and parameters, for display."""
+    curve: Mapping[str, Any] = own.get("valuation") or own.get("cost") or {}
+    entries = {"role": own["role"], **curve}
+    if "cost" in own:
+        entries["capacity"] = own.get("capacity", 1.0)
+    if not curve:
+        return "[environment]  a resource agent sums bids, and has no private input", entries
+    formula = CURVE_FORMULAS.get(curve["form"], "a class of your own")
+    return f"[environment]  private valuation or cost; {curve['form']}: {formula}", entries
 
 
 def curve_sections_by_key(players: Mapping[str, PlayerSection]) -> dict[str, CurveSection]:

@@ -19,6 +19,7 @@ from vicinal.mechanisms.proportional._scenario.curve_inputs import (
     curve_sections_by_key,
     curve_to_section,
     custom_curve_classes,
+    describe_player,
     reject_features_after_0_1,
     sample_curve_parameters,
     validate_player_curve,
@@ -160,10 +161,7 @@ class TwoSidedMarket(Environment):
         """Describe an agent for display. Return a heading, and the agent's role with its valuation or cost
         function.
         """
-        curve = own.get("valuation") or own.get("cost") or {}
-        if "capacity" in own:
-            curve = {**curve, "capacity": own["capacity"]}
-        return "[environment]  private: valuation or cost", {"role": own["role"], **curve}
+        return describe_player(cast("MarketInput", own))
 
     def legend(self, game: Game) -> Legend:
         """Return a legend that marks consumers, suppliers and the resource agent."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 import networkx as nx
 import numpy as np
@@ -19,6 +19,7 @@ from vicinal.mechanisms.proportional._scenario.curve_inputs import (
     curve_sections_by_key,
     curve_to_section,
     custom_curve_classes,
+    describe_player,
     reject_features_after_0_1,
     sample_curve_parameters,
     validate_player_curve,
@@ -153,13 +154,8 @@ class TwoSidedNetwork(Environment):
         """Describe an agent for display. Return a heading, and the agent's role, valuation or cost, and
         position in the network.
         """
-        curve = own.get("valuation") or own.get("cost") or {}
-        position = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
-        return "[environment]  private: valuation or cost", {
-            "role": own["role"],
-            **curve,
-            **position,
-        }
+        heading, entries = describe_player(cast("MarketInput", own))
+        return heading, entries | {key: own[key] for key in ("source", "sink", "edge") if key in own}
 
     def legend(self, game: Game) -> Legend:
         """Return a legend for display that lists each edge with its consumers, and each agent's role."""

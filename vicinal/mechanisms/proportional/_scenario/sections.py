@@ -23,6 +23,18 @@ FixedOrUniform = Annotated[
     Annotated[Uniform, Tag("uniform")] | Annotated[Number, Tag("fixed")], Discriminator(distribution_tag)
 ]
 NUMBER_DESCRIPTION = "a finite number, or {uniform = [lo, hi]} for a random one"
+CURVE_FORMULAS = {
+    "log": "weight log(1 + x/scale)",
+    "linear": "slope x",
+    "quadratic": "slope x^2/2",
+    "power": "factor x^exponent",
+}
+_TEMPLATE_NOTES = (
+    "The valuation or cost of the amount x in each form:",
+    *(f"  {form}: {formula}" for form, formula in CURVE_FORMULAS.items()),
+    "A supplier supplies at most 1, unless it is listed under players with a capacity:",
+    "  players.NAME = { capacity = 2.0, cost = ... }",
+)
 
 
 class CurveSection(Section):
@@ -127,6 +139,7 @@ class PlayerSection(Section):
 class MarketSection(Section):
     """The [environment] section: the consumers and suppliers of one good."""
 
+    template_notes: ClassVar[tuple[str, ...]] = _TEMPLATE_NOTES
     kind: str = Field(description="the name of an environment")
     resource: AgentId = Field(
         default="market", description=f"the id of the agent that clears the market: {ID_RULE}"
@@ -213,6 +226,7 @@ class NetworkPlayerSection(PlayerSection):
 class NetworkMarketSection(Section):
     """The [environment] section of a network market: its edges and players."""
 
+    template_notes: ClassVar[tuple[str, ...]] = _TEMPLATE_NOTES
     kind: str = Field(description="the name of an environment")
     edges: dict[AgentId, Edge] = Field(
         description=f"a table of edges, each [from, to], two nodes; edges are agents, named by {ID_RULE}"
