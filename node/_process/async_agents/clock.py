@@ -46,7 +46,8 @@ class RunClock:
 
     def __call__(self) -> float:
         """Return the seconds since the run began, or 0 before that."""
-        return max(0.0, time.monotonic() - self._origin)
+        seconds = time.monotonic() - self._origin
+        return seconds if seconds > 0.0 else 0.0  # faster than `max`
 
     def begin_at(self, began: float) -> None:
         """Set the start of the run in Unix seconds, unless an earlier one is known.
