@@ -86,3 +86,21 @@ def test_a_retransmission_holds_two_messages_of_the_raised_limit():
         codec.decode_all(bundle)
     with pytest.raises(ValueError, match="set the_key = 9 or more"):
         codec.encode(prefix, 0, 0, "k", bytes(room + 1))
+
+
+@pytest.mark.parametrize(
+    "array",
+    [np.arange(3.0), np.empty(0), np.array(2.0), np.ones((2, 3)), np.arange(3, dtype="f4"), np.int8(1)],
+    ids=repr,
+)
+def test_the_fast_decoder_of_checked_bodies_gives_what_the_full_one_does(array):
+    wire = codec.WireFormat(typed_arrays=True)
+    payload = codec.encode(codec.Prefix("run", "a", 0, wire=wire), 0, 0, "kind", [array])
+    (fast,), (full,) = codec.decode_checked_body(payload), codec.decode(payload, wire).body
+    assert (type(fast), fast.dtype, fast.shape, fast.flags) == (
+        type(full),
+        full.dtype,
+        full.shape,
+        full.flags,
+    )
+    assert fast.tobytes() == array.tobytes()
