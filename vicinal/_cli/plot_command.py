@@ -138,6 +138,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
     from vicinal.runner._record.machines import read_meta_entry
+    from vicinal.runner._record.series import read_series
     from vicinal.runner._show.figures import figure, graph
     from vicinal.runner._show.figures.plotted_run import open_runs
     from vicinal.runner._show.figures.series import apply_combination
@@ -150,6 +151,9 @@ def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> 
             runs = [replace(run, label=f"{len(runs)} seeds", in_band=True) for run in runs]
         else:
             runs = [replace(run, label=f"seed {run.loaded.spec.seed}") for run in runs]
+    if len(series) == 1 and (seeds := read_series(arguments.runs[0])):
+        is_whole_series = set(seeds.finished.values()) <= set(arguments.runs)
+        style = replace(style, footnote=seeds.describe_setbacks() if is_whole_series else "")
     for name in panel_names:
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)

@@ -21,17 +21,6 @@ def resolve_newest_run(path: Path) -> Path:
     return runs[0] if runs else path
 
 
-def list_runs_of_series(run: Path) -> list[Path]:
-    """Return the finished runs beside ``run`` that are of its series, by seed, or [] if it has no series."""
-    from vicinal.runner._record.machines import read_meta_entry
-
-    if (series := read_meta_entry(run, "series")) is None:
-        return []
-    finished = [result.parent for result in run.parent.glob("*/result.json")]
-    runs = [other for other in finished if read_meta_entry(other, "series") == series]
-    return sorted(runs, key=lambda other: int(read_meta_entry(other, "seed")))
-
-
 def is_run_directory(source: str | Path) -> bool:
     """Return whether a SCENARIO argument is the path of a run directory, or of a folder of runs. The name of
     a bundled scenario takes precedence.
