@@ -5,6 +5,8 @@ from __future__ import annotations
 import functools
 from typing import Any
 
+from vicinal.runner.errors import UserError
+
 
 class Failure(AssertionError):
     """A condition does not hold, or an agent raised an exception or kept time from passing.
@@ -64,7 +66,7 @@ class Nondeterministic(AssertionError):
     """An agent's behaviour does not follow from the seed, so its runs cannot be replayed."""
 
 
-class MissingExtra(ImportError):
+class MissingExtra(ImportError, UserError):
     """The simulation needs a package that is not installed. That is no verdict on the agents."""
 
 

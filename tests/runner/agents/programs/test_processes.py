@@ -25,6 +25,7 @@ import pytest
 
 from tests.runner.agents.programs.running import call, crash, fail, simulate, write
 from vicinal.agents import Nondeterministic, Simulation, explore, run_program
+from vicinal.runner.errors import UserError
 
 COUNTER = """
     import sys, time
@@ -316,5 +317,6 @@ def test_a_wrong_argument_is_named(program, options, text):
 
 def test_without_the_extra_the_error_says_what_to_install(monkeypatch):
     monkeypatch.delattr(sys.modules[run_program.__module__], "Program")
-    with pytest.raises(ImportError, match="time-machine"):
+    with pytest.raises(ImportError, match="time-machine") as caught:
         simulate(print).run()
+    assert isinstance(caught.value, UserError)  # so a command exits with 2
