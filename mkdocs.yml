@@ -193,6 +193,7 @@ nav:
       - Commands: reference/commands.md
       - Scenario file: reference/scenario.md
       - Size limits: reference/sizes.md
+      - Attributes of a result: reference/results.md
       - Python:
           - Running from Python: reference/runner.md
           - Scenarios from Python: reference/topologies.md

@@ -14,6 +14,7 @@ import api
 import commands
 import formulas
 import reference_links
+import result_attributes
 import scenario_keys
 import search_words
 import size_limits
@@ -29,6 +30,7 @@ GENERATED = {
     "reference/scenario.md": scenario_keys.page,
     "reference/commands.md": commands.page,
     "reference/sizes.md": size_limits.page,
+    result_attributes.PATH: result_attributes.page,
     **api.PAGES,
 }
 # Matches the <img> tag of an SVG image. Such images are inlined, so that they take the colours of the light

@@ -14,6 +14,7 @@ The build replaces the file by the subject's place in the reference. These subje
     vicinal sweep           a command
     vicinal sweep --seeds   an option, which leads to its command
     vicinal.Result.plot     a Python name
+    results proportional    the attributes of a mechanism's result, by the first name in their heading
     scenario                a whole page, by the name of its file
 
 To fill in or correct the files, write ``.`` for each, and run this module with the pages as arguments.
@@ -34,6 +35,7 @@ from typing import Any
 
 import api
 import commands
+import result_attributes
 import scenario_keys
 from sources import ROOT
 
@@ -43,6 +45,7 @@ _COMMAND_LINE = "vicinal/_cli/entry_point.py"
 _PAGE_SOURCES = {
     "scenario": "topologies/model.py",
     "commands": _COMMAND_LINE,
+    "results": "docs/generate/result_attributes.py",
     "sizes": "docs/generate/size_limits.txt",
     **{Path(page).stem: "docs/generate/api.py" for page in api.PAGES},
 }
@@ -107,6 +110,11 @@ def _list_targets() -> dict[str, Target]:
     targets = {name: Target(source, f"reference/{name}.md") for name, source in _PAGE_SOURCES.items()}
     for subject, anchor, model in scenario_keys.list_subjects():
         targets.setdefault(subject, Target(_locate_file(model), f"reference/scenario.md#{anchor}"))
+    for anchor, (_, mechanism) in result_attributes.list_sections().items():
+        judge = pkgutil.resolve_name(mechanism._judges[0]) if mechanism._judges else type(mechanism).judge
+        targets[f"results {anchor}"] = Target(
+            _locate_file(inspect.unwrap(judge)), f"{result_attributes.PATH}#{anchor}"
+        )
     for name, parser in commands.parsers(entry_point._build_parser()):
         if name:
             target = Target(_COMMAND_LINE, f"reference/commands.md#vicinal-{name.replace(' ', '-')}")

@@ -14,12 +14,13 @@ from vicinal._cli.entry_point import main
 from vicinal._cli.show_command import format_scenario
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 from vicinal.topologies._authoring.schema import build_schema
-from vicinal.topologies._authoring.template import _OWN_EXAMPLES, _find_example, build_template
+from vicinal.topologies._authoring.template import _find_example, build_template
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import fill_default_plugins
 
 EXAMPLES = {name: tomllib.loads(path.read_text("utf-8")) for name, _, path in bundled()}
+WITH_OWN_TEMPLATE = {"consensus", "proportional", "proportional-gossip"}
 
 
 @pytest.fixture(autouse=True)
@@ -36,7 +37,7 @@ def validator():
 @pytest.mark.parametrize(
     "name",
     sorted(
-        {fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - {*_OWN_EXAMPLES}
+        {fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - WITH_OWN_TEMPLATE
     ),
 )
 def test_a_template_states_the_problem_of_its_example(name, validator):

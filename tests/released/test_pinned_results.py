@@ -60,6 +60,9 @@ BUNDLED_NOTICES = {
     "street-15": ["negative-share"],
     "summary-er-1023": ["negative-share"],
     "summary-tree-1023": ["negative-share"],
+    # Random suppliers have the paper's capacity of 1, and some of them reach it.
+    "two-sided-gossip-12": ["interpreted-input"],
+    "two-sided-log-15": ["interpreted-input"],
 }
 
 

@@ -52,21 +52,7 @@ topology.edges = [["attic", "bedroom"], ["bedroom", "kitchen"], ["kitchen", "cel
 environment = { kind = "private-inputs", values = { attic = 26, bedroom = 19, kitchen = 22, cellar = 13 } }
 mechanism = { name = "async", function = "my_agent:agent", duration = 5, eventually = ["my_agent:all_agree"] }
 faults.loss = 0.1
-
-[proportional]
-topology.links = "hub"
-mechanism.name = "proportional"
-[proportional.environment]
-kind = "two-sided-market"
-players.anna.valuation = { form = "log", weight = 6.0, scale = 1.0 }
-players.ben.valuation = { form = "linear", slope = 2.0 }
-players.mill-1 = { cost = { form = "quadratic", slope = 1.0 }, capacity = 4.0 }
-players.mill-2 = { cost = { form = "power", factor = 0.5, exponent = 3.0 }, capacity = 4.0 }
 """)
-_OWN_EXAMPLES["proportional-gossip"] = _OWN_EXAMPLES["proportional"] | {
-    "topology": {"edges": [["anna", "mill-1"], ["mill-1", "ben"], ["ben", "mill-2"], ["mill-2", "anna"]]},
-    "mechanism": {"name": "proportional-gossip"},
-}
 _PROTOCOL_SYNCHRONY = """
 [synchrony]
 exact = true                  # lockstep and virtual time give the same bits as separate processes"""
@@ -161,8 +147,10 @@ def build_template(mechanism: str) -> str:
 
 def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
     """Return the parsed sections and the name of the shortest built-in example scenario that runs this
-    mechanism without injected faults. The name is empty for the examples of this module.
+    mechanism without injected faults. The name is empty for an example that is no bundled scenario.
     """
+    if mechanism in plugins.mechanism_names() and (text := plugins.load_mechanism(mechanism)._template):
+        return {**tomllib.loads(text), "mechanism": {"name": mechanism}}, ""
     examples: dict[str, tuple[Mapping[str, Any], str]] = {k: (data, "") for k, data in _OWN_EXAMPLES.items()}
     bundled_examples = [
         (fill_default_plugins(tomllib.loads(path.read_text("utf-8"))), name) for name, _, path in bundled()

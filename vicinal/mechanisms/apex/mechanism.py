@@ -73,6 +73,12 @@ class ApexMechanismBase(Mechanism):
         extra=(Column("drawn"), Column("spent")),
         table_layout="vicinal.mechanisms.apex._evaluation.outcome_columns:list_outcome_columns",
     )
+    _judges = (
+        "vicinal.mechanisms.apex._evaluation.judge:evaluate_run",
+        "vicinal.mechanisms.apex._evaluation.total_judge:evaluate_total_run",
+        "vicinal.mechanisms.apex._evaluation.summary:summarise_decision",
+        "vicinal.mechanisms.apex._evaluation.summary:measure_tally_inversion",
+    )
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.runner._judge.recorded_run import RecordedRun
     from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 # These consensus algorithms have no estimate of the result until they finish. To show progress, they record
@@ -45,6 +46,7 @@ class Consensus(Mechanism):
         disclaimed={"pareto-efficiency": "agents have no utilities"},
     )
     outcome = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
+    _judges = ("vicinal.mechanisms.consensus._evaluation.judge:judge",)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)
     name = "consensus"
@@ -57,6 +59,9 @@ class Consensus(Mechanism):
     }
     _masking_support = "vicinal.mechanisms.consensus._scenario.masking:ConsensusMasking"
     agreed = ("primitive", "rounds")
+    measures: ClassVar[Mapping[str, str]] = {
+        "rounds_to_tolerance": "rounds of the primitive until all estimates are first within the tolerance"
+    }
     not_applicable: ClassVar[Mapping[str, str]] = {
         NASH: "consensus is not a game, so it has no equilibrium",
         DEVIATION: "consensus is not a game, so agents have no payoffs",
@@ -101,6 +106,11 @@ class Consensus(Mechanism):
         from vicinal.mechanisms.consensus._evaluation.judge import judge
 
         return judge(run)
+
+    def _measures_need_record(self, loaded: LoadedScenario) -> bool:
+        """Return whether the run can have ``rounds_to_tolerance``, which needs all estimates of a mean."""
+        averages = loaded.spec.mechanism.primitive not in (*EXACT_ALGORITHMS, "trimmed")
+        return averages and len(loaded.graph) <= loaded.spec.record.agents
 
     def _compare_outcome(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Check | None:
         from vicinal.mechanisms.consensus._evaluation.recompute import compare_outcome

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
@@ -15,6 +15,8 @@ from vicinal.mechanisms.proportional._experiments.deviations import MarketDeviat
 from vicinal.mechanisms.proportional._protocol.bidding import MIN_TOLERANCE
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 from vicinal.mechanisms.proportional._scenario.sections import GossipSection, MarketMechanismSection
+from vicinal.mechanisms.proportional._scenario.templates import GOSSIP_TEMPLATE, HUB_TEMPLATE
+from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -40,6 +42,10 @@ class ProportionalMarket(Mechanism):
         disclaimed={"pareto-efficiency": "agents that anticipate their effect on prices trade too little"},
     )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    _template = HUB_TEMPLATE
+    _judges = ("vicinal.mechanisms.proportional._evaluation.judge:judge",)
+    _strategy_fields: ClassVar[Mapping[str, str]] = {"bids": "bid"}
+    _last_columns = (Column("bid", "bids"), Column("price", "prices"))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
@@ -145,6 +151,9 @@ class ProportionalMarket(Mechanism):
 
         return market_checks(found)
 
+    def _list_run_notices(self, result: Result) -> Iterator[str]:
+        return describe_default_capacities(result)
+
     def _compare_outcome(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Check | None:
         from vicinal.mechanisms.proportional._evaluation.recompute import compare_market_outcome
 
@@ -166,15 +175,17 @@ class ProportionalMarket(Mechanism):
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to display: amounts, price, payments and residuals."""
         yield _amounts_quantity(found.allocation, found.target, price_taking=found.price_taking)
-        price, target = found.price[0], found.target_price[0]
-        reported = found.components[0].reported
+        markets = [component for component in found.components if component.stranded is None]
+        market_of = {
+            i: k for k, market in enumerate(markets) for i in market.reported if i in found.allocation
+        }
         yield Quantity(
             "price",
             "prices",
             "Price",
             "money per unit",
-            {i: [price] for i in reported if i in found.allocation},
-            {i: [target] for i in reported if i in found.allocation},
+            {i: [found.price[k]] for i, k in market_of.items()},
+            {i: [found.target_price[k]] for i, k in market_of.items()},
             target="the optimum" if found.price_taking else "the equilibrium",
             distance="price error",
         )
@@ -205,6 +216,7 @@ class GossipMarket(ProportionalMarket):
 
     name = "proportional-gossip"
     section = GossipSection
+    _template = GOSSIP_TEMPLATE
     says = "the sender's contribution to the distributed sum of all bids"
     protocols: ClassVar[Mapping[str, str]] = {
         "rounds": "vicinal.mechanisms.proportional._protocol.gossip:run_gossip_player"
@@ -244,6 +256,17 @@ def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
         "loss": max(0.0, -min(found.get("payoffs", {}).values(), default=0.0)),
         **found,
     }
+
+
+def describe_default_capacities(result: Result) -> Iterator[str]:
+    """Yield a notice if suppliers have reached a capacity that the scenario does not state."""
+    if suppliers := result.numbers.get("at_default_capacity"):
+        yield Notice(
+            "interpreted-input",
+            f"the default capacity of 1 limits the supply of {format_name_list(suppliers)}, and so changes "
+            "the price; give each supplier a capacity in environment.players",
+            advisory=True,
+        )
 
 
 def safeguard_rules(spec: Scenario) -> Rules:

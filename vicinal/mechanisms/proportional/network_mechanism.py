@@ -12,7 +12,12 @@ from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.proportional._experiments.network_deviations import NetworkMarketDeviations
 from vicinal.mechanisms.proportional._scenario.sections import NetworkMechanismSection
-from vicinal.mechanisms.proportional.mechanism import check_capacity_spread, safeguard_rules, upgrade_result
+from vicinal.mechanisms.proportional.mechanism import (
+    check_capacity_spread,
+    describe_default_capacities,
+    safeguard_rules,
+    upgrade_result,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -41,6 +46,9 @@ class ProportionalNetwork(Mechanism):
         disclaimed={"pareto-efficiency": "agents that anticipate their effect on prices trade too little"},
     )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    _judges = ("vicinal.mechanisms.proportional._evaluation.network_judge:judge",)
+    _strategy_fields: ClassVar[Mapping[str, str]] = {"bids": "bids"}
+    _last_columns = (Column("bid", "bids"),)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
@@ -91,6 +99,13 @@ class ProportionalNetwork(Mechanism):
         from vicinal.mechanisms.proportional._evaluation.network_judge import network_market_checks
 
         return network_market_checks(found)
+
+    def _list_run_notices(self, result: Result) -> Iterator[str]:
+        return describe_default_capacities(result)
+
+    def _list_outdated_keys(self, stored: Mapping[str, Any]) -> tuple[str, ...]:
+        """Return ``payoffs`` for a result from before version 0.11, in which they were not money."""
+        return () if "bids" in stored else ("payoffs",)
 
     def _compare_outcome(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Check | None:
         from vicinal.mechanisms.proportional._evaluation.recompute import compare_network_outcome

@@ -45,6 +45,7 @@ class TradingPost(Mechanism):
 
     claims = Claims("equal-treatment", "name-independence", "graph-independence", "pareto-efficiency")
     outcome = OutcomeSpec(payment=None)
+    _judges = ("vicinal.mechanisms.trading._evaluation.judge:judge",)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True

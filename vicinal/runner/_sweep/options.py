@@ -16,9 +16,9 @@ COUNTS = {
 # The metrics that a sweep records for each run. One is null in the table if it does not apply to the run.
 METRICS = {
     **COUNTS,
-    "distance": "relative allocation error; else the error or certificate",
+    "distance": "the result's allocation_error, error or certificate",
     "price_error": "price error relative to the largest price",
-    "welfare": "sum of the utilities, less any cost",
+    "welfare": "sum of the utilities, less any cost; see help(result)",
     "welfare_missing": "optimal welfare minus achieved welfare",
     "tax_sum": "sum of taxes or payments",
     "tax_scale": "sum of |tax|",

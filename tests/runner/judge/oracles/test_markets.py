@@ -112,7 +112,7 @@ def stack(measures):
     return SimpleNamespace(**{name: np.array([one[name] for one in measures]) for name in measures[0]})
 
 
-def assert_outcome(result, true, agents, *, price_scale, money_scale, tax_scale, amount_scale):
+def assert_outcome(result, true, agents, *, price_scale, payoff_scale, money_scale, tax_scale, amount_scale):
     error = abs(true.allocation - true.equilibrium).max()
     assert_numbers(
         result,
@@ -123,7 +123,7 @@ def assert_outcome(result, true, agents, *, price_scale, money_scale, tax_scale,
         tax_sum=true.taxes.sum(),
         tax_scale=tax_scale,
         regrets=by_agent(true.regrets / price_scale, agents),
-        payoffs=by_agent(true.payoffs / price_scale, agents),
+        payoffs=by_agent(true.payoffs / payoff_scale, agents),
         optimal_welfare=true.optimal_welfare.sum(),
         least_ratio=None,  # the suppliers' capacities differ
     )
@@ -167,6 +167,7 @@ def test_a_single_market(mechanism, seed):
         true,
         agents,
         price_scale=true.price,
+        payoff_scale=true.price,
         money_scale=true.smallest * np.maximum(true.equilibrium_price, true.slope),
         tax_scale=(true.supply * np.maximum(true.price, true.equilibrium_price)).sum(),
         amount_scale=true.smallest.max(),
@@ -192,6 +193,7 @@ def test_a_network_market(seed):
         true,
         EVERYBODY,
         price_scale=np.maximum(true.price, true.steepest),
+        payoff_scale=1.0,
         money_scale=true.smallest * np.maximum(true.price, np.where(SELLS, true.steepest, true.slope)),
         tax_scale=(true.supply * true.price).sum(),
         amount_scale=true.smallest.min(),

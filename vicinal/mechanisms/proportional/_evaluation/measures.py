@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Protocol
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import FEASIBILITY, TAXES, Check, measured
 from vicinal.mechanisms._components import merge_dicts, omit_none
+from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
+    from vicinal.interface.game import Game
     from vicinal.runner._judge.result import Result
 
 
@@ -22,7 +24,7 @@ class MarketIncentives:
 
     Attributes:
         regrets: each player's gain from a best response, in units of the good.
-        payoffs: each player's gain from trading, in units of the good.
+        payoffs: each player's gain from trading, in the unit that its judge documents.
         gain, loss: the largest regret, and the largest loss from trading, each relative to its player's scale
             of money.
     """
@@ -33,11 +35,20 @@ class MarketIncentives:
     loss: float = 0.0
 
     def add_player(
-        self, player: str, *, regret: float, payoff: float, price_scale: float, money_scale: float
+        self,
+        player: str,
+        *,
+        regret: float,
+        payoff: float,
+        price_scale: float,
+        money_scale: float,
+        payoff_scale: float = 1.0,
     ) -> None:
-        """Add a player's regret and payoff, given in money. ``price_scale`` converts them unless it is 0."""
+        """Add a player's regret and payoff, given in money. They are divided by ``price_scale`` and
+        ``payoff_scale`` respectively, unless that is 0.
+        """
         self.regrets[player] = regret / (price_scale or 1.0)
-        self.payoffs[player] = payoff / (price_scale or 1.0)
+        self.payoffs[player] = payoff / (payoff_scale or 1.0)
         self.gain = max(self.gain, relative_error(regret, money_scale))
         self.loss = max(self.loss, relative_error(min(payoff, 0.0), money_scale))
 
@@ -103,6 +114,19 @@ def summarise_balance(markets: Sequence[SettledMarket]) -> dict[str, object]:
     if 0 < len(complete) < len(markets):
         numbers["complete_tax_sum"] = math.fsum(tax for market in complete for tax in market.taxes.values())
     return numbers
+
+
+def find_suppliers_at_default_capacity(game: Game, amounts: Mapping[str, float]) -> list[str]:
+    """Return the suppliers that have no stated capacity, and supply all of the default.
+
+    With ``defaults = 1`` there are none, because a scenario cannot state a capacity then.
+    """
+    rules = market_rules(game)
+    if not rules.get("safeguarded"):
+        return []
+    inputs = market_inputs(game)
+    unstated = [i for i in amounts if "cost" in inputs[i] and "capacity" not in inputs[i]]
+    return [i for i in unstated if amounts[i] >= 1.0 - rules["stopping"]["tolerance"]]
 
 
 def list_balance_checks(
