@@ -9,6 +9,7 @@ import networkx as nx
 
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_error, invalid
+from vicinal.node.protocol._native import key_from_json
 from vicinal.node.protocol._notice import name_of
 from vicinal.topologies._connectivity import HOW_READ, require_connected
 from vicinal.topologies._files.graph_data import format_count
@@ -21,17 +22,19 @@ from vicinal.topologies._files.naming import (
 from vicinal.topologies._files.reading import read_graph_file
 from vicinal.topologies._files.table_notices import describe_reading
 from vicinal.topologies._graphs.generators import CompleteGraph, GraphGenerator, numbered_agent_ids
+from vicinal.topologies._native_nodes import describe_unusable_node, read_names_as_nodes
 from vicinal.topologies._sections.value_types import ID_RULE
 from vicinal.topologies.model import ExplicitTopology, FileTopology
 
 if TYPE_CHECKING:
+    from collections.abc import Hashable
     from pathlib import Path
 
 Edges = list[tuple[str, str]]
 
 
 def build_graph(
-    topology: GraphGenerator | ExplicitTopology | FileTopology, seed: int, folder: Path
+    topology: GraphGenerator | ExplicitTopology | FileTopology, seed: int, folder: Path, native: bool = False
 ) -> tuple[nx.DiGraph, bool]:
     """Generate, read or copy a scenario's graph, and validate it.
 
@@ -39,6 +42,7 @@ def build_graph(
         topology: the validated section.
         seed: the scenario's seed, used if the generator has none.
         folder: the base for the relative path of a graph file.
+        native: see ``build_any_graph``.
 
     Returns:
         The graph and whether it is directed. Agents and edges are sorted, and undirected edges appear in
@@ -49,37 +53,58 @@ def build_graph(
         Invalid: if the graph cannot be built, has fewer than 2 agents, a repeated or malformed id or an edge
             to an unknown agent, or is not (strongly) connected.
     """
-    graph, directed = build_any_graph(topology, seed, folder)
+    graph, directed = build_any_graph(topology, seed, folder, native)
     key = "topology.file" if isinstance(topology, FileTopology) else "topology.edges"
     require_connected(graph, directed, "topology" if isinstance(topology, GraphGenerator) else key)
     return graph, directed
 
 
 def build_any_graph(
-    topology: GraphGenerator | ExplicitTopology | FileTopology, seed: int, folder: Path
+    topology: GraphGenerator | ExplicitTopology | FileTopology, seed: int, folder: Path, native: bool = False
 ) -> tuple[nx.DiGraph, bool]:
-    """Do as ``build_graph``, but also accept a graph that is not connected."""
+    """Do as ``build_graph``, but also accept a graph that is not connected.
+
+    With ``native``, the arrows of a list or a file carry messages, and the graph attribute ``nodes`` maps
+    each agent to its node, in the user's order. Matrices and generators keep their meaning.
+    """
     if isinstance(topology, FileTopology):
-        graph, directed = _read_graph_file(topology, folder)
+        graph, directed = _read_graph_file(topology, folder, native)
         _check_nodes(list(graph), "topology.file")
         return graph, directed
     if isinstance(topology, ExplicitTopology):
-        return _copy_listed_graph(topology), topology.directed
-    return _generate_graph(topology, seed), topology.is_directed
+        return _copy_listed_graph(topology, native), topology.directed
+    graph = _generate_graph(topology, seed)
+    if native:
+        graph.graph["nodes"] = {agent: number for number, agent in enumerate(graph)}
+        graph.graph["labels"] = {agent: str(number) for number, agent in enumerate(graph)}
+    return graph, topology.is_directed
 
 
-def _copy_listed_graph(topology: ExplicitTopology) -> nx.DiGraph:
+def _copy_listed_graph(topology: ExplicitTopology, native: bool) -> nx.DiGraph:
     nodes = list(topology.nodes)
     edges = list(topology.edges)
     _check_nodes(nodes, "topology.nodes")
     _check_edges(nodes, edges)
     _check_labels(topology)
+    if native:
+        edges = [(b, a) for a, b in edges]
     graph = _sort_into_graph(nodes, edges, topology.directed, "topology.edges")
+    if native:
+        graph.graph["nodes"] = _read_native_nodes(topology)
     if topology.labels:
         graph.graph["labels"] = {
             agent: replace_control_characters(label) for agent, label in topology.labels.items()
         }
     return graph
+
+
+def _read_native_nodes(topology: ExplicitTopology) -> dict[str, Hashable]:
+    nodes = {agent: key_from_json(node) for agent, node in topology.native_nodes or ()}
+    is_usable = describe_unusable_node(nodes.values()) is None
+    if not is_usable or nodes.keys() != set(topology.nodes) or len(set(nodes.values())) < len(nodes):
+        got = f"got {format_for_error(topology.native_nodes)}"
+        raise invalid("topology.native_nodes", got, "a different string, number or list for each agent")
+    return nodes
 
 
 def _generate_graph(generator: GraphGenerator, seed: int) -> nx.DiGraph:
@@ -148,7 +173,7 @@ def _check_labels(topology: ExplicitTopology) -> None:
         )
 
 
-def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, bool]:
+def _read_graph_file(topology: FileTopology, folder: Path, native: bool) -> tuple[nx.DiGraph, bool]:
     """Read a graph file, and return the graph and whether it is directed. The graph's attribute ``labels``
     holds the agents' display names, and ``notes`` holds notices for the user.
     """
@@ -166,6 +191,8 @@ def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, 
     ids = made_ids(node_names.values())
     agents = {node: ids[name] for node, name in node_names.items()}
     edges = [(agents[a], agents[b]) for a, b in pairs]
+    if native and not graph_data.is_matrix:
+        edges = [(b, a) for a, b in edges]
     graph = nx.DiGraph()
     graph.add_nodes_from(sorted(agents.values()))
     graph.add_edges_from(sorted(edges if directed else [*edges, *((b, a) for a, b in edges)]))
@@ -180,6 +207,9 @@ def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, 
         for node, label in graph_data.nodes.items()
     }
     graph.graph["labels"] = {agent: labels[agent] for agent in graph if labels[agent] != agent}
+    if native:
+        nodes = read_names_as_nodes({agent: name for name, agent in ids.items()})
+        graph.graph["nodes"] = {agent: node for agent, node in nodes.items() if agent in graph}
     graph.graph[HOW_READ] = reading = describe_reading(topology.file, graph_data, notes)
     graph.graph["notes"] = (reading,) if name_of(reading) else ()
     return graph, directed

@@ -6,39 +6,48 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.errors import format_for_error
+from vicinal.node.protocol._native import key_from_json, key_to_json
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable, Iterator, Mapping
 
 
+# The keys of a fault that name agents, and how many lists are around each. A list inside those is a tuple.
+_LIST_DEPTHS = {"agents": 1, "links": 2, "groups": 2}
+
+
+def _format_node(node: object) -> str:
+    return str(key_from_json(key_to_json(node)))
+
+
 def replace_names_in_faults(
     faults: object, find_names: Callable[[], Mapping[str, Hashable] | None]
 ) -> object:
-    """Return an unvalidated ``[faults]`` with ids for the names of nodes that cannot be ids.
+    """Return an unvalidated ``[faults]`` with ids for nodes, and for names that are not ids.
 
-    ``find_names`` returns agent id -> name. It may build the graph, so it is called only for such a name.
+    ``find_names`` returns agent id -> node or name. It may build the graph, so it is called only if needed.
     """
     ids: dict[str, str] = {}
 
-    def replace(value: Any) -> Any:
-        if isinstance(value, list | tuple):
-            return [replace(item) for item in value]
-        if type(value) is not int and (not isinstance(value, str) or LEVEL.match(value)):
+    def replace(value: Any, depth: int = 0) -> Any:
+        if depth:
+            return [replace(item, depth - 1) for item in value] if isinstance(value, list | tuple) else value
+        if isinstance(value, str) and LEVEL.match(value) and not value.isdigit():
             return value
         if not ids:
-            ids.update((str(name), agent) for agent, name in (find_names() or {}).items())
-        return ids.get(str(value), value)
+            ids.update((_format_node(name), agent) for agent, name in (find_names() or {}).items())
+        return ids.get(_format_node(value), value)
 
     def replace_targets(table: Any) -> Any:
         if not isinstance(table, dict):
             return table
-        return {key: replace(x) if key in ("agents", "links", "groups") else x for key, x in table.items()}
+        return {key: replace(x, _LIST_DEPTHS[key]) if key in _LIST_DEPTHS else x for key, x in table.items()}
 
     if not isinstance(faults, dict):
         return faults
     replaced = dict(faults)
     for key in ("event", "link"):
-        if isinstance(faults.get(key), list):
+        if isinstance(faults.get(key), list | tuple):
             replaced[key] = [replace_targets(table) for table in faults[key]]
     if isinstance(faults.get("slow"), dict):
         replaced["slow"] = {replace(name): seconds for name, seconds in faults["slow"].items()}

@@ -13,16 +13,24 @@ from pydantic import BaseModel, ValidationError
 from vicinal.broker.topics import LEVEL
 from vicinal.interface import plugins
 from vicinal.interface.errors import Invalid, format_name_list, invalid
+from vicinal.node.protocol._native import key_from_json
 from vicinal.node.protocol._notice import Notice
 from vicinal.topologies._files.table_loading import normalise_name
 from vicinal.topologies._graph_building import build_any_graph
+from vicinal.topologies._native_nodes import read_native
 from vicinal.topologies._sections.value_types import Seed  # noqa: TC001 - pydantic reads the annotation
 from vicinal.topologies._table_graph import name_graph_after_table
 from vicinal.topologies._table_insertion import ParsedAgents, insert_agent_table
 from vicinal.topologies._tables.agent_table import is_file_reference, read_agent_table, restore_node_name
 from vicinal.topologies._tables.named_values import NODE_NAMES
 from vicinal.topologies.catalog import SCENARIO_FOLDER
-from vicinal.topologies.model import Scenario, SharedLinkTopology, Topology, fill_default_plugins
+from vicinal.topologies.model import (
+    ExplicitTopology,
+    Scenario,
+    SharedLinkTopology,
+    Topology,
+    fill_default_plugins,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Mapping
@@ -55,7 +63,12 @@ def map_ids_to_node_names(data: Mapping[str, object], folder: Path) -> dict[str,
         return None  # validating the whole scenario reports the error
     if isinstance(keys.topology, SharedLinkTopology):
         return None
-    graph, _ = build_any_graph(keys.topology, keys.seed or 0, folder)
+    native = bool(read_native(data.get("mechanism")))
+    if native and isinstance(keys.topology, ExplicitTopology) and keys.topology.native_nodes:
+        return {agent: key_from_json(node) for agent, node in keys.topology.native_nodes}
+    graph, _ = build_any_graph(keys.topology, keys.seed or 0, folder, native)
+    if native:
+        return dict(graph.graph["nodes"])
     names = {agent: graph.graph.get("labels", {}).get(agent, agent) for agent in graph}
     times = Counter(names.values())
     return {i: name if times[name] == 1 and name not in names else i for i, name in names.items()}

@@ -82,6 +82,6 @@ def _require_undirected(config: AgentConfig) -> None:
     _require_inputs(config)
     if one_way := set(config.in_neighbours) ^ set(config.out_neighbours):
         raise ValueError(
-            f"the link between {config.agent} and {min(one_way)} is one-way; expected an undirected graph, "
-            "or vicinal.averages:ratio"
+            f"the link between {config.agent} and {min(one_way, key=str)} is one-way; expected an "
+            "undirected graph, or vicinal.averages:ratio"
         )

@@ -17,7 +17,7 @@ class Operation:
     """One call by a client. It precedes another if its ``returned`` is less than the other's ``called``.
 
     Attributes:
-        agent: the id of the client.
+        agent: the id of the client, or with ``native`` its node.
         name: the name of a method of the model.
         args: the arguments of that method, after the state.
         called: the time of the call.
@@ -26,7 +26,7 @@ class Operation:
         result: what the client was told.
     """
 
-    agent: str
+    agent: Any
     name: str
     args: tuple[Any, ...]
     called: float

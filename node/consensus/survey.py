@@ -31,6 +31,8 @@ def _are_ids(ids: object) -> bool:
 # A discovery message holds the agent ids that its sender has just learnt, and the largest eccentricity that
 # the sender knows of.
 _MESSAGE_SHAPE = row(_are_ids, integer(0, 2**64))
+# With ``native``, a user's protocol may pass nodes that are numbers or tuples.
+_NATIVE_MESSAGE_SHAPE = row(lambda nodes: type(nodes) is tuple, integer(0, 2**64))
 
 
 def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
@@ -47,17 +49,20 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
     eccentricity M + 1. Agent r knows this after round M + 2, and i learns it d(i,r) <= M rounds later, before
     it would return.
 
+    With ``native``, the nodes must be of one kind, because the result sorts them.
+
     Raises:
         ValueError: if more than MAX_AGENTS are reported, naming the neighbour that sent most in that round.
     """
     distance, hop = {me: 0}, {me: me}
+    accepts = _MESSAGE_SHAPE if isinstance(me, str) else _NATIVE_MESSAGE_SHAPE
     echo = 0
     fresh: tuple[AgentId, ...] = (me,)
     complete, largest = False, 0
     round_ = 0
     while not (complete and round_ >= 2 * largest + 2):
         round_ += 1
-        heard = yield Say((fresh, largest), kind="survey", accepts=_MESSAGE_SHAPE)
+        heard = yield Say((fresh, largest), kind="survey", accepts=accepts)
         new_hops: dict[AgentId, AgentId] = {}
         # Neighbours are sorted by id, so the smallest id becomes the next hop among equally short routes.
         for j, (ids, eccentricity) in heard.said.items():

@@ -19,9 +19,7 @@ def normalise_listed_graph(section: dict[str, Any]) -> dict[str, Any]:
     edges = _list_edges(section.get("edges"))
     if edges is None:
         return section
-    table_keys = list(section["edges"]) if isinstance(section["edges"], dict) else []
-    ends = [end for edge in edges if isinstance(edge, list | tuple) for end in edge]
-    nodes = section.get("nodes", _list_distinct_names([*table_keys, *ends]))
+    nodes = section["nodes"] if "nodes" in section else [*map(str, list_stated_nodes(section))]
     if not isinstance(nodes, list | tuple):
         return section
     ids = assign_agent_ids(_list_distinct_names(nodes))
@@ -32,6 +30,20 @@ def normalise_listed_graph(section: dict[str, Any]) -> dict[str, Any]:
     normalised["nodes"] = _replace_names(nodes, ids)
     normalised["edges"] = [_replace_names(edge, ids) for edge in edges]
     return normalised
+
+
+def list_stated_nodes(section: Mapping[str, Any]) -> list[Any]:
+    """Return the distinct nodes of an unvalidated section, in the order in which it first names them.
+
+    The keys of a table are always text, so a node is an integer if the section gives it as one anywhere.
+    """
+    edges = section.get("edges")
+    ends = [end for edge in _list_edges(edges) or () if isinstance(edge, list | tuple) for end in edge]
+    named = section.get("nodes", [*(edges if isinstance(edges, dict) else ()), *ends])
+    if not isinstance(named, list | tuple):
+        return []
+    integers = {str(node): node for node in (*named, *ends) if type(node) is int}
+    return [integers.get(name, name) for name in _list_distinct_names(named)]
 
 
 def _list_edges(edges: object) -> Sequence[Any] | None:

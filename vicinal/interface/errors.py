@@ -100,10 +100,10 @@ def format_for_error(value: object) -> str:
     return text if len(text) <= _MAX_QUOTED_CHARS else text[: _MAX_QUOTED_CHARS - 3] + "..."
 
 
-def format_name_list(names: Sequence[str], most: int = 8) -> str:
+def format_name_list(names: Sequence[object], most: int = 8) -> str:
     """Format a list of names, replacing those beyond the first ``most`` with their count."""
     rest = len(names) - most
-    return ", ".join(names[:most]) + (f" and {rest} more" if rest > 0 else "")
+    return ", ".join(map(str, names[:most])) + (f" and {rest} more" if rest > 0 else "")
 
 
 def find_agent_entry_problems(

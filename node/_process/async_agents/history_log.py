@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
 from vicinal.node._async.history import Operation
+from vicinal.node.protocol._native import pack_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 # too, but on Windows before Python 3.13 it moves only every 16 ms.
 read_shared_clock = time.perf_counter
 _SIZE = struct.Struct("<Q")
-_SEQUENCES = {"list": list, "tuple": tuple}
+_SEQUENCES: dict[str, Callable[[Any], Any]] = {"list": list, "tuple": tuple, "dict": dict}
 
 
 class HistoryLog:
@@ -94,11 +95,16 @@ def read_history_logs(agent: str, folder: Path, origin: float, end: float) -> It
 
 
 def tag_sequences(value: object) -> object:
-    """Begin each list with "list" and each tuple with "tuple", because the codec would make them alike."""
+    """Begin each list with "list" and each tuple with "tuple", because the codec would make them alike.
+
+    A dict with other keys than the codec's becomes "dict" and its items.
+    """
     if isinstance(value, list | tuple):
         return ("list" if isinstance(value, list) else "tuple", *map(tag_sequences, value))
     if isinstance(value, dict):
-        return {key: tag_sequences(item) for key, item in value.items()}
+        if all(isinstance(key, str | bytes) for key in value):
+            return {key: tag_sequences(item) for key, item in value.items()}
+        return ("dict", *map(tag_sequences, value.items()))
     return value
 
 
@@ -115,11 +121,11 @@ def untag_sequences(value: object) -> Any:
 def _require_plain(value: object, subject: str) -> None:
     """Refuse a value that a model would see as another type than in a simulation, such as a set."""
     try:
-        _decode(codec.pack(value, typed_arrays=True))
+        _decode(codec.pack(pack_keys(value), typed_arrays=True))
     except (TypeError, ValueError, OverflowError, codec.Malformed):
         raise TypeError(
             f"{subject} cannot be saved: got {value!r:.100}; expected None, bools, numbers of up to 64 bits, "
-            "strings, bytes, arrays, and tuples, lists and dicts with string keys of these"
+            "strings, bytes, arrays, and tuples, lists and dicts of these"
         ) from None
 
 

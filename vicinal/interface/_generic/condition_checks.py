@@ -14,10 +14,14 @@ from vicinal.node._async.agent_function import describe_exception
 from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.conditions import Snapshot, require_conditions
 from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY, GAPS_KEY
+from vicinal.node.protocol._native import Nodes
+from vicinal.node.protocol._native_data import restore_types
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    from vicinal.interface.game import Game, Results
 
 FUNCTION_NAME = r"^[\w.]+:\w+$"
 ConditionNames = list[Annotated[str, Field(pattern=FUNCTION_NAME, description='"module:function"')]]
@@ -50,10 +54,16 @@ def copy_as_json(by_agent: Mapping[str, Any]) -> dict[str, Any]:
     return plain
 
 
-def judge_return_values(names: list[str], values: Mapping[str, Any]) -> dict[str, Any]:
+def judge_return_values(names: list[str], game: Game, reported: Results) -> dict[str, Any]:
     """Evaluate conditions on what the agents of a protocol function returned, as numbers for a result."""
-    results = ValuesByAgent(str)
-    results.update(copy_as_json(values))
+    values = copy_as_json({i: result["value"] for i, result in reported.items()})
+    if game._nodes:
+        restored = {i: restore_types(value, reported[i].get("value_types")) for i, value in values.items()}
+        results = Nodes(game._nodes.items()).index(restored)
+    else:
+        ids = {label: agent for agent, label in game.graph.graph.get("labels", {}).items()}
+        results = ValuesByAgent(lambda node: ids.get(str(node), str(node)))
+        results.update(values)
     snapshot, checker = Snapshot(results=results), ConditionChecker()
     conditions = [
         {"name": name, "kind": "eventually", "checked": True, "flaw": find_flaw(name, snapshot, checker)}

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from vicinal.broker import codec
-
 if TYPE_CHECKING:
     from vicinal.runner._agents.holds import Trap
     from vicinal.runner._agents.seeded_run import World
@@ -14,8 +12,8 @@ if TYPE_CHECKING:
 class HeldMessage(NamedTuple):
     """A message that ``Simulation.hold`` has caught. ``sent`` is in virtual seconds."""
 
-    sender: str
-    receiver: str
+    sender: Any
+    receiver: Any
     body: Any
     sent: float
 
@@ -30,11 +28,12 @@ class Hold:
     @property
     def messages(self) -> list[HeldMessage]:
         """What it has caught, in the order of sending. The messages stay listed after the release."""
+        nodes = self._world.setup.nodes.by_id if self._world.setup.nodes else {}
         return [
             HeldMessage(
-                message.sender, message.receiver, codec.decode_checked(message.payload).body, message.sent
+                nodes.get(x.sender, x.sender), nodes.get(x.receiver, x.receiver), x.read_body(), x.sent
             )
-            for message in self._trap.caught
+            for x in self._trap.caught
         ]
 
     def release(self) -> None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.broker import codec
+from vicinal.node.protocol._native import unpack_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -22,6 +23,10 @@ class Transit(NamedTuple):
     payload: bytes
     sent: float
     delay: float
+
+    def read_body(self) -> Any:
+        """Return the body as its receiver would get it."""
+        return unpack_keys(codec.decode_checked(self.payload).body)
 
 
 @dataclass(eq=False)
@@ -53,7 +58,7 @@ class Trap:
         """Return whether to catch a message that is being sent."""
         if len(self.caught) >= self.count or message.sent < self.start:
             return False
-        return bool(self.matches(codec.decode_checked(message.payload).body))
+        return bool(self.matches(message.read_body()))
 
 
 class Traps:

@@ -10,6 +10,7 @@ from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.broker import codec
+from vicinal.node.protocol._native import KEYS_TAG, unpack_keys
 from vicinal.runner._agents.interception.segments import SEGMENT, read_segment
 from vicinal.runner._agents.interception.short_reads import SHORT_READ
 from vicinal.runner._agents.interception.udp import DATAGRAM_KINDS, describe_datagram
@@ -370,7 +371,7 @@ def _describe(data: bytes | str) -> str:
     elif message.kind in DATAGRAM_KINDS:
         text = describe_datagram(message.body)
     else:
-        text = repr(message.body)
+        text = repr(unpack_keys(message.body) if KEYS_TAG.encode() in message.raw else message.body)
     return shorten(text, _DESCRIPTION_CHARS)
 
 

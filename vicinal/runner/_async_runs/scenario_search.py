@@ -88,7 +88,8 @@ def search_scenario(
             yield seed
             advance()
 
-    setup = build_scenario_setup(loaded.parts("simulate"), functools.cache(warn))  # each warning once
+    # The cache gives each warning once.
+    setup = build_scenario_setup(loaded.parts("simulate"), functools.cache(warn), loaded._native_nodes)
     faults = loaded.spec.faults or FaultsSection()
     evidence = count_conditions(setup)
     settings = len(faults.model_dump(exclude_defaults=True))
@@ -137,7 +138,9 @@ def explore_scenario(
     """
     precheck.require_solvable(loaded, warn)
     faults = loaded.spec.faults or FaultsSection()
-    setup = replace(build_scenario_setup(loaded.parts("simulate"), warn), live_states=True)
+    setup = replace(
+        build_scenario_setup(loaded.parts("simulate"), warn, loaded._native_nodes), live_states=True
+    )
     search = _build_search(setup, request, faults.drift)
     if faults.model_dump(exclude_defaults=True, exclude={"drift"}):
         warn("--explore draws its own faults, and uses only `drift` from [faults]")
@@ -158,7 +161,7 @@ def _build_search(setup: Setup, request: ExploreRequest, drift: float) -> Search
     try:
         options = build_search_options(
             setup,
-            {},
+            {str(node): agent for node, agent in setup.nodes.ids.items()} if setup.nodes else {},
             steps=request.steps,
             without=request.without,
             quiet=request.quiet,
@@ -186,7 +189,7 @@ def _import_situation(name: str) -> Condition:
 
 def _run_for_digests(loaded: LoadedScenario, seed: int) -> tuple[str, str]:
     """Return the hashes of a run with and without the bytes that its sockets carry."""
-    setup = build_scenario_setup(loaded.parts("simulate"), lambda text: None)
+    setup = build_scenario_setup(loaded.parts("simulate"), lambda text: None, loaded._native_nodes)
     world = World(
         replace(setup, eventually=()), seed, loaded.spec.faults or FaultsSection(), is_compared=True
     )

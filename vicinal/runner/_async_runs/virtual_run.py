@@ -13,7 +13,7 @@ from vicinal.interface._default_evaluation import REPLAY_CHECK
 from vicinal.interface._generic.async_agents import Verdicts, judge_conditions
 from vicinal.interface._replay_control import REPLAY_TRACKER, SKIPPED_REASON, SKIPS_REPLAY
 from vicinal.interface.checks import measured, unchecked
-from vicinal.node._async.agent_function import describe_exception, to_json_data
+from vicinal.node._async.agent_function import convert_return_value, convert_state, describe_exception
 from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.linearizability import Undecided
 from vicinal.node._driver.states import GONE, PLAYING
@@ -23,10 +23,12 @@ from vicinal.node._process.async_agents.reports import (
     build_async_report,
     build_async_result,
     report_estimate,
+    report_types,
     sample_number,
 )
 from vicinal.node.protocol._async_rules import ASYNC_KIND, to_user_config
 from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE, split_long_estimate
+from vicinal.node.protocol._native import Nodes
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import Failure, Nondeterministic
@@ -64,8 +66,10 @@ class RunOutput:
     warn: Callable[[str], None]
 
 
-def build_scenario_setup(configs: Mapping[str, AgentConfig], warn: Callable[[str], None]) -> Setup:
-    """Return the simulator's inputs for a scenario's agents.
+def build_scenario_setup(
+    configs: Mapping[str, AgentConfig], warn: Callable[[str], None], nodes: Mapping[str, Any] | None = None
+) -> Setup:
+    """Return the simulator's inputs for a scenario's agents, which have ``nodes`` with ``native``.
 
     Each condition is named ``module:function``, and fails if it raises an exception.
     """
@@ -79,6 +83,7 @@ def build_scenario_setup(configs: Mapping[str, AgentConfig], warn: Callable[[str
     return replace(
         setup,
         notify=warn,
+        nodes=Nodes(nodes.items()) if nodes else None,
         fifo=bool(rules.get("fifo")),
         live_states=bool(rules.get("live_states")),
         step_timeout=rules.get("step_timeout"),
@@ -115,6 +120,7 @@ def run_async_agents_virtually(
     stopped: Callable[[], bool] = lambda: False,
     warn: Callable[[str], None] = log_notice,
     on_seconds: Callable[[int], None] = lambda seconds: None,
+    nodes: Mapping[str, Any] | None = None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Run the agents until they return, their duration is over, or a condition under ``always`` fails.
 
@@ -124,6 +130,7 @@ def run_async_agents_virtually(
         stopped: polled many times per second; True interrupts the run.
         warn: receives the notices of a run without ``output``.
         on_seconds: receives the number of whole virtual seconds that have passed since its last call.
+        nodes: with ``native``, each agent's node in the graph's order.
     Returns:
         The final reports of the agents that are not down, and the virtual seconds. Each result has the
             ``verdicts`` on the conditions.
@@ -135,7 +142,7 @@ def run_async_agents_virtually(
     down_since: dict[str, float] = {}
     leavers: set[str] = set()
     warn = output.warn if output else warn
-    setup = build_scenario_setup(configs, warn)
+    setup = build_scenario_setup(configs, warn, nodes)
 
     def note(at: float, kind: str, agent: str | None, text: str) -> None:
         if agent is not None and kind in ("crash", "amnesia", "leave"):
@@ -207,15 +214,11 @@ def _collect_reports(
             membership.died[name] = round(down_since[name], 3)
             membership.accounts[name] = {**counters, **restarts}
             continue
-        value = snapshot.results.get(name)
-        if world.setup.configs[name]._keeps_arrays:
-            value = to_json_data(value, "the return value", keep_arrays=True)
-        result = build_async_result(
-            world.clock.now,
-            _describe_state(snapshot.states.get(name)),
-            returned=name in snapshot.results,
-            value=value,
-        )
+        config = world.setup.configs[name]
+        value, value_types = convert_return_value(snapshot.results.get(name), config)
+        state, state_types = _describe_state(snapshot.states.get(name), config)
+        result = build_async_result(world.clock.now, state, returned=name in snapshot.results, value=value)
+        result |= report_types(value_types, state_types)
         result |= report_estimate(configs[name].rules, member.measurements, member.first_estimate)
         report = build_async_report(configs[name], result | {"verdicts": verdicts}, counters)
         reports[name] = {**report, **restarts}
@@ -236,12 +239,12 @@ def _run_and_judge_always(world: World, rules: Mapping[str, Any]) -> dict[str, s
     return dict.fromkeys(rules["always"])
 
 
-def _describe_state(state: object) -> object:
-    """Return a state as JSON data. In the middle of a run it may hold anything, and is then given as text."""
+def _describe_state(state: object, config: AgentConfig) -> tuple[object, object]:
+    """Do as ``convert_state``. In the middle of a run a state may hold anything, and then becomes text."""
     try:
-        return to_json_data(state, "node.state")
+        return convert_state(state, config)
     except ValueError:
-        return f"{state!r:.200}"
+        return f"{state!r:.200}", None
 
 
 @dataclass
@@ -347,6 +350,7 @@ def check_by_replay(recorded_run: RecordedRun) -> Check:
                 MembershipLog(),
                 warn=lambda text: None,  # the run itself has given these notices
                 on_seconds=advance,
+                nodes=recorded_run.whole._native_nodes,
             )
     except RunFailed as error:
         return measured(REPLAY_CHECK, 1.0, 0.0, reason, f"the replay failed: {error}")

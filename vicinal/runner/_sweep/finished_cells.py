@@ -48,6 +48,7 @@ from vicinal.runner._sweep.options import (
 from vicinal.runner._sweep.recorded_columns import COUNT_PREFIXES, CURVE_PREFIXES, is_curve_column
 from vicinal.runner._sweep.released_hashes import RESTATED_SCENARIO_HASHES
 from vicinal.runner.errors import UserError
+from vicinal.topologies._native_nodes import read_native
 from vicinal.topologies._sections.key_paths import has_index_or_quotes
 from vicinal.topologies._sections.overrides import key_of
 
@@ -138,6 +139,8 @@ def sweep_identity(
 def digest_sections(sections: Mapping[str, Any]) -> str:
     """Return the hash of a parsed scenario. Its title and ``[notices]`` do not count."""
     content = {name: section for name, section in sections.items() if name not in ("title", "notices")}
+    if read_native(content.get("mechanism")) is False:  # it only silences notices
+        content["mechanism"] = {key: x for key, x in content["mechanism"].items() if key != "native"}
     digest = _digest(json.dumps(content, default=str).encode())
     return RESTATED_SCENARIO_HASHES.get(digest, digest)
 

@@ -7,6 +7,8 @@ import ipaddress
 import socket
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._native import Nodes
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -45,6 +47,7 @@ class Resolver:
         self._config = config
         self._ips, self._ids = _assign_ips(agents)
         self._on_unreachable = on_unreachable
+        self._ids_by_node = {str(node): agent for node, agent in Nodes(config._nodes).ids.items()}
 
     def is_agent_ip(self, host: str | bytes) -> bool:
         """Return whether a host is the IP address of an agent."""
@@ -128,6 +131,8 @@ class Resolver:
     def _to_name(self, host: str | bytes) -> str:
         """Return a host as text, or the id of the neighbour that has its name. Ids have "_" for each dot."""
         text = _to_text(host)
+        if text in self._ids_by_node and text not in self._ids:  # with `native`, `str(node)` is a host too
+            return self._ids_by_node[text]
         name = text.replace(".", "_")
         return name if name in self._config.out_neighbours and text not in self._ids else text
 

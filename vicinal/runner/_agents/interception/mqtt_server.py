@@ -100,7 +100,7 @@ async def mqtt_broker(
     messages = sorted(map(_read_publication, publish), key=lambda timed: timed[0])
     watch = loop.sockets.tcp.mqtt
     watch.broker_ports.add(port)
-    record = watch.records.setdefault((node.id, port), BrokerRecord())
+    record = watch.records.setdefault((node._port.config.agent, port), BrokerRecord())
     record.planned = messages
     server = _Server(node, loop, port, persistent=persistent)
     if show:

@@ -1,0 +1,76 @@
+"""Find the nodes that a user's code sees with ``native``, and accept them where a scenario names agents."""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.protocol._native import key_from_json, key_to_json
+from vicinal.topologies._files.array_files import names_users_function
+from vicinal.topologies._files.naming import assign_agent_ids
+from vicinal.topologies._graphs.edge_data import list_stated_nodes
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterable, Mapping
+
+_PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
+
+
+def read_native(mechanism: Any) -> bool | None:
+    """Return what an unvalidated ``[mechanism]`` states as ``native``, if it selects a user's function."""
+    native = mechanism.get("native") if names_users_function(mechanism) else None
+    return native if isinstance(native, bool) else None
+
+
+def describe_unusable_node(nodes: Iterable[Hashable]) -> str | None:
+    """Return the error for the first node that cannot be stored and sent, if there is one."""
+    for node in nodes:
+        if not _is_usable(key_to_json(node)):
+            return (
+                f"native: got the node {node!r:.100}; expected strings, finite numbers and tuples of those, "
+                "as nx.convert_node_labels_to_integers gives"
+            )
+    return None
+
+
+def _is_usable(node: object) -> bool:
+    if isinstance(node, list):
+        return all(map(_is_usable, node))
+    return isinstance(node, str | int) or (isinstance(node, float) and math.isfinite(node))
+
+
+def read_names_as_nodes(names: Mapping[str, str]) -> dict[str, Any]:
+    """Return the nodes of a graph's file by id: integers if all names are plain ones, and else the names."""
+    if all(map(_PLAIN_INTEGER.fullmatch, names.values())):
+        return {agent: int(name) for agent, name in names.items()}
+    return dict(names)
+
+
+def complete_native_sections(data: dict[str, Any]) -> None:
+    """Write what ``native`` implies into a scenario's unvalidated sections.
+
+    Validation replaces the listed nodes with ids, so they are first noted in ``topology.native_nodes``.
+    """
+    data["mechanism"].setdefault("keep_arrays", True)
+    topology = data.get("topology")
+    if not isinstance(topology, dict) or "edges" not in topology:
+        return
+    nodes = {str(node): node for node in list_stated_nodes(topology)}
+    listed = {agent: nodes[name] for name, agent in assign_agent_ids(nodes).items()}
+    noted = topology.get("native_nodes", {})
+    if isinstance(noted, list) and all(isinstance(pair, list) and len(pair) == 2 for pair in noted):
+        noted = {str(agent): node for agent, node in noted if str(agent) in listed}
+    if isinstance(noted, dict):  # an override may have changed the nodes since
+        pairs = noted | {agent: node for agent, node in listed.items() if agent not in noted}
+        topology["native_nodes"] = [[agent, node] for agent, node in pairs.items()]
+
+
+def replace_nodes_with_ids(data: dict[str, Any], nodes: Mapping[str, Hashable]) -> None:
+    """Replace the nodes in ``environment.values`` and ``mechanism.expected_except`` with their ids."""
+    ids = {str(node): agent for agent, node in nodes.items()}
+    environment = data.get("environment")
+    if isinstance(environment, dict) and isinstance(values := environment.get("values"), dict):
+        environment["values"] = {ids.get(name, name): value for name, value in values.items()}
+    if isinstance(excepted := data["mechanism"].get("expected_except"), list):
+        data["mechanism"]["expected_except"] = [ids.get(str(key_from_json(x)), x) for x in excepted]

@@ -1,0 +1,76 @@
+"""Translate the messages of a protocol function with ``native``: nodes on its side, and ids on the other."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol._native import Nodes, pack_body, unpack_body
+from vicinal.node.protocol.protocol import read_takes
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol import AgentConfig
+    from vicinal.node.protocol.protocol import Accepts
+
+
+class NativeMessages:
+    """The translator of one agent. Its methods run in every round, so they treat the usual messages first."""
+
+    def __init__(self, config: AgentConfig) -> None:
+        self.nodes = Nodes(config._nodes)
+        self._receivers = self.nodes.select(config.out_neighbours)
+
+    def address(self, say: Say) -> Say:
+        """Return what the user's code has yielded, in the form that the drivers take."""
+        body = say.body if type(say.body) is float else pack_body(say.body)
+        snapshot = say.snapshot if say.snapshot is None else pack_body(say.snapshot)
+        if body is say.body and snapshot is say.snapshot and not (say.to or say.accepts or say.accepts_told):
+            return say
+        return Say(
+            body,
+            self._address_direct(say.to) if say.to else {},
+            say.kind,
+            say.accepts and partial(self._validate, say.accepts),
+            say.accepts_told and partial(self._validate, say.accepts_told),
+            say.report,
+            say.record,
+            snapshot,
+            say.survives,
+            say.steady,
+            takes=read_takes(say),
+        )
+
+    def show(self, heard: Heard) -> Heard:
+        """Put nodes in place of the senders' ids, in a ``Heard`` that nobody else holds."""
+        heard.said = self._show_bodies(heard.said)
+        if heard.told:
+            heard.told = self._show_bodies(heard.told)
+        if heard.gone:
+            heard.gone = self.nodes.select(heard.gone)
+        return heard
+
+    def _address_direct(self, messages: Mapping[Any, Any]) -> dict[str, Any]:
+        ids = self.nodes.ids
+        try:
+            return {
+                ids[node]: body if type(body) is float else pack_body(body) for node, body in messages.items()
+            }
+        except KeyError as error:
+            raise ValueError(
+                f"Say(to=...) names {error.args[0]!r:.100}, which is not a neighbour; "
+                f"expected one of {self._receivers!r:.200}"
+            ) from None
+
+    def _validate(self, accepts: Accepts, body: object, sender: str) -> bool:
+        return accepts(unpack_body(body), self.nodes.by_id[sender])
+
+    def _show_bodies(self, bodies: Mapping[str, Any]) -> dict[Any, Any]:
+        shown = {}
+        for agent, node in self.nodes.by_id.items():
+            if agent in bodies:
+                body = bodies[agent]
+                shown[node] = unpack_body(body) if type(body) is tuple else body
+        return shown
