@@ -1,4 +1,4 @@
-"""The state of PyTorch that agents share in one process. These tests run only where it is installed."""
+"""The state of PyTorch that agents share in one process. `make test-large-libraries` runs these tests."""
 
 import pytest
 
