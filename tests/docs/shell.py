@@ -77,9 +77,8 @@ def _run_command(words, out, errors, monkeypatch) -> int:
         case [name, *_]:
             assert name in _FILE_COMMANDS, f"{name} cannot be run here; mark the block unrun, with a reason"
     environment = {key: value for key, value in os.environ.items() if not key.startswith("PYTEST")}
-    done = subprocess.run(
-        words, env=environment | {"PYTHONPATH": str(ROOT)}, capture_output=True, text=True, check=False
-    )
+    environment.setdefault("PYTHONPATH", str(ROOT))  # that of a reader's process also hides packages
+    done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
     out.write(done.stdout)
     errors.write(done.stderr)
     return done.returncode

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
-from logging import WARNING
-from types import ModuleType
 
 import pytest
 
@@ -17,66 +14,40 @@ from vicinal.topologies import ScenarioError
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
 GUIDES = [page for page in pages() if page.parent.name in ("guides", "operation") or page.parent == ROOT]
 RECIPES = DOCS / "recipes.md"
-OTHERS = [page for page in pages() if page not in [*TUTORIAL, *GUIDES, RECIPES]]
+OTHERS = [page for page in pages() if page not in [*TUTORIAL, *GUIDES, RECIPES] and blocks(page)]
 # The only reasons for not running a guide's block. A test that runs it in another way is named by its path.
 EXCUSE = re.compile(r"hardware|root|Docker|several machines|(tests/\S+\.py)")
-
-# The warnings that a page may give without showing them: a part of the text -> the reason.
-UNSHOWN_WARNINGS = {
-    "the images will have Python": "it depends on the reader's Python",
-    "all_agree: needs --virtual": "the guide explains that only a simulation checks `always`",
-    "finished, not checked": "it is the verdict of a sweep or comparison without an expected answer",
-    " periods of 15 min, from ": "every run on meter files says how it has read them",
-}
 
 
 def names(page):
     return str(page.relative_to(ROOT))
 
 
-def work_through(page, reader, caplog):
-    """Run the blocks of a page, which must show each warning that they give."""
-    warnings = []
-    for block in blocks(page):
-        reader.work_through(block)
-        warnings += re.findall(r"^warning: (.*)", reader.said, re.MULTILINE)
-    warnings += [
-        text for logger, level, text in caplog.record_tuples if (logger, level) == ("vicinal", WARNING)
-    ]
-    shown = " ".join(page.read_text("utf-8").split())
-    unshown = {text for text in warnings if text[:30] not in shown}
-    assert [text for text in sorted(unshown) if not any(part in text for part in UNSHOWN_WARNINGS)] == []
+def work_through(reader, folder, *pages, runs=True):
+    """Test the blocks of some pages, with only the packages that they tell the reader to install."""
+    text = "\n".join(page.read_text("utf-8") for page in pages)
+    reader.follow(text, folder, "work_through_pages", [names(page) for page in pages], runs)
 
 
 @pytest.mark.further_cases(
     extended=["docs/index.md", "docs/mechanisms/consensus.md", "docs/mechanisms/convex.md"]
 )
 @pytest.mark.parametrize("page", OTHERS, ids=names)
-def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch, caplog):
-    reader = Sandbox(tmp_path, monkeypatch, runs=False)
-    work_through(page, reader, caplog)
-    if reader.tests:
-        pytest_passes(reader)
+def test_the_blocks_of_a_page_work(page, reader, tmp_path):
+    work_through(reader, tmp_path, page, runs=False)
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-def test_the_recipes_work_in_a_notebook(tmp_path, monkeypatch, caplog):
-    # vicinal looks a protocol up in its module, which for the cells of a notebook is `__main__`.
-    notebook = ModuleType("__main__")
-    monkeypatch.setitem(sys.modules, "__main__", notebook)
-    reader = Sandbox(tmp_path, monkeypatch, runs=True)
-    reader.names = vars(notebook)
-    work_through(RECIPES, reader, caplog)
+def test_the_recipes_work_in_a_notebook(reader, tmp_path):
+    work_through(reader, tmp_path, RECIPES)
 
 
 @pytest.mark.extended("the core runs the commands of the README")
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.timeout(300)  # a dozen runs and two pytest sessions take ten seconds on an idle machine
-def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatch, caplog):
-    reader = Sandbox(tmp_path, monkeypatch, runs=True)
-    for page in TUTORIAL:
-        work_through(page, reader, caplog)
+def test_the_tutorial_works_from_its_first_line_to_its_last(reader, tmp_path):
+    work_through(reader, tmp_path, *TUTORIAL)
 
 
 @pytest.mark.further_cases(core=["README.md"])
@@ -84,14 +55,8 @@ def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatc
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("page", GUIDES, ids=names)
-@pytest.mark.vicinal_unchecked
-def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeypatch, caplog):
-    reader = Sandbox(tmp_path, monkeypatch, runs=True)
-    work_through(page, reader, caplog)
-    # Only the guide to these notices provokes one.
-    assert ("not checked: " in caplog.text) == (page.name == "check.md")
-    if reader.tests:
-        pytest_passes(reader)
+def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, reader, tmp_path):
+    work_through(reader, tmp_path, page)
 
 
 @pytest.mark.parametrize("page", GUIDES, ids=names)
@@ -101,12 +66,6 @@ def test_a_guide_leaves_out_only_what_cannot_be_run(page):
             excuse = EXCUSE.search(block.reason)
             assert excuse, f"{block.where}: run this block, or give a reason that matches {EXCUSE.pattern}"
             assert excuse[1] is None or (ROOT / excuse[1]).is_file(), block.where
-
-
-def pytest_passes(reader: Sandbox) -> None:
-    reader._run("python -m pytest -q -p no:cacheprovider " + " ".join(reader.tests))
-    assert reader.code == 0, reader.said
-    assert " passed" in reader.said
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 def program(use: Any, cost: Any = 0.0, constraints: Iterable[Any] = ()) -> dict[str, Any]:
     """Compile a cvxpy model into a device of the ``convex`` environment.
 
+    It needs ``pip install cvxpy``, but the agents do not.
+
     Args:
         use: an affine expression with the agent's use in each period.
         cost: a convex scalar expression: the cost over the whole horizon, without the tariff.

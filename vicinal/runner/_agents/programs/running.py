@@ -32,6 +32,8 @@ async def run_program(
 ) -> None:
     """Run a whole program as its process would, in an agent of a simulation with ``intercept``. Experimental.
 
+    It needs the extra ``programs``.
+
     The program may start threads, block, run event loops and call ``datetime.now``. Threads switch only where
     they wait, so data races are not found. An exception that ends only a thread or a task gives a notice.
     It gets only the signals that it sends to itself, and ``atexit`` handlers never run. ``input`` waits for
