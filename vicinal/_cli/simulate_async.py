@@ -11,6 +11,7 @@ from rich.console import Console
 
 from vicinal._cli import standard_streams
 from vicinal._cli.run_command import make_warning_printer
+from vicinal.interface._generic.answer_check import EXPECTED_CHECK
 from vicinal.runner._agents.search_options import DEFAULT_STEPS
 from vicinal.runner._agents.seed_search import is_undecided
 from vicinal.runner._async_runs.scenario_search import (
@@ -19,9 +20,13 @@ from vicinal.runner._async_runs.scenario_search import (
     failure_to_dict,
     search_scenario,
 )
+from vicinal.runner._judge.verdict_summary import summarise_verdict
+from vicinal.runner._modes.unrecorded_run import run_unrecorded
+from vicinal.runner._request.load_scenario import load_user_scenario
 from vicinal.runner._request.notices import skip_ignored
 from vicinal.runner._show.progress_counter import ProgressCounter
-from vicinal.runner.errors import UserError
+from vicinal.runner._simulate.scenario_verdict import passes_on_virtual_network
+from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies._authoring.toml_format import format_entry, format_key, format_value
 
 if TYPE_CHECKING:
@@ -46,14 +51,16 @@ def simulate_async_agents(loaded: LoadedScenario, seeds: Sequence[int], argument
         raise UserError(f"{option}: async agents are searched seed by seed until one fails; omit it")
     if loaded._expected is not None:
         warn = make_warning_printer(Console(stderr=True, emoji=False))
-        warn("simulate checks only the conditions; to check mechanism.expected over seeds, use vicinal sweep")
+        warn("simulate checks mechanism.expected in one run only; to check it over seeds, use vicinal sweep")
     report = _explore(loaded, seeds[0], arguments) if arguments.explore else _search(loaded, seeds, arguments)
+    if report.failure is None and loaded._expected is not None:
+        report = _judge_expected_answer(loaded, report, arguments)
     if arguments.json:
         text = json.dumps({**report.data, "replay": report.replay}, allow_nan=False)
     else:
         text = _format_report(report)
     standard_streams.write_result(text + "\n")
-    return 0 if report.failure is None else 1
+    return 0 if report.data["failure"] is None else 1
 
 
 @dataclass(frozen=True)
@@ -129,6 +136,29 @@ def _search(loaded: LoadedScenario, seeds: Sequence[int], arguments: argparse.Na
     return _Report(
         heading, outcome.as_dict(), outcome.failure, _replay_command(outcome.failure, source, overrides)
     )
+
+
+def _judge_expected_answer(loaded: LoadedScenario, passed: _Report, arguments: argparse.Namespace) -> _Report:
+    """Return a failure if ``vicinal run`` misses the answer with and without faults, or else ``passed``."""
+    source, overrides = arguments.scenario[0], [*arguments.overrides, "faults={}"]
+    try:
+        result = run_unrecorded(load_user_scenario(source, overrides), lockstep=False, warn=None)
+    except RunFailed:
+        if passes_on_virtual_network(loaded):  # it relies on its faults
+            return passed
+        raise
+    if EXPECTED_CHECK not in [check.name for check in result._broken] or passes_on_virtual_network(loaded):
+        return passed
+    reason = summarise_verdict(result).details
+    seed = loaded.rules["seed"]
+    failure = {"check": EXPECTED_CHECK, "reason": reason, "time": result.seconds, "seed": seed, "faults": {}}
+    data = passed.data | {"failure": failure | {"digest": None, "diagram": ""}}
+    if "failed" in data:
+        data["failed"] = [seed]
+    replay = shlex.join(
+        ["vicinal", "run", source, "--virtual", *(x for s in overrides for x in ("--set", s))]
+    )
+    return _Report(f"FAILED even without faults: {reason}\nreplay: {replay}", data, replay=replay)
 
 
 def _format_report(report: _Report) -> str:

@@ -3,7 +3,9 @@
 import json
 import random
 import re
+import shutil
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 
 import networkx as nx
@@ -35,6 +37,11 @@ SETTINGS = [
 SEEDS = range(4 * len(SETTINGS))
 
 
+@pytest.fixture(autouse=True)
+def in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
 @dataclass(frozen=True)
 class Program:
     graph: str
@@ -44,6 +51,7 @@ class Program:
     has_eventually: bool
     estimate_error: int | None
     is_right: bool
+    is_native: bool = False
 
     @classmethod
     def draw(cls, seed):
@@ -58,6 +66,7 @@ class Program:
             has_eventually="eventually" in judged,
             estimate_error=rng.choice([None, 0, 3]),
             is_right=seed % 2 == 0,
+            is_native=(seed // 2) % 2 == 1,  # the number of settings is odd, so each gets both
         )
 
     @property
@@ -76,19 +85,22 @@ class Program:
         graph = GRAPHS[self.graph]
         overrides = {None: {}, "leaves": LEAVES, "gives up": GIVES_UP}[self.departure] | settings
         if self.has_eventually:
-            overrides["mechanism.eventually"] = [f"{PROGRAMS}:are_even"]
+            condition = "are_even_nodes" if self.is_native else "are_even"
+            overrides["mechanism.eventually"] = [f"{PROGRAMS}:{condition}"]
         return vicinal.run(
             graph,
             protocol=drawn_programs.largest,
             world=drawn_programs.tell_largest if self.has_world else None,
-            private={i: {"input": 2 * i, "error": int(i == 10 and not self.is_right)} for i in graph},
+            private={i: int(i == 10 and not self.is_right) for i in graph},
             rules={
                 "has_world": self.has_world,
+                "is_native": self.is_native,
                 "estimates": self.estimate_error is not None,
                 "estimate_error": self.estimate_error,
             },
             expected=self.list_answers() if self.has_expected else None,
             overrides=overrides,
+            native=self.is_native,
             virtual=True,
             plot=False,
         )
@@ -101,6 +113,7 @@ def test_the_drawn_programs_have_each_feature_with_both_verdicts():
         assert {(p.graph, p.has_world, p.departure) for p in drawn} == set(SETTINGS)
         assert {(p.has_expected, p.has_eventually) for p in drawn} >= {(True, False), (False, True)}
         assert {p.estimate_error for p in drawn} == {None, 0, 3}
+        assert {(p.is_native, p.has_world) for p in drawn} == set(product([False, True], repeat=2))
 
 
 @pytest.mark.extended("runs each program in five ways")
@@ -124,7 +137,7 @@ def test_all_commands_give_the_verdict_that_a_program_has_by_construction(seed, 
         "simulate": 2 if is_refused else code,
     }, program
     violations = [line for line in capsys.readouterr().out.splitlines() if line.startswith("  ! ")]
-    assert all(re.match("  ! fails even in lockstep: (expected|are_even): ", line) for line in violations)
+    assert all(re.match("  ! fails even in lockstep: (expected|are_even)", line) for line in violations)
 
 
 def simulate_pair(function, capsys, **sections):
@@ -153,6 +166,22 @@ def test_another_fault_can_fail_a_condition_of_asynchronous_agents_but_not_their
     judged = {"expected": 0, "eventually": [f"{PROGRAMS}:are_zero"]}
     (violation,) = simulate_pair("count_silent_ticks", capsys, mechanism=judged, faults={"slow": {"b": 3.0}})
     assert violation.startswith("at the end: are_zero: fails")
+
+
+@pytest.mark.extended("repeats a seed in another process")
+@pytest.mark.parametrize(("expected", "code"), [(0, 0), (1, 0), (2, 1)])
+def test_async_agents_fail_if_their_answer_is_wrong_with_and_without_faults(expected, code, capsys):
+    shutil.copy(drawn_programs.__file__, "drawn_listeners.py")
+    function = "drawn_listeners:hear_from_neighbour"
+    scenario = {
+        "topology": {"edges": [["a", "b"]]},
+        "mechanism": {"name": "async", "function": function, "duration": 2, "expected": expected},
+        "faults": {"delay": [1.2, 1.3]},
+    }
+    Path("async.json").write_text(json.dumps(scenario))
+    assert main(["simulate", "async.json", "--seeds", "0", "--json"]) == code
+    failure = json.loads(capsys.readouterr().out)["failure"]
+    assert "returned 1; expected 2" in failure["reason"] if code else failure is None
 
 
 @pytest.mark.extended("simulates nine agents")

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 def explain_failed_run(loaded: LoadedScenario, configs: Configs, results: Results, rounds: int) -> list[str]:
     """Return why ``vicinal run`` fails a scenario, given its results without faults; nothing if it passes."""
     result = _judge(loaded, configs, results, rounds)
-    if result.has_passed() or _passes_on_virtual_network(loaded):
+    if result.has_passed() or passes_on_virtual_network(loaded):
         return []
     reasons = []
     for check in result._broken:
@@ -41,7 +41,7 @@ def explain_failed_run(loaded: LoadedScenario, configs: Configs, results: Result
     return reasons
 
 
-def _passes_on_virtual_network(loaded: LoadedScenario) -> bool:
+def passes_on_virtual_network(loaded: LoadedScenario) -> bool:
     """Return whether a scenario passes with its own faults and timing, for which its answer may be meant."""
     if loaded.spec.faults is None and loaded.spec.synchrony.mode == "rounds":
         return False  # it would give the same bits again
