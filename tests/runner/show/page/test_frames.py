@@ -29,6 +29,16 @@ def add(
     frames.add(agent, epoch, at, 100.0 + at, tuple(columns), values)
 
 
+@pytest.mark.parametrize("count", [2, 70], ids=["lines", "bands"])
+def test_a_frame_of_several_rounds_holds_their_range(count: int) -> None:
+    frames = FrameBuffer([*AGENTS, *map(str, range(count - 2))])
+    # The batches arrive at the strides 1, 2 and 4. The last round of each frame of four has the value 1.
+    for start, stop in itertools.pairwise([0, MAX_FRAMES, 2 * MAX_FRAMES, 4 * MAX_FRAMES]):
+        add(frames, "a", range(start, stop), x=np.resize([0, 5, -2, 1], stop - start))
+    assert frames.ranges["x"].shape == (MAX_FRAMES, 2 if count == 2 else 1, 2)
+    assert frames.ranges["x"][:, 0].tolist() == [[-2, 5]] * MAX_FRAMES
+
+
 def test_frame_holds_the_last_value_and_of_residuals_the_largest() -> None:
     frames = FrameBuffer(AGENTS)
     rounds = np.arange(4 * frames.capacity)

@@ -98,6 +98,7 @@ class UpdateBroadcaster:
                 "begin": begin,
                 "end": end,
                 "data": base64.b64encode(frames.encode_range(begin, end)).decode(),
+                "ranges": frames.encode_extremes(begin, end),
             }
         elif not update:
             return ""
@@ -145,8 +146,8 @@ def encode_frames(follower: RunFollower) -> bytes:
     """
     frames = follower.frames
     thresholds = [frames.thresholds.get(k) for k in range(len(frames.agents))]
-    header = json.dumps(
-        {**frame_bounds(frames), "capacity": frames.capacity, "thresholds": thresholds}, allow_nan=False
-    ).encode()
+    ranges = frames.encode_extremes(0, frames.used)
+    fields = {**frame_bounds(frames), "capacity": frames.capacity, "thresholds": thresholds, "ranges": ranges}
+    header = json.dumps(fields, allow_nan=False).encode()
     header += b" " * (-(len(header) + 4) % 4)  # align the float32 data to 4 bytes
     return len(header).to_bytes(4, "little") + header + frames.encode_range(0, frames.used)

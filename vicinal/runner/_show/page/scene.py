@@ -108,6 +108,8 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
         "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
         "network": _describe_shared_links(legend, index_of),
     }
+    if quantity is not None and quantity.share and not quantity.relative:
+        facts["tolerance"] = None  # it is relative, and only the result says to which amount
     private = {agent: dict(loaded.utilities[agent]) for agent in agents}
     if target is not None:
         for agent in private.keys() & target.values.keys():

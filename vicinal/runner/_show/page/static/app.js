@@ -226,8 +226,8 @@ class Page {
     const described = Object.keys(sketch.series).join();
     if (described !== this.described) this.drawn = undefined; // labels changed: rebuild tabs and columns
     this.described = described;
-    if (!run.tolerance && sketch.outcome?.tolerance) {
-      run.tolerance = sketch.outcome.tolerance;
+    if (sketch.tolerance !== undefined && sketch.tolerance !== run.tolerance) {
+      run.tolerance = sketch.tolerance;
       this.drawn = undefined;
     }
     const state = stateOf(sketch);

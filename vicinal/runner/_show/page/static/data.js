@@ -1,6 +1,8 @@
 // The run's measurements as received from the server, divided into frames. A frame covers one or more
 // consecutive rounds and has one value per agent and series.
 
+const decode = (text) => new Float32Array(Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)).buffer);
+
 export class Data {
   constructor() {
     this.names = [];
@@ -12,6 +14,7 @@ export class Data {
     this.tick = null; // seconds per round for async agents, whose runs are shown in seconds
     this.generation = -1;
     this.series = new Map(); // name -> Float32Array(capacity * agents), NaN for missing data
+    this.ranges = new Map(); // name -> the lowest and highest value of each frame and line, if stride > 1
     this.times = new Float32Array(0); // same layout as a series; seconds since `began`
     this.capacity = 0;
     this.began = 0;
@@ -32,6 +35,8 @@ export class Data {
     this.times = this._empty();
     this._bounds(head);
     this._place(new Float32Array(buffer, 4 + length), 0, head.used);
+    this.ranges = new Map();
+    this._placeRanges(head.ranges, 0, head.used);
     this._tell(0, head.used);
   }
 
@@ -40,10 +45,10 @@ export class Data {
   take(news) {
     if (news.generation !== this.generation) return false;
     if (news.data === undefined) return true;
-    const bytes = Uint8Array.from(atob(news.data), (letter) => letter.charCodeAt(0));
     const begin = news.infinite === this.infinite ? news.begin : 0;
     this._bounds(news);
-    this._place(new Float32Array(bytes.buffer), news.begin, news.end);
+    this._place(decode(news.data), news.begin, news.end);
+    this._placeRanges(news.ranges, news.begin, news.end);
     this._tell(begin, news.end);
     return true;
   }
@@ -68,6 +73,22 @@ export class Data {
     this.names.forEach((name, k) => {
       this.series.get(name).set(numbers.subarray((k + 1) * size, (k + 2) * size), begin * this.agents);
     });
+  }
+
+  _placeRanges(ranges, begin, end) {
+    for (const [name, text] of Object.entries(ranges)) {
+      const numbers = decode(text);
+      const width = numbers.length / (end - begin);
+      if (!this.ranges.has(name)) this.ranges.set(name, new Float32Array(this.capacity * width).fill(NaN));
+      this.ranges.get(name).set(numbers, begin * width);
+    }
+  }
+
+  // Return a frame's lowest and highest value for an agent, or with bands for all, as agent 0.
+  extremes(name, frame, agent) {
+    const ranges = this.ranges.get(name);
+    const at = (frame * ranges.length) / this.capacity + 2 * agent;
+    return ranges.subarray(at, at + 2);
   }
 
   _tell(begin, end) {

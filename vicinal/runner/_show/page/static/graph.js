@@ -71,7 +71,7 @@ export class Graph {
     this.draw();
   }
 
-  // Return a maximum node radius at which few nodes overlap.
+  // Return a maximum node radius that leaves a part of the edge between close nodes visible.
   room() {
     const near = this.points.map(([x, y], i) => {
       let least = Infinity;
@@ -81,8 +81,8 @@ export class Graph {
       return least;
     });
     near.sort((a, b) => a - b);
-    const typical = this.count > 1 ? near[Math.floor(near.length / 3)] : 60;
-    return Math.min(24, Math.max(this.count > 200 ? 3.5 : 7, 0.5 * typical));
+    const close = this.count > 1 ? near[Math.floor(near.length / 10)] : 80;
+    return Math.min(24, Math.max(2.5, 0.3 * close));
   }
 
   // Set the state to display. `advanced` lists the agents that sent a message since the last call.
@@ -105,7 +105,7 @@ export class Graph {
 
   radius(i) {
     const value = Math.abs(this.values[i]);
-    const least = this.count > 200 ? 2 : 4;
+    const least = Math.min(this.count > 200 ? 2 : 4, this.largest / 2);
     if (Number.isNaN(value) || !(this.most > 0)) return least;
     return least + (this.largest - least) * Math.sqrt(Math.min(1, value / this.most));
   }
@@ -247,7 +247,7 @@ export class Graph {
       this.outline(pen, i, x, y, radius);
       pen.fillStyle = look.hollow ? this.palette.card : fill;
       pen.fill();
-      if (look.hollow || !small) {
+      if (look.hollow || (!small && this.largest > 4)) {
         pen.lineWidth = look.hollow ? 2 : 1.5;
         pen.strokeStyle = look.hollow ? fill : this.palette.card;
         pen.stroke();
