@@ -3,7 +3,7 @@
 # The whole numbers that a sweep copies from each run's result, with their descriptions.
 COUNTS = {
     "rounds": "all rounds, including discovery and agreement",
-    "play_rounds": "rounds after the set-up; for APEX, its decisions",
+    "play_rounds": "rounds after the set-up; for markets, bids; for APEX, decisions",
     "steps": "networks: steps, each of several rounds",
     "messages": "messages received, empty ones too, no duplicates",
     "bytes": "payload bytes of the messages received; null in lockstep",
