@@ -495,6 +495,9 @@ class FinishedCells:
             for name in extra_columns
             if name.startswith(CURVE_PREFIXES)
         ]
+        if EXPECTED_COLUMN not in extra_columns:
+            # Consensus has gained this column, and programs may rely on the positions of the others.
+            schema.sort(key=lambda column: column[0] == "rounds_to_tolerance")
         columns = {name: nullable_column([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with report_write_errors(self.directory), replace_atomically(path) as temporary:
