@@ -12,6 +12,7 @@ from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_
 from vicinal.node.protocol._native import key_from_json
 from vicinal.node.protocol._notice import name_of
 from vicinal.topologies._connectivity import HOW_READ, require_connected
+from vicinal.topologies._conventions import STATED, StatedGraph
 from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.naming import assign_agent_ids as made_ids
 from vicinal.topologies._files.naming import (
@@ -207,9 +208,11 @@ def _read_graph_file(topology: FileTopology, folder: Path, native: bool) -> tupl
         for node, label in graph_data.nodes.items()
     }
     graph.graph["labels"] = {agent: labels[agent] for agent in graph if labels[agent] != agent}
+    named = read_names_as_nodes({agent: name for name, agent in ids.items()})
+    nodes = {agent: node for agent, node in named.items() if agent in graph}
+    graph.graph[STATED] = StatedGraph(nodes, has_arrows=not graph_data.is_matrix)
     if native:
-        nodes = read_names_as_nodes({agent: name for name, agent in ids.items()})
-        graph.graph["nodes"] = {agent: node for agent, node in nodes.items() if agent in graph}
+        graph.graph["nodes"] = nodes
     graph.graph[HOW_READ] = reading = describe_reading(topology.file, graph_data, notes)
     graph.graph["notes"] = (reading,) if name_of(reading) else ()
     return graph, directed

@@ -47,6 +47,12 @@ def read_names_as_nodes(names: Mapping[str, str]) -> dict[str, Any]:
     return dict(names)
 
 
+def read_listed_nodes(topology: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the nodes of an unvalidated ``[topology]`` that lists its edges, by id."""
+    nodes = {str(node): node for node in list_stated_nodes(topology)}
+    return {agent: nodes[name] for name, agent in assign_agent_ids(nodes).items()}
+
+
 def complete_native_sections(data: dict[str, Any]) -> None:
     """Write what ``native`` implies into a scenario's unvalidated sections.
 
@@ -56,8 +62,7 @@ def complete_native_sections(data: dict[str, Any]) -> None:
     topology = data.get("topology")
     if not isinstance(topology, dict) or "edges" not in topology:
         return
-    nodes = {str(node): node for node in list_stated_nodes(topology)}
-    listed = {agent: nodes[name] for name, agent in assign_agent_ids(nodes).items()}
+    listed = read_listed_nodes(topology)
     noted = topology.get("native_nodes", {})
     if isinstance(noted, list) and all(isinstance(pair, list) and len(pair) == 2 for pair in noted):
         noted = {str(agent): node for agent, node in noted if str(agent) in listed}

@@ -98,7 +98,7 @@ def test_a_wrong_value_on_the_smallest_island_fails_the_run_and_the_check():
 
 
 def test_a_strongly_connected_graph_gets_no_notice(caplog):
-    run(nx.cycle_graph(INPUTS, nx.DiGraph), lockstep=True)
+    run(nx.cycle_graph(INPUTS, nx.DiGraph), lockstep=True, native=False)
     assert not [record for record in caplog.records if record.levelno >= logging.WARNING]
 
 

@@ -2,6 +2,7 @@
 
 import math
 
+import numpy as np
 import pytest
 
 import vicinal
@@ -30,7 +31,12 @@ def echo(config):
         (lambda config, heard: len(heard), "Heard has the attributes messages, direct"),
         (lambda config, heard: config.neighbors, "agent, private, rules, in_neighbours, out_neighbours"),
         (lambda config, heard: Say(1).messages, "with `yield`"),
-        (lambda config, heard: heard.messages[1], "has the keys '1', and agents' ids are strings"),
+        (lambda config, heard: heard.messages[1], "has the keys '1'; agents' ids and the keys of data are"),
+        (lambda config, heard: heard.direct[1], "is empty; agents' ids"),
+        (lambda config, heard: np.eye(3)[config.agent, 1], "are strings, unless you pass native=True"),
+        (lambda config, heard: [7, 8, 9][config.agent], "are strings, unless you pass native=True"),
+        (lambda config, heard: {0: 7, 1: 8}[config.agent], "are strings, unless you pass native=True"),
+        (lambda config, heard: [1].T, None),  # no input is a list
         (lambda config, heard: heard.messages["2"], "heard.messages has the keys '1'"),
         (lambda config, heard: config.rules["alpha"], "config.rules has the keys 'stopping', 'step'"),
         (lambda config, heard: config.private + 1, "no inputs are given"),
@@ -46,6 +52,35 @@ def test_an_error_of_the_function_ends_in_advice_if_its_cause_is_known(mistake, 
         run(protocol, rules={"step": 0.1})
     rest = str(raised.value).partition(f"line {mistake.__code__.co_firstlineno})")[2]
     assert advice in rest if advice else not rest
+
+
+@pytest.mark.parametrize("mistake", [lambda x: x.T, lambda x: x @ x, lambda x: 0.5 * x, lambda x: x[0, 0]])
+def test_an_array_that_became_a_list_is_named_as_the_cause(mistake):
+    def protocol(config):
+        yield Say(1)
+        mistake(config.private["A"])
+
+    private = {node: {"A": np.eye(2)} for node in range(3)}
+    with pytest.raises(vicinal.RunFailed, match="become lists, unless you pass native=True or keep_arrays"):
+        run(protocol, private=private)
+    assert run(protocol, private=private, native=True).passed
+
+
+def test_an_async_agent_is_told_that_its_id_is_no_index():
+    async def agent(node):
+        return np.ones(3)[node.id]
+
+    with pytest.raises(Failure, match="are strings, unless you pass native=True"):
+        Simulation(PATH, agent).run()
+
+
+def test_native_code_is_not_advised_to_pass_native():
+    def protocol(config):
+        heard = yield Say(1)
+        heard.messages[7]
+
+    with pytest.raises(vicinal.RunFailed, match=r"has the keys 1$"):
+        run(protocol, native=True)
 
 
 def test_a_wrong_attribute_of_an_async_message_lists_the_right_ones():
