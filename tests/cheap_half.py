@@ -5,6 +5,7 @@ time for the lines of source which only they reach. Reaching a line is not check
 the whole core.
 """
 
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -27,11 +28,20 @@ def pytest_collection_modifyitems(items):
     items[:] = [item for item in items if _KEPT_IN.get(item.path, item.name) == item.name]
 
 
+def skip_if_cvxpy_is_missing(report, path):
+    """Skip what has failed for want of cvxpy, which ``make test`` installs only from wheels."""
+    said = f"{report.longrepr} {report.capstdout} {report.capstderr}" if report.failed else ""
+    if "No module named 'cvxpy'" in said and find_spec("cvxpy") is None:
+        report.outcome = "skipped"
+        report.longrepr = (str(path), 0, "Skipped: needs cvxpy, which has no wheel for this Python")
+    return report
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report(collector):
-    """Skip a file that imports cvxpy, if that is missing. ``make test`` installs it only from wheels."""
-    report = yield
-    if report.failed and "No module named 'cvxpy'" in str(report.longrepr):
-        report.outcome = "skipped"
-        report.longrepr = (str(collector.path), 0, "Skipped: needs cvxpy, which has no wheel for this Python")
-    return report
+    return skip_if_cvxpy_is_missing((yield), collector.path)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    return skip_if_cvxpy_is_missing((yield), item.path)

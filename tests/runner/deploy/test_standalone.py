@@ -194,6 +194,9 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     assert listed <= {Requirement(text).name for text in known}
 
 
+@pytest.mark.skipif(
+    sys.version_info >= (3, 15), reason="the image needs lap, which has no wheel for this Python"
+)
 def test_image_pins_satisfy_the_project_and_cover_all_dependencies():
     lines = (ROOT / "docker" / "constraints.txt").read_text().splitlines()
     pinned = {canonicalize_name(r.name): r for line in lines if line[:1] != "#" for r in [Requirement(line)]}
