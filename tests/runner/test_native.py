@@ -206,6 +206,23 @@ def test_a_world_gets_and_gives_nodes():
     assert spell_out(result.values[10]) == spell_out({10: {10: "a"}, (0, 1): {(0, 1): "b"}})
 
 
+def estimate_zero(config):
+    for _ in range(3):
+        yield Say(None, record={"estimate": 0.0})
+    return 0
+
+
+def test_a_figure_takes_nodes_and_draws_the_users_arrows():
+    result = vicinal.run(
+        nx.cycle_graph([10, (0, 1), 2], nx.DiGraph), protocol=estimate_zero, native=True, **LOCKSTEP
+    )
+    assert len(result.plot("estimate", agents=[(0, 1)]).axes[0].lines) == 1
+    marks = [text for text in result.plot("graph").axes[0].texts if hasattr(text, "xy")]
+    places = {text.get_text(): text.xy for text in marks if text.get_text()}
+    arrows = [(text.xyann, text.xy) for text in marks if not text.get_text()]
+    assert (places["10"], places["0_1"]) in arrows
+
+
 def test_watch_gets_nodes():
     seen = set()
     vicinal.run(

@@ -65,7 +65,9 @@ def format_scenario(loaded: LoadedScenario, width: int = 100) -> str:
         )
     if len(loaded.agents) > _MAX_PRIVATE_INPUTS_SHOWN:
         lines.append(f"  ... and {len(loaded.agents) - _MAX_PRIVATE_INPUTS_SHOWN} more (--json prints all)")
-    return "\n".join([*lines, "", draw(loaded.graph, loaded.directed, width=width), ""])
+    return "\n".join(
+        [*lines, "", draw(loaded.graph, loaded.directed, width=width, native=loaded._native), ""]
+    )
 
 
 def print_stored_run(arguments: argparse.Namespace) -> None:
