@@ -23,7 +23,7 @@ import scenario_keys
             "topologies/_graphs/generators.py",
         ),
         ("vicinal run --lockstep", "(../reference/commands.md#vicinal-run)", "vicinal/_cli/entry_point.py"),
-        ("vicinal.run", "[vicinal.run]", "vicinal/runner/api.py"),
+        ("vicinal.run", "[vicinal.run]", "vicinal/runner/_entry.py"),
         ("sizes", "(../reference/sizes.md)", "docs/generate/size_limits.txt"),
     ],
 )
