@@ -57,14 +57,14 @@ class NativeNode(Node):
 
     async def receive(self) -> Message:
         while True:
-            message = await self._port.take()
-            body = message.body
-            if type(body) in (tuple, dict) and _ENCODED_TAG in message.raw:
+            await self._port.wait_for_message()
+            sender_id, body, payload = self._port.take()
+            if type(body) in (tuple, dict) and _ENCODED_TAG in payload:
                 body = unpack_keys(body)
             if self.parse is None:
-                return Message(self._senders[message.src], body)
+                return Message(self._senders[sender_id], body)
             try:
-                return Message(self._senders[message.src], self.parse(body))
+                return Message(self._senders[sender_id], self.parse(body))
             except (ValueError, TypeError):
                 self._port.dropped["body"] += 1
 
