@@ -45,7 +45,12 @@ from vicinal.runner._sweep.options import (
     SAMPLE_COLUMN,
     SENT_METRICS,
 )
-from vicinal.runner._sweep.recorded_columns import COUNT_PREFIXES, CURVE_PREFIXES, is_curve_column
+from vicinal.runner._sweep.recorded_columns import (
+    COUNT_PREFIXES,
+    CURVE_PREFIXES,
+    STEPS_PREFIX,
+    is_curve_column,
+)
 from vicinal.runner._sweep.released_hashes import RESTATED_SCENARIO_HASHES
 from vicinal.runner.errors import UserError
 from vicinal.topologies._native_nodes import read_native
@@ -492,7 +497,7 @@ class FinishedCells:
             ]
         schema += [
             (name, pa.list_(pa.int64() if name.startswith(COUNT_PREFIXES) else pa.float64()))
-            for name in extra_columns
+            for name in sorted(extra_columns, key=lambda name: name.startswith(STEPS_PREFIX))
             if name.startswith(CURVE_PREFIXES)
         ]
         if EXPECTED_COLUMN not in extra_columns:
