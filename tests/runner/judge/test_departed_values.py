@@ -130,5 +130,13 @@ def test_the_figure_of_a_short_run_has_the_first_and_the_last_value():
     assert set(result.to_frame("pandas", of="record")["value"]) == {2, 10}
 
 
+def test_the_figure_has_the_first_value_of_an_agent_that_leaves():
+    overrides = async_settings(LEAVE | {"at": 0.03})
+    result = vicinal.run(GRAPH, protocol=learn, overrides=overrides, virtual=True, plot=False)
+    (axes,) = result.plot("known", combine="sum").axes
+    assert axes.lines[0].get_xydata()[0].tolist() == [0, 3]  # each of the three first records 1
+    assert result.left == {"a": 0.03}
+
+
 def test_the_reports_hold_no_first_values_that_the_record_has():
     assert "start_values" not in Path(run_async().run_dir, "accounts.jsonl").read_text()

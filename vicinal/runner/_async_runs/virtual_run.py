@@ -36,7 +36,7 @@ from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._agents.setup import Setup
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._record.events import RunEventLog
-from vicinal.runner._record.final_reports import START_VALUES
+from vicinal.runner._record.final_reports import DEPARTED_START_VALUES, START_VALUES
 from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner._threads.agent_thread import save_even_if_blocked
@@ -193,6 +193,9 @@ def run_async_agents_virtually(
             report["waits_in"] = place
         if recording and (start := recording.start_values.get(name)):
             report[START_VALUES] = start
+    starts = recording.start_values if recording else {}
+    if reports and (departed := {i: start for i, start in starts.items() if start and i not in reports}):
+        reports[min(reports)][DEPARTED_START_VALUES] = departed
     return reports, world.clock.now
 
 

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 REPORTS_FILE = "accounts.jsonl"
 # The key of a simulated async agent's first measurements, if they changed before the record's first sample.
 START_VALUES = "start_values"
+# The key under which the first report holds those of the agents that have none, because they departed.
+DEPARTED_START_VALUES = "departed_start_values"
 # The fields that an agent's final report must have for the run to be evaluated, with their types.
 _REQUIRED_FIELDS: Mapping[str, type] = {
     "agent": str,

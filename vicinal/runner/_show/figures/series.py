@@ -95,7 +95,7 @@ def series_of_quantity(
         rounds, values, names = (piece or run.record).goods(quantity.name)
         if rounds.size and rounds[0] == 1 and run.start_values:
             start = _tabulate_start_values(run, quantity.name, values.shape[2])
-            # The first sample serves if a value did not change, or its agent departed without a report.
+            # The first sample serves if a value did not change.
             start = np.where(np.isnan(start), values[:1], start)
             rounds, values = np.append(0, rounds), np.concatenate([start, values])
     else:
