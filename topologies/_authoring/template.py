@@ -46,12 +46,18 @@ name = "protocol"
 function = "my_protocol:diffuse"
 rules = { rounds = 400, step = 0.9 }
 expected = "my_protocol:mean"
+native = true
 
 [async]
 topology.edges = [["attic", "bedroom"], ["bedroom", "kitchen"], ["kitchen", "cellar"]]
 environment = { kind = "private-inputs", values = { attic = 26, bedroom = 19, kitchen = 22, cellar = 13 } }
-mechanism = { name = "async", function = "my_agent:agent", duration = 5, eventually = ["my_agent:all_agree"] }
 faults.loss = 0.1
+[async.mechanism]
+name = "async"
+function = "my_agent:agent"
+duration = 5
+eventually = ["my_agent:all_agree"]
+native = true
 """)
 _PROTOCOL_SYNCHRONY = """
 [synchrony]

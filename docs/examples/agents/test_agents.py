@@ -20,7 +20,7 @@ TRIANGLE = nx.complete_graph(3)
 
 def test_the_counter_converges():
     conditions = {"always": [never_overcounts], "eventually": [converged]}
-    search(nx.cycle_graph(5), counter, seeds=range(5), faults=STORM, duration=10, **conditions)
+    search(nx.cycle_graph(5), counter, native=True, seeds=range(5), faults=STORM, duration=10, **conditions)
 
 
 def all_declare_dead(*names):
@@ -29,21 +29,21 @@ def all_declare_dead(*names):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_swim_notices_a_crash_and_a_return(seed):
-    with Simulation(nx.complete_graph(8), swim, seed=seed, faults={"loss": 0.02}) as sim:
+    with Simulation(nx.complete_graph(8), swim, native=True, seed=seed, faults={"loss": 0.02}) as sim:
         sim.cut(0, 1)  # indirect probes bridge the cut
         sim.advance(10)
         assert all_declare_dead()(sim)
         sim.kill(3, down=15)
-        sim.run_until(all_declare_dead("3"), limit=14)
+        sim.run_until(all_declare_dead(3), limit=14)
         sim.run_until(all_declare_dead(), limit=30)
 
 
 def test_the_election_finds_a_leader():
-    search(TRIANGLE, election, seeds=range(5), duration=2, eventually=[has_leader])
+    search(TRIANGLE, election, native=True, seeds=range(5), duration=2, eventually=[has_leader])
 
 
 def test_the_search_finds_the_double_vote_and_storing_the_vote_fixes_it():
-    options = {"duration": 4, "always": [one_leader_per_term]}
+    options = {"native": True, "duration": 4, "always": [one_leader_per_term]}
     with pytest.raises(Failure, match="both lead term") as caught:
         search(TRIANGLE, election, seeds=range(1000), faults=UNREST, **options)
     found = caught.value

@@ -15,10 +15,11 @@ def fit(**options):
     labels = np.sign(features.sum(axis=2) + rng.logistic(size=(5, 20)))
     private = {i: {"features": features[i], "labels": labels[i]} for i in range(5)}
     rules = {"rounds": 300, "step": 0.03, "ridge": 1.0}
-    result = vicinal.run(nx.cycle_graph(5), protocol=track, private=private, rules=rules, **options)
+    ring = nx.cycle_graph(5)
+    result = vicinal.run(ring, protocol=track, private=private, rules=rules, native=True, **options)
     signed = (features * labels[..., None]).reshape(-1, 3)
     central = root(lambda x: 5 * rules["ridge"] * x - 1 / (1 + np.exp(signed @ x)) @ signed, np.zeros(3))
-    return np.array([result.values[i] for i in range(5)]), central.x
+    return np.array(list(result.values.values())), central.x
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ from vicinal.mechanisms import Say, shapes
 
 def track(config):
     """Minimise the sum of all agents' losses. Only models and gradient estimates are sent."""
-    signed = np.array(config.private["features"]) * np.array(config.private["labels"])[:, None]
+    signed = config.private["features"] * config.private["labels"][:, None]
 
     def gradient(x):
         return config.rules["ridge"] * x - 0.5 * (1.0 - np.tanh(0.5 * (signed @ x))) @ signed
