@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shutil
 import socket
 import threading
 from importlib.metadata import version
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.runner import native_protocols
 from tests.runner.launch import held
 from vicinal._cli.entry_point import main
 from vicinal.runner import api
@@ -59,6 +61,16 @@ def test_server_on_each_machine_gives_the_same_run(url, expected, capsys, tmp_pa
     assert found["mode"] == "workers"
     assert "warning" not in printed.err
     assert json.loads((Path(found["run_dir"]) / "result.json").read_text())["kept_promise"]
+
+
+@pytest.mark.extended("starts real processes")
+def test_workers_see_native_nodes(url, tmp_path):
+    shutil.copy(native_protocols.__file__, tmp_path / "native_on_workers.py")
+    mechanism = {"name": "protocol", "function": "native_on_workers:describe", "native": True}
+    topology = {"edges": [[10, 2], [2, "x"], ["x", 10]], "directed": True}
+    (tmp_path / "ring.json").write_text(json.dumps({"topology": topology, "mechanism": mechanism}))
+    assert main(["run", "ring.json", "--workers", url, "--hosts", "2", "--set", "record.plot=false"]) == 0
+    assert api.open_run("runs").values == {10: (10, ("x",), {}), 2: (2, (10,), {}), "x": ("x", (2,), {})}
 
 
 def test_workers_on_one_machine_share_a_single_server(url, expected, capsys, monkeypatch):
