@@ -64,11 +64,12 @@ def run_agents(job: work.Job) -> list[dict[str, Any]]:
 
         connections = overrides.get("broker.connections", "agent")
         options = {"hosts": job.get("hosts"), "connections": connections, "duration": work.TIMEOUT}
-        states = launch(edges, average_async, rules=rules, **options).states
+        states = launch(edges, average_async, rules=rules, native=False, **options).states
         return [state["result"] for state in states.values()]
     with tempfile.TemporaryDirectory() as folder:
         options = {"hosts": job.get("hosts"), "overrides": overrides, "plot": False, "out": f"{folder}/run"}
-        return list(vicinal.run(edges, protocol=average, rules=rules, **options).values.values())
+        result = vicinal.run(edges, protocol=average, rules=rules, native=False, **options)
+        return list(result.values.values())
 
 
 if __name__ == "__main__":
