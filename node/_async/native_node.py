@@ -6,7 +6,7 @@ import json
 from collections.abc import MutableMapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._async.node import Message, Node
+from vicinal.node._async.node import Message, Node, _new_tuple
 from vicinal.node._async.plain_values import to_encodable
 from vicinal.node.protocol._native import KEYS_TAG, Nodes, key_from_json, key_to_json, pack_keys, unpack_keys
 
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from vicinal.node._async.port import Port
 
 _ENCODED_TAG = KEYS_TAG.encode()
+_CONTAINER_TYPES = frozenset({tuple, dict})
 
 
 def create_node(port: Port, seed: int, clock: Callable[[], float], history: Recorder | None = None) -> Node:
@@ -56,17 +57,19 @@ class NativeNode(Node):
             )
 
     async def receive(self) -> Message:
+        port = self._port
         while True:
-            await self._port.wait_for_message()
-            sender_id, body, payload = self._port.take()
-            if type(body) in (tuple, dict) and _ENCODED_TAG in payload:
+            if not port.inbox:
+                await port.wait_for_message()
+            sender_id, body, payload = port.take()
+            if type(body) in _CONTAINER_TYPES and payload.find(_ENCODED_TAG) >= 0:
                 body = unpack_keys(body)
             if self.parse is None:
-                return Message(self._senders[sender_id], body)
+                return _new_tuple(Message, (self._senders[sender_id], body))
             try:
                 return Message(self._senders[sender_id], self.parse(body))
             except (ValueError, TypeError):
-                self._port.dropped["body"] += 1
+                port.dropped["body"] += 1
 
     __anext__ = receive
 

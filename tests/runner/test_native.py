@@ -53,6 +53,7 @@ def assert_equal_to_the_loop(graph, seed, **options):
     return result
 
 
+@pytest.mark.further_cases(core=["integers-undirected", "mixed-directed"])
 @pytest.mark.parametrize("directed", [False, True], ids=["undirected", "directed"])
 @pytest.mark.parametrize("kind", NODES)
 def test_lockstep_equals_the_loop(kind, directed):
@@ -60,6 +61,7 @@ def test_lockstep_equals_the_loop(kind, directed):
         assert_equal_to_the_loop(draw_graph(kind, directed, seed), seed, lockstep=True)
 
 
+@pytest.mark.further_cases(core=["mixed-directed"])
 @pytest.mark.parametrize("directed", [False, True], ids=["undirected", "directed"])
 @pytest.mark.parametrize("kind", NODES)
 def test_virtual_time_with_crashes_equals_the_loop(kind, directed):
@@ -212,6 +214,7 @@ def estimate_zero(config):
     return 0
 
 
+@pytest.mark.extended("draws two figures")
 def test_a_figure_takes_nodes_and_draws_the_users_arrows():
     result = vicinal.run(
         nx.cycle_graph([10, (0, 1), 2], nx.DiGraph), protocol=estimate_zero, native=True, **LOCKSTEP
@@ -252,6 +255,7 @@ def count_hops(config):
     )
 
 
+@pytest.mark.extended("four runs")
 def test_a_sweep_and_a_comparison_take_native(tmp_path):
     graph = nx.grid_2d_graph(1, 3)
     grid = {"mechanism.rules.to": [(0, 0), (0, 1)]}
