@@ -6,7 +6,7 @@ import json
 from collections.abc import MutableMapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._async.node import Message, Node, _new_tuple
+from vicinal.node._async.node import Message, Node
 from vicinal.node._async.plain_values import to_encodable
 from vicinal.node.protocol._native import KEYS_TAG, Nodes, key_from_json, key_to_json, pack_keys, unpack_keys
 
@@ -65,7 +65,7 @@ class NativeNode(Node):
             if type(body) in _CONTAINER_TYPES and payload.find(_ENCODED_TAG) >= 0:
                 body = unpack_keys(body)
             if self.parse is None:
-                return _new_tuple(Message, (self._senders[sender_id], body))
+                return tuple.__new__(Message, (self._senders[sender_id], body))
             try:
                 return Message(self._senders[sender_id], self.parse(body))
             except (ValueError, TypeError):
