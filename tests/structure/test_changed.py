@@ -6,7 +6,7 @@ from tests.changed import ELSEWHERE, ROOT, find_tests
 from tests.cheap_half import COSTLY
 
 # These folders test the same source as their parent, and run with it.
-PART_OF_PARENT = {"mechanisms/goods/reference", "runner/judge/oracles"}
+PART_OF_PARENT = {"docs/libraries", "mechanisms/goods/reference", "runner/judge/oracles"}
 
 
 @pytest.fixture(scope="module")
