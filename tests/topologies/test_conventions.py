@@ -97,6 +97,12 @@ def test_a_scenario_file_gets_the_notices(topology, native, names, tmp_path):
     assert [note.name for note in notes if note.name in ("text-ids", "direction")] == names
 
 
+def test_a_dropped_self_loop_names_its_node_and_the_consequence():
+    result = vicinal.run(nx.Graph([(0, 1), (1, 1)]), protocol=count, native=True, lockstep=True, plot=False)
+    assert result.values == {0: 1, 1: 1}
+    assert "1 self-loop dropped, so 1 does not hear itself" in result.notices[0]
+
+
 def test_a_bundled_mechanism_gets_neither():
     graph = nx.cycle_graph(3, nx.DiGraph)
     problem = {"environment": {"kind": "consensus", "values": {"0": 1, "1": 2, "2": 3}}}

@@ -74,6 +74,16 @@ def test_an_async_agent_is_told_that_its_id_is_no_index():
         Simulation(PATH, agent).run()
 
 
+@pytest.mark.parametrize(("native", "last"), [(True, 2), (False, "2")])
+def test_a_condition_is_told_that_an_agent_which_is_not_up_has_no_state(native, last):
+    async def agent(node):
+        node.state["up"] = True
+
+    down = {"event": [{"kind": "crash", "at": 0, "agents": [2], "down": 1}]}
+    with pytest.raises(KeyError, match=f"{last!r} has not started or is down"):
+        Simulation(PATH, agent, native=native, faults=down, always=[lambda net: net.states[last]["up"]]).run()
+
+
 def test_native_code_is_not_advised_to_pass_native():
     def protocol(config):
         heard = yield Say(1)
