@@ -2,30 +2,75 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import io
 import os
 import sys
+import time
+import weakref
+from functools import partial
 from itertools import chain, filterfalse
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS
 from vicinal.node.protocol._user_code import is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
 ARCHIVE_PACKAGES = ("gzip", "bz2", "lzma", "zipfile", "compression")
 # What these packages close is no output: temporary files, event loops and their transports.
 _LEFT_ALONE = ("tempfile", "asyncio", "uvloop")
 # The garbage collector lists this object until somebody calls ``gc.freeze``.
 _marker: list[object] | None = None
+# No compressor passes so few bytes on to the disk unless it is flushed.
+_MAX_HEADING_BYTES = 4096
+# Each archive that an import has opened on an existing file -> the number of bytes that the import gave it.
+_heading_sizes: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
 
 
 def skip_frozen_objects() -> None:
     """Declare that none of the objects frozen so far is the user's, which makes the search cheap."""
     global _marker
     _marker = []
+
+
+@contextlib.contextmanager
+def note_archives_of_import() -> Iterator[None]:
+    """Apply ``note_imported_archives`` to the archives that are opened in this block."""
+    began, earlier = time.time_ns(), select_files(gc.get_objects())
+    yield
+    note_imported_archives(began, earlier)
+
+
+def note_imported_archives(began_ns: int, earlier: Sequence[object] = ()) -> None:
+    """Let the archives that imports have opened since ``began_ns`` count as unused until they get more data.
+
+    A module may write a heading into its log in each process that imports it, and logging flushes at exit.
+    A file that this process has created is its own, and gets the heading.
+    """
+    known = set(map(id, earlier))
+    files: list[Any] = [file for file in select_files(gc.get_objects()) if id(file) not in known]
+    for archive in files:
+        is_stream = type(archive).__module__ in ("gzip", "bz2", "lzma") and _owns_compressed_file(archive)
+        if not is_stream or archive.closed or not archive.writable():
+            continue
+        status = os.fstat(archive.fileno())
+        if status.st_size > 0 or status.st_mtime_ns < began_ns - FILE_CLOCK_LAG_NS:
+            vars(archive)["flush"] = lambda *mode: None
+            for text in files:
+                if type(text) is io.TextIOWrapper and text.buffer is archive:
+                    text.flush()
+            vars(archive)["flush"] = partial(_flush_if_used, weakref.ref(archive))
+            if archive.tell() <= _MAX_HEADING_BYTES:
+                _heading_sizes[archive] = archive.tell()
+
+
+def _flush_if_used(reference: weakref.ref[Any], *args: Any, **kwargs: Any) -> None:
+    if (archive := reference()) is not None and not _is_unused(archive):
+        type(archive).flush(archive, *args, **kwargs)
 
 
 def complete_files(*, with_arrow: bool = True) -> None:
@@ -43,7 +88,7 @@ def complete_files(*, with_arrow: bool = True) -> None:
 
 
 def _find_arrow_streams(objects: Sequence[object]) -> list[object]:
-    """Return Arrow's streams that hold data back, those that compress first.
+    """Return Arrow's streams that may hold data back, those that compress first.
 
     The garbage collector lists neither them nor the dicts and tuples that hold only such objects.
     """
@@ -53,10 +98,14 @@ def _find_arrow_streams(objects: Sequence[object]) -> list[object]:
         id(arrow.CompressedOutputStream): [],
         id(arrow.BufferedOutputStream): [],
     }
-    while objects := list(filterfalse(gc.is_tracked, gc.get_referents(*objects))):
-        for found in objects:
-            if id(type(found)) in streams:
+    while objects:
+        holders: dict[int, object] = {}  # each once, because many objects may share a long tuple
+        for found in filterfalse(gc.is_tracked, gc.get_referents(*objects)):
+            if type(found) is tuple or type(found) is dict:
+                holders[id(found)] = found
+            elif id(type(found)) in streams and not found.closed and found.tell() > 0:
                 streams[id(type(found))].append(found)
+        objects = list(holders.values())
     return list(chain.from_iterable(streams.values()))
 
 
@@ -108,7 +157,8 @@ def _divert_if_unused(archive: Any) -> None:
     if not _is_unused(archive):
         return
     descriptor = getattr(archive, "fp", archive).fileno()
-    if os.fstat(descriptor).st_size > 0:  # an empty file becomes a valid, empty archive
+    # An empty file becomes a valid archive, unless its creator will write the same heading.
+    if os.fstat(descriptor).st_size > 0 or _heading_sizes.get(archive):
         import tempfile
 
         with tempfile.TemporaryFile() as scratch:
@@ -118,7 +168,7 @@ def _divert_if_unused(archive: Any) -> None:
 def _is_unused(archive: Any) -> bool:
     if not isinstance(archive, io.IOBase):  # a ZipFile
         return archive.fp is not None and archive.mode != "r" and not archive.filelist
-    if archive.closed or not archive.writable() or archive.tell() > 0:
+    if archive.closed or not archive.writable() or archive.tell() > _heading_sizes.get(archive, 0):
         return False
     below = getattr(archive, "myfileobj", None)  # gzip's header waits here, unless the user has flushed it
     return below is None or (below.seekable() and below.tell() > below.raw.tell())

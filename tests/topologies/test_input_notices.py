@@ -178,3 +178,5 @@ def test_a_chosen_column_that_is_empty_in_all_rows_is_refused(load):
     with pytest.raises(ScenarioError, match=r"the column 'rating' of loads\.csv is empty in all rows"):
         load(table, {"utilities.columns": ["load", "rating", "cost"]})
     assert load(table, {"utilities.columns": ["agent", "load", "cost"]}) == ([1, 7], [])
+    # In the last place it shifts nothing.
+    assert load(table, {"utilities.columns": ["load", "cost", "rating"]}) == ([1, 7], [])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import dropwhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -78,7 +79,8 @@ def read_agent_table(
         nodes: agent id -> node, if the graph is known.
         folder: the base of a relative path.
         notes: receives notices about what was left out.
-        is_positional: whether the chosen columns of a file become a list, so that none may be empty.
+        is_positional: whether the chosen columns of a file become a list, in which an empty one would shift
+            those after it.
 
     Raises:
         Invalid: if the table has an unsupported type or does not identify the agents.
@@ -173,8 +175,9 @@ def _read_file(
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
         headings = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
         filled = {column, *(heading for row in rows for heading in row.said)}
-        if is_positional and (empty := [heading for heading in headings.values() if heading not in filled]):
-            got = f"the column {empty[0]!r} of {table.file} is empty in all rows"
+        up_to_last_value = list(dropwhile(lambda heading: heading not in filled, reversed(headings.values())))
+        if is_positional and (empty := [heading for heading in up_to_last_value if heading not in filled]):
+            got = f"the column {empty[-1]!r} of {table.file} is empty in all rows"
             raise invalid(f"{key}.columns", got, "only columns with a value for each agent")
         rows = [
             AgentRow(

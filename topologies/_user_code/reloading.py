@@ -13,7 +13,7 @@ from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.broker._system.import_time import IMPORTED_AT_NS
+from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
 from vicinal.interface import plugins
 from vicinal.interface._importable import RELOADED_MARKER
 from vicinal.node.protocol.imports import import_object
@@ -23,9 +23,6 @@ from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_fi
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from types import ModuleType
-
-# Linux dates files by a clock that is up to one tick of this length behind.
-_FILE_CLOCK_LAG_NS = 10_000_000
 
 # A scenario refers to user code as ``module:name``. For each such reference, this holds a snapshot of its
 # files at the last import.
@@ -115,7 +112,7 @@ def _drop_outdated_bytecode(source: Path) -> bool:
         return False
     # An import after the edit would have replaced the bytecode, unless Python may not write it.
     is_kept_current = not sys.dont_write_bytecode and os.access(cached.parent, os.W_OK)
-    is_recent = _file_stamp(source) > IMPORTED_AT_NS - _FILE_CLOCK_LAG_NS
+    is_recent = _file_stamp(source) > IMPORTED_AT_NS - FILE_CLOCK_LAG_NS
     may_be_stale = is_kept_current or is_recent or _passes_for_current(cached, source)
     # In a read-only folder the bytecode stays, and Python's own check decides whether it is stale.
     with contextlib.suppress(OSError):

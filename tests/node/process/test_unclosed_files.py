@@ -145,3 +145,32 @@ def test_the_streams_of_arrow_are_completed(complete, tmp_path):
     complete([streams])
     assert gzip.decompress((tmp_path / "packed").read_bytes()) == b"row"
     assert (tmp_path / "buffered").read_bytes() == b"row"
+
+
+def test_an_unused_stream_of_arrow_leaves_the_file_as_it_is(complete, tmp_path):
+    log = tmp_path / "log"
+    log.write_bytes(b"half a stream")
+    with pa.CompressedOutputStream(pa.OSFile(str(log), "ab"), "gzip") as copy:
+        complete([copy])
+        assert log.read_bytes() == b"half a stream"
+
+
+@pytest.mark.parametrize("module", [gzip, bz2, lzma])
+@pytest.mark.parametrize(
+    ("before", "row", "after"), [(b"old", "", b"old"), (b"old", "row", b"oldheadrow"), (None, "", b"head")]
+)
+def test_a_heading_from_an_import_is_kept_only_with_rows_or_in_a_new_file(
+    complete, monkeypatch, tmp_path, module, before, row, after
+):
+    log = tmp_path / "log"
+    if before:
+        log.write_bytes(module.compress(before))
+    with module.open(log, "at") as archive:
+        archive.write("head")
+        with monkeypatch.context() as patch:
+            patch.setattr("gc.get_objects", lambda: list_layers(archive))
+            unclosed_files.note_imported_archives(0)
+        archive.write(row)
+        archive.flush()  # as logging does at exit
+        complete(*list_layers(archive))
+    assert module.decompress(log.read_bytes()) == after

@@ -87,6 +87,7 @@ import gzip, pathlib
 from vicinal.mechanisms import Say
 
 LOG = gzip.open(pathlib.Path(__file__).with_name("log.gz"), "at")
+LOG.write("heading\\n")
 
 def greet(config):
     yield Say(0)
@@ -117,7 +118,7 @@ def test_a_log_to_which_only_the_script_writes_stays_readable(tmp_path, call):
     (tmp_path / "experiment.py").write_text(WITH_LOG)
     (tmp_path / "study.py").write_text(WRITES_LOG.replace("CALL", call))
     subprocess.run([sys.executable, "study.py"], cwd=tmp_path, check=True, timeout=60)
-    assert gzip.decompress((tmp_path / "log.gz").read_bytes()).split() == [b"0", b"1"]
+    assert gzip.decompress((tmp_path / "log.gz").read_bytes()).split() == [b"heading", b"0", b"1"]
 
 
 async def clean_up_slowly(node):

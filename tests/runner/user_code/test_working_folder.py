@@ -9,6 +9,8 @@ import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
 
+ENTERED = []
+
 
 def compile_model(config):
     os.chdir("model")
@@ -44,3 +46,18 @@ def test_a_sweep_is_saved_under_its_relative_path():
 def test_the_check_of_such_a_run_passes():
     vicinal.run([(0, 1)], protocol=act, world=compile_model, out="r", plot=False, lockstep=True)
     assert main(["check", "r"]) == 0
+
+
+def read_model(config):
+    if not ENTERED:
+        ENTERED.append(os.chdir("model"))
+    while True:
+        yield Say(to=dict.fromkeys(config.agents), record={"voltage": float(Path("volts").read_text())})
+
+
+def test_a_sweep_with_an_absolute_path_stays_in_the_folder_that_its_first_run_has_entered(tmp_path):
+    ENTERED.clear()
+    Path("model/volts").write_text("1.5")
+    out = tmp_path / "s"
+    rows = vicinal.sweep([(0, 1)], protocol=act, world=read_model, seeds=2, out=out, library="pandas")
+    assert rows["world.voltage"].tolist() == [1.5, 1.5]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import tempfile
 import time
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -142,7 +143,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             row[SAMPLE_COLUMN] = sample[0]
         gain = plan.gain and "gain" not in loaded.family.measures
         measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
-        with keep_path_valid(Path(os.curdir)):  # for the sweep's folder, and for the next run
+        with _keep_source_valid(plan.source):
             if plan.curves or plan.sent:
                 result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
             else:
@@ -190,6 +191,13 @@ def list_input_notices(loaded: LoadedScenario) -> list[str]:
     """Return the notices from loading a scenario, without its path, which differs between machines."""
     folder = f"{loaded.path.parent.absolute()}{os.sep}"
     return [reword(x, x.removeprefix(f"{loaded.path}: ").replace(folder, "")) for x in loaded.notes]
+
+
+def _keep_source_valid(source: SweepSource) -> AbstractContextManager[None]:
+    """Return a context after which the next run still finds the scenario's files, if it has any."""
+    if isinstance(source, str):
+        return keep_path_valid(Path(source)) if Path(source).exists() else nullcontext()
+    return keep_path_valid(source.path) if '"file":' in source.text else nullcontext()
 
 
 def _store_notices(row: MetricsRow, notices: Sequence[str]) -> None:

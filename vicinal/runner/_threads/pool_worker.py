@@ -14,8 +14,9 @@ from multiprocessing.connection import wait
 from multiprocessing.util import Finalize
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from vicinal.broker._system.import_time import IMPORTED_AT_NS
 from vicinal.broker._system.portability import limit_pool_size
-from vicinal.node._process import ending, unclosed_archives
+from vicinal.node._process import ending, unclosed_archives, unclosed_files
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner._scripts.main_guard import hide_unguarded_script
 from vicinal.runner._threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
@@ -180,6 +181,7 @@ def _start_worker(
     # Some versions of Python wait for a worker's children before they tell a pool such as joblib's to end.
     Finalize(None, ending.join_threads, exitpriority=_BEFORE_OTHER_FINALIZERS)
     _work = pickle.loads(deliveries.get())
+    unclosed_files.note_imported_archives(IMPORTED_AT_NS)
 
 
 def _work_on(item: object) -> Any:
