@@ -61,7 +61,8 @@ def judge_return_values(names: list[str], game: Game, reported: Results) -> dict
         restored = {i: restore_types(value, reported[i].get("value_types")) for i, value in values.items()}
         results = Nodes(game._nodes.items()).index(restored)
     else:
-        ids = {label: agent for agent, label in game.graph.graph.get("labels", {}).items()}
+        labels = game.graph.graph.get("labels", {})
+        ids = {label: agent for agent, label in labels.items() if label not in game.graph}
         results = ValuesByAgent(lambda node: ids.get(str(node), str(node)))
         results.update(values)
     snapshot, checker = Snapshot(results=results), ConditionChecker()
