@@ -81,6 +81,20 @@ def test_only_the_main_thread_sets_a_signal_handler():
     assert call(lambda: asyncio.run(main())) == signal.SIG_DFL
 
 
+def test_a_task_may_restore_a_signal_handler_when_it_is_unwound():
+    restored = []
+
+    async def serve():
+        previous = signal.signal(signal.SIGTERM, print)
+        try:
+            await asyncio.sleep(100)
+        finally:
+            restored.append(signal.signal(signal.SIGTERM, previous))
+
+    fail(lambda: asyncio.new_event_loop().run_until_complete(serve()), eventually=[lambda net: False])
+    assert restored == [print]
+
+
 @posix
 def test_clock_gettime_follows_the_simulated_clock():
     def main():

@@ -72,6 +72,30 @@ def test_a_start_does_not_see_the_wrappers_of_earlier_ones():
     assert run_twice_in_two_agents(main) == {"a": 0, "b": 0}
 
 
+def test_a_program_uses_its_streams_as_text_files():
+    def main():
+        assert isinstance(sys.stdout, io.TextIOWrapper)
+        with pytest.raises(UnicodeEncodeError):
+            print("→")
+        sys.stdout.reconfigure(encoding="utf-8")
+        print("→", end="", flush=True)
+        return next(sys.stdin), sys.stdout is sys.__stdout__
+
+    output = io.TextIOWrapper(io.BytesIO(), "cp1252")  # as a pipe is on Windows
+    with mock.patch.multiple(sys, stdin=io.StringIO("on\noff"), stdout=output, __stdout__=output):
+        assert call(main) == ("on\n", True)
+    assert (output.encoding, output.buffer.getvalue()) == ("cp1252", rb"\u2192")
+
+
+def test_a_test_may_mock_open():
+    def read_sensor():
+        with open("sensor") as file:
+            return file.read()
+
+    with mock.patch("builtins.open", mock.mock_open(read_data="42")):
+        assert call(read_sensor) == "42"
+
+
 def test_each_start_has_its_own_folder(tmp_path):
     write("app/app.py", "import os, sys, time\nos.chdir('app')\ntime.sleep(1)\nsys.exit(os.getcwd())")
     assert set(run_twice_in_two_agents("app/app.py").values()) == {str(tmp_path / "app")}
@@ -139,6 +163,33 @@ def test_closing_a_file_frees_its_lock():
         return "locked"
 
     assert call(main) == main()
+
+
+@posix
+def test_a_closed_descriptor_does_not_pass_its_lock_to_the_next_file():
+    import fcntl
+
+    def main():
+        with Path("lock").open("w") as first:
+            fcntl.flock(first.fileno(), fcntl.LOCK_EX)
+        with Path("lock").open(), Path("lock").open("a") as third:
+            fcntl.flock(third.fileno(), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return "locked"
+
+    assert call(main) == main()
+
+
+@posix
+def test_a_program_does_not_wait_for_the_answer_of_a_daemon():
+    def main():
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
+            sent = sock.sendmsg([b"a", b"bc"], [], 0, "daemon")
+            with pytest.raises(OSError, match="no daemon is simulated"):
+                sock.recv(1)
+            sock.shutdown(socket.SHUT_RDWR)
+        return sent
+
+    assert call(main) == 3
 
 
 @posix

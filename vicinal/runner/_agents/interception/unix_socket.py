@@ -10,7 +10,13 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from vicinal.runner._agents.interception.sockets import SimulatedSocket
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from vicinal.runner._agents.interception.sockets import Buffer
+
+
+def _raise_not_connected() -> NoReturn:
+    raise OSError(errno.ENOTCONN, "no daemon is simulated on a Unix socket; use a fake")
 
 
 class UnixSocket(SimulatedSocket):
@@ -19,6 +25,7 @@ class UnixSocket(SimulatedSocket):
     family = getattr(socket, "AF_UNIX", socket.AF_UNSPEC)  # Windows lacks it
     type = socket.SOCK_STREAM  # unless the table sets another
     _path: Any = ""
+    _has_sent = False
 
     def is_ready(self, *, writing: bool) -> bool:
         return writing
@@ -35,10 +42,19 @@ class UnixSocket(SimulatedSocket):
         """Do nothing."""
 
     def recvfrom(self, size: int = 0, flags: int = 0) -> NoReturn:
+        if self._has_sent or self.type != socket.SOCK_DGRAM:  # it would wait for an answer in vain
+            _raise_not_connected()
+        self.accept(flags)
+
+    def accept(self, flags: int = 0) -> NoReturn:
         self._require_ready(writing=False, flags=flags)
         raise AssertionError("a Unix socket is never ready for reading")
 
-    accept = recvfrom
+    def getpeername(self) -> NoReturn:
+        _raise_not_connected()
+
+    def shutdown(self, how: int) -> None:
+        """Do nothing."""
 
     def connect(self, address: object) -> None:
         if self.type != socket.SOCK_DGRAM:
@@ -46,10 +62,14 @@ class UnixSocket(SimulatedSocket):
 
     def send(self, data: Buffer, *flags_and_address: object) -> int:
         if self.type != socket.SOCK_DGRAM:
-            raise OSError(errno.ENOTCONN, os.strerror(errno.ENOTCONN))
+            _raise_not_connected()
+        self._has_sent = True
         return memoryview(data).nbytes
 
     sendto = sendall = send
+
+    def sendmsg(self, buffers: Iterable[Buffer], *ancillary_flags_and_address: object) -> int:
+        return sum(map(self.send, buffers))
 
     def _release(self) -> None:
         """Do nothing, because only open sockets have a path."""

@@ -106,11 +106,14 @@ class Process:
         self.mark = StartMark()
         self.leftovers: set[int] = set()
         self._other_folder = os.getcwd()  # its own, or the test's while it has been entered
+        lent = {name: stream for name in STANDARD_STREAMS if (stream := getattr(sys, name)) is not None}
         self._streams = {
             name: BorrowedStream(stream, self.standard_descriptors, self.mark)
-            for name in STANDARD_STREAMS
-            if (stream := getattr(sys, name)) is not None
+            for name, stream in lent.items()
         }
+        for name in ("stdin", "stdout", "stderr"):
+            if name in lent and lent[name] is lent.get(f"__{name}__"):
+                self._streams[f"__{name}__"] = self._streams[name]
         self._loggers: list[logging.Logger] = [logging.root]  # those whose handlers are its own
         self._handlers_to_close: list[logging.Handler] = []
         callers_root = logging.RootLogger(logging.root.level)  # for notices
@@ -139,7 +142,7 @@ class Process:
         self._hidden_modules = {name: modules.pop(name) for name in self._hidden_names if name in modules}
         modules.update(self._own_modules)
         self._module_count = len(modules)
-        for name, stream in self._streams.items():
+        for name, stream in reversed(self._streams.items()):  # `stdout` wins where it is `__stdout__` too
             stream.lent = getattr(sys, name)  # the test may redirect it between two steps
         self._swap_variables()
         self._swap_folder()

@@ -26,7 +26,7 @@ import time
 import uuid
 import weakref
 import zlib
-from types import ModuleType
+from types import BuiltinFunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.runner._agents.call_sites import is_called_through
@@ -135,12 +135,16 @@ def _name_machine(real: os.uname_result, thread: ProgramThread) -> os.uname_resu
     return os.uname_result((real.sysname, thread.loop.sockets.host, *real[2:]))
 
 
-def _keep_streams_open(real: Callable[..., object]) -> object:
+def _replace_open(real: Callable[..., Any]) -> object:
     def open_file(thread: ProgramThread, file: object, *args: object, **options: object) -> object:
-        if isinstance(file, int) and file in thread.program.process.standard_descriptors:
+        process = thread.program.process
+        if isinstance(file, int) and file in process.standard_descriptors:
             args = args[:5]  # those before `closefd`
             options["closefd"] = False
-        return real(file, *args, **options)
+        opened = real(file, *args, **options)
+        if not isinstance(file, int):  # the last file with this descriptor was closed, which freed its lock
+            process.file_locks.pop(opened.fileno(), None)
+        return opened
 
     return staticmethod(_in_program(real, open_file, during_imports=True))  # a class may hold it
 
@@ -263,7 +267,8 @@ def _build_attributes() -> Iterator[internals.Variable]:
     )
     yield thread_class, "is_alive", _for_started_thread(thread_class.is_alive, lambda t: t.is_alive)
     for module in (builtins, io):
-        yield module, "open", _keep_streams_open(module.open)
+        if isinstance(module.open, BuiltinFunctionType):  # and not a fake, which the test must find as it is
+            yield module, "open", _replace_open(module.open)
     yield _POPEN, "__init__", _in_program(_POPEN.__init__, _refuse_command)
     yield ssl.SSLContext, "wrap_socket", _skip_tls_to_broker(ssl.SSLContext.wrap_socket)
     yield logger_class, "addHandler", _change_own_handlers(logger_class.addHandler)

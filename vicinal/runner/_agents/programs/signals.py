@@ -33,7 +33,8 @@ class Signals:
         self._paused: list[ProgramThread] = []
 
     def set_handler(self, thread: ProgramThread | None, number: int, handler: object) -> object:
-        if thread is not self._program.main and thread not in self._handling:
+        is_main = thread is self._program.main or thread in self._handling
+        if not is_main and not self._program.has_ended:  # after its end, another thread unwinds its tasks
             raise ValueError("signal only works in main thread of the main interpreter")
         previous = self._handlers.get(number, signal.SIG_DFL)
         self._handlers[number] = handler

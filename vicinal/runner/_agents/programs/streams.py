@@ -11,7 +11,7 @@ STANDARD_STREAMS = ("stdin", "stdout", "stderr", "__stdin__", "__stdout__", "__s
 
 
 class BorrowedStream:
-    """A stream of the test, or its buffer. Closing it or changing its settings has no effect.
+    """A stream of the test, or its buffer. Closing it or changing its settings leaves the test's as it is.
 
     Args:
         descriptors: those that the program must not close. It adds its own when it is asked for it.
@@ -21,6 +21,11 @@ class BorrowedStream:
         self.lent = lent
         self.program_mark = program_mark
         self._descriptors = descriptors
+        self._has_own_encoding = False
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # for `isinstance`, which typed programs ask before `reconfigure`
+        return type(self.lent)
 
     def __getattr__(self, name: str) -> Any:
         value = getattr(object.__getattribute__(self, "lent"), name)
@@ -31,11 +36,23 @@ class BorrowedStream:
     def __iter__(self) -> Iterator[Any]:
         return iter(self.lent)
 
+    def __next__(self) -> Any:
+        return next(self.lent)
+
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:
         """Do nothing."""
+
+    def write(self, data: Any) -> Any:
+        try:
+            return self.lent.write(data)
+        except UnicodeEncodeError:
+            if not self._has_own_encoding:
+                raise
+            self.lent.write(data.encode("ascii", "backslashreplace").decode())
+            return len(data)
 
     def fileno(self) -> int:
         descriptor: int = self.lent.fileno()
@@ -49,4 +66,6 @@ class BorrowedStream:
         """Do nothing."""
 
     def reconfigure(self, **settings: object) -> None:
-        """Do nothing."""
+        """If these concern the encoding, escape from now on what the test's stream cannot encode."""
+        if settings.get("encoding") or settings.get("errors"):
+            self._has_own_encoding = True
