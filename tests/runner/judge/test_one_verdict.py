@@ -192,6 +192,11 @@ def test_simulate_fails_a_mechanism_that_does_not_converge_as_a_run_does(capsys)
     assert "9 agents did not converge" in capsys.readouterr().out
 
 
+@pytest.mark.extended("simulates eight agents")
+def test_simulate_passes_a_mechanism_that_records_no_threshold():
+    assert main(["simulate", "transformer-8", "--seeds", "0", "--jobs", "1"]) == 0
+
+
 def test_check_replays_the_islands_of_a_world_together_and_notices_another_value(capsys):
     run_dir = Path(Program("islands", True, None, False, False, None, is_right=True).run().run_dir)
     assert main(["check", str(run_dir)]) == 0

@@ -188,10 +188,12 @@ def find_early_stops(play_rounds: int, hops: int, records: Records, share: float
     Detecting convergence takes D rounds, and announcing the stop takes D more. On a tree, D is its depth.
     """
     play = len(records) - play_rounds
-    limits = {share * row["threshold"] for row in records[play].values()}
+    limits = {share * row["threshold"] for row in records[play].values() if "threshold" in row}
     due = len(records) - 1 - 2 * hops
     if due < play + 1:
         yield f"stopped after {play_rounds} rounds of play, fewer than {2 * hops}"
+        return
+    if not limits:  # without a recorded threshold, only the accuracy of the result can be checked
         return
     late = {i: row["residual"] for i, row in records[due].items() if row["residual"] > max(limits)}
     if late:
