@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     import pytest
 
 # Commands that need root, a Docker engine or a cluster, or that install and build the checkout itself.
-_NOT_RUNNABLE = re.compile(r"(^|&& *|\$\()(sudo|docker|kubectl|pip|source|make(?! demo$)|sh \S*play\.sh)\b")
+_NOT_RUNNABLE = re.compile(
+    r"(^|&& *|\$\()(sudo|docker|kubectl|pip|python3 -m venv|source|make(?! demo$)|sh \S*play\.sh)\b"
+)
 _FILE_COMMANDS = {"cat", "cp", "echo", "head", "ls", "mkdir", "mv", "printf", "rm", "sed"}
 _DEMO = re.search(r"^demo:.*\n\t\$\(BIN\)/(.*)", (ROOT / "Makefile").read_text("utf-8"), re.MULTILINE)[1]
 _serve_until_cancelled = server.serve_until_cancelled

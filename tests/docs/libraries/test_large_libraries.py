@@ -18,7 +18,8 @@ def test_a_pandapower_feeder_ends_like_the_guides_in_both_modes(worlds, user_mod
     (module,) = (block for block in blocks(DOCS / "guides/plant.md") if block.file == "plant.py")
     inverter = user_module(module.text).inverter
 
-    lockstep, processes = run_in_both_modes([(1, 2)], tmp_path, protocol=inverter, world=worlds.feeder)
+    options = {"protocol": inverter, "world": worlds.feeder, "native": True}
+    lockstep, processes = run_in_both_modes([(1, 2)], tmp_path, **options)
     assert lockstep.values == processes.values
     assert list(lockstep.world["voltages"]) == list(processes.world["voltages"])
     # The guide prints these for the same grid in PYPOWER.
