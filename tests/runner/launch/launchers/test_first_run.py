@@ -73,3 +73,40 @@ def test_processes_start_beside_the_imports_and_none_is_left(
         [sys.executable, "-Werror", "study.py"], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert (done.stdout.splitlines(), done.stderr) == (["[]", prestarted, outcome, "[]"], "")
+
+
+MODULE = """
+import os
+from vicinal.mechanisms import Say
+
+if os.path.isdir("data"):  # only in the script's process
+    {change}
+
+def look(config):
+    yield Say(1, record={{"x": 1.0}})
+    return os.environ.get("STUDY")
+"""
+RUN_MODULE = """
+import vicinal
+from tests.runner.launch import table
+
+result = vicinal.run([("a", "b")], protocol="mine:look", private={"a": 3, "b": 8}, out="out", plot=False)
+print(result.values["a"], result.notices, sorted(table.by_role()))
+"""
+
+
+@pytest.mark.parametrize(
+    ("change", "seen"), [("os.environ['STUDY'] = 'wind'", "wind"), ("os.chdir('data')", None)]
+)
+def test_processes_inherit_what_the_users_module_changes_as_it_is_imported(
+    tmp_path, monkeypatch, pytestconfig, change, seen
+):
+    monkeypatch.setenv("VICINAL_START", "fork")
+    monkeypatch.setenv("PYTHONPATH", str(pytestconfig.rootpath))
+    (tmp_path / "data").mkdir()
+    (tmp_path / "mine.py").write_text(MODULE.format(change=change))
+    (tmp_path / "study.py").write_text(RUN_MODULE)
+    done = subprocess.run(
+        [sys.executable, "study.py"], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    assert (done.stdout, done.stderr) == (f"{seen} [] []\n", "")

@@ -41,6 +41,8 @@ class ForkServer:
         require_fork_support()
         self._host_controls: list[socket.socket] = []
         self._in_flight: dict[int, socket.socket] = {}
+        self._environment = launcher.build_agent_environment()
+        self._is_configured = False
         self.control, child_end = socket.socketpair()
         with child_end:
             self.process = subprocess.Popen(
@@ -50,10 +52,18 @@ class ForkServer:
                 pass_fds=[child_end.fileno()],
                 cwd="/",
                 stdin=subprocess.DEVNULL,
-                env=launcher.build_agent_environment(),
+                env=self._environment,
                 # With a new session, Ctrl-C reaches only the runner, which then stops the agent processes.
                 start_new_session=True,
             )
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the server is still unused and lacks a change of the environment variables.
+
+        A module of the user's may set some while the scenario is loaded.
+        """
+        return not self._is_configured and self._environment != launcher.build_agent_environment()
 
     def configure(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
         """Tell the fork server which modules to preload, which folders to remove at exit, and which limit
@@ -61,6 +71,7 @@ class ForkServer:
         """
         import resource
 
+        self._is_configured = True
         files = resource.getrlimit(resource.RLIMIT_NOFILE)
         order = {"played": played, "temporary": temporary, "files": files}
         # Ignore a broken connection, because the task that reads this socket reports the fork server's exit.
@@ -118,9 +129,9 @@ class ForkServer:
 
 def acquire_fork_server() -> ForkServer:
     """Return a fork server, the process that forks a run's agent processes. Use the one that
-    ``prestart_fork_server()`` started in advance, or else start a new one.
+    ``prestart_fork_server()`` started in advance, unless it is outdated, or else start a new one.
     """
-    return _prestarted.pop() if _prestarted else ForkServer()
+    return _prestarted.pop() if _prestarted and not _prestarted[-1].is_outdated else ForkServer()
 
 
 @contextlib.contextmanager
