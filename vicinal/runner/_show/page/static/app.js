@@ -230,6 +230,10 @@ class Page {
       run.tolerance = sketch.tolerance;
       this.drawn = undefined;
     }
+    if (sketch.sampled !== run.sampled) {
+      run.sampled = sketch.sampled;
+      this.drawn = undefined;
+    }
     const state = stateOf(sketch);
     $("badge").textContent = BADGES[state] ?? (sketch.connected ? "live" : "live, from files");
     $("badge").className = `badge ${state}`;

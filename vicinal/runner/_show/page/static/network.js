@@ -6,6 +6,8 @@ import { element } from "./verdict.js";
 const SVG = "http://www.w3.org/2000/svg";
 const FULL = 0.995; // a link counts as full at this fraction of its capacity
 const NAMED = 40; // hide the map's labels above this many nodes
+const [PRICE_WIDTH, TEXT_HEIGHT] = [36, 12]; // of the labels, in pixels
+const NAME_OFFSET = 14; // from a node to the middle of its name, in pixels
 
 export class Network {
   constructor(box, run, choose) {
@@ -28,7 +30,7 @@ export class Network {
     });
     this.spots = names.map((name) => {
       const spot = drawn("g", { class: "place" });
-      spot.append(drawn("circle", { r: 5 }), drawn("text", { y: -10 }));
+      spot.append(drawn("circle", { r: 5 }), drawn("text", {}));
       if (names.length <= NAMED) spot.lastChild.textContent = name;
       return spot;
     });
@@ -61,11 +63,19 @@ export class Network {
     const ys = scaled(1, height, 26);
     const at = scaled(0, width, 52).map((x, k) => [x, ys[k]]);
     this.spots.forEach((spot, k) => spot.setAttribute("transform", `translate(${at[k].join()})`));
+    const middles = [];
     this.links.forEach(({ ends }, k) => {
       if (ends === null) return;
       const [[x1, y1], [x2, y2]] = ends.map((end) => at[end]);
       for (const line of this.lines[k].querySelectorAll("line")) set(line, { x1, y1, x2, y2 });
       set(this.lines[k].lastChild, { x: (x1 + x2) / 2, y: (y1 + y2) / 2 + 4 });
+      middles.push([(x1 + x2) / 2, (y1 + y2) / 2]);
+    });
+    // A name stands above its node, unless it hides a price there and none below.
+    this.spots.forEach(({ lastChild: name }, k) => {
+      const reach = (name.getComputedTextLength() + PRICE_WIDTH) / 2;
+      const hides = (y) => middles.some((middle) => Math.abs(middle[0] - at[k][0]) < reach && Math.abs(middle[1] - y) < TEXT_HEIGHT);
+      set(name, { y: hides(at[k][1] - NAME_OFFSET) && !hides(at[k][1] + NAME_OFFSET) ? NAME_OFFSET + 4 : 4 - NAME_OFFSET });
     });
   }
 
