@@ -8,7 +8,9 @@ import pytest
 from tests.runner.records import build_record
 from vicinal.runner._record.arrow import write_pieces
 from vicinal.runner._record.timeline import write_virtual_start
-from vicinal.runner._sweep.curves import MAX_POINTS, extract_curves, read_line
+from vicinal.runner._show.figures.canvas import FigureStyle
+from vicinal.runner._sweep.curve_figure import build_curve_figure
+from vicinal.runner._sweep.curves import MAX_POINTS, extract_curves, read_line, read_thinning
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -71,3 +73,30 @@ def test_a_run_that_failed_before_recording_has_no_curves(tmp_path):
 def test_a_record_of_one_pair_has_no_scalars(tmp_path):
     record = build_record("ab", [0], {"w.0": [[1, 2]], "w.1": [[3, 4]]})
     assert extract(tmp_path, record, load()) == {"kept": None}
+
+
+def extract_loss(folder, rounds, loss, thinned_from=None):
+    record = build_record("ab", rounds, {"loss": np.outer(loss, [1, 1])})
+    return extract(folder, replace(record, thinned_from=thinned_from), load())
+
+
+def test_equally_long_curves_keep_the_same_rounds_so_that_programs_can_average_them(tmp_path):
+    losses = np.random.default_rng(0).random((2, 1500))
+    first, second = (extract_loss(tmp_path, range(1500), loss) for loss in losses)
+    assert first["curve.rounds.loss"] == second["curve.rounds.loss"]
+    assert first["curve.value.loss"] == losses[0, first["curve.rounds.loss"]].tolist()
+
+
+def test_a_long_cycle_is_drawn_with_its_range_throughout_and_with_a_note(tmp_path):
+    row = extract_loss(tmp_path, range(10_000), np.arange(10_000.0) % 20)
+    line = read_line(row, "rounds", "loss")
+    assert line.y == pytest.approx(line.x.round() % 20)
+    assert {np.ptp(line.y[line.x // 100 == k]) for k in range(100)} == {19}
+    [axes] = build_curve_figure([row | {"curve.error": None}], [], ["rounds"], FigureStyle()).axes
+    assert "thinned: each line covers the range" in axes.get_xlabel()
+
+
+@pytest.mark.parametrize(("last", "gaps_from"), [(3, None), (9, 2)])
+def test_a_curve_from_a_sample_in_the_record_says_so(tmp_path, last, gaps_from):
+    row = extract_loss(tmp_path, [0, 1, 2, last], [4, 3, 2, 1], thinned_from=2)
+    assert read_thinning(row, "rounds", "loss").gaps_from == gaps_from

@@ -214,12 +214,6 @@ def test_curves_that_cannot_exist_are_refused_before_any_run(folder, capsys, arg
 
 
 def test_a_long_curve_keeps_its_start_and_its_end():
-    kept = curves._choose_points(np.arange(100_000.0))
+    kept = curves._choose_points(100_000)
     assert len(kept) <= curves.MAX_POINTS
     assert (kept[:20].tolist(), kept[-1]) == (list(range(20)), 99_999)
-
-
-def test_a_long_cycle_keeps_its_range_throughout():
-    cycle = np.arange(100_000.0) % 200
-    kept = curves._choose_points(cycle)
-    assert {np.ptp(cycle[kept[kept // 1000 == k]]) for k in range(100)} == {199}

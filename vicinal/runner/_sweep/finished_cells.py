@@ -48,7 +48,7 @@ from vicinal.runner._sweep.options import (
 from vicinal.runner._sweep.recorded_columns import (
     COUNT_PREFIXES,
     CURVE_PREFIXES,
-    STEPS_PREFIX,
+    LAST_PREFIXES,
     is_curve_column,
 )
 from vicinal.runner._sweep.released_hashes import RESTATED_SCENARIO_HASHES
@@ -497,7 +497,7 @@ class FinishedCells:
             ]
         schema += [
             (name, pa.list_(pa.int64() if name.startswith(COUNT_PREFIXES) else pa.float64()))
-            for name in sorted(extra_columns, key=lambda name: name.startswith(STEPS_PREFIX))
+            for name in sorted(extra_columns, key=lambda name: name.startswith(LAST_PREFIXES))
             if name.startswith(CURVE_PREFIXES)
         ]
         if EXPECTED_COLUMN not in extra_columns:

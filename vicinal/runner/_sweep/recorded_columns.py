@@ -11,14 +11,20 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-# The most recorded names that a row keeps. Each adds six columns, and up to 60 kB.
+# The most recorded names that a row keeps. Each adds up to ten columns and 100 kB.
 MAX_RECORDED_NAMES = 16
 # Each of these is followed by the recorded name.
 FINAL_PREFIX = "recorded."
 VALUES_PREFIX = "curve.value."
 COUNT_PREFIXES = ("curve.rounds.", "curve.messages.", "curve.bytes.")
 STEPS_PREFIX = "curve.steps"  # only runs with a world have it; alone, it belongs to the error
-CURVE_PREFIXES = (VALUES_PREFIX, "curve.seconds.", STEPS_PREFIX, *COUNT_PREFIXES)
+# Each of these is followed by the column of a thinned curve's values. ``sweep`` describes them.
+EXTREMES_PREFIX = "curve.extremes."
+PLACES_PREFIX = "curve.places."
+GAPS_PREFIX = "curve.gaps_from."
+# These columns follow all others, because programs for version 0.10 may rely on the positions of those.
+LAST_PREFIXES = (STEPS_PREFIX, EXTREMES_PREFIX, PLACES_PREFIX, GAPS_PREFIX)
+CURVE_PREFIXES = (VALUES_PREFIX, "curve.seconds.", *LAST_PREFIXES, *COUNT_PREFIXES)
 
 
 def is_curve_column(column: str) -> bool:
