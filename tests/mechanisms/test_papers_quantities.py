@@ -7,6 +7,7 @@ import tomllib
 from pathlib import Path
 
 import numpy as np
+import pyarrow.parquet as pq
 import pytest
 
 import vicinal
@@ -115,6 +116,7 @@ def test_the_demands_in_the_final_messages_give_the_shares_of_private_goods():
     assert messages[0, 1:] == pytest.approx(result.parameters["xi"] * y, rel=1e-4)
 
     shutil.rmtree(result.run_dir)
+    assert "final_messages" not in dir(result)  # programs read every name in it
     with pytest.raises(AttributeError, match="final_messages is read from the run's directory"):
         _ = result.final_messages
 
@@ -185,15 +187,22 @@ def test_the_printed_equilibrium_has_each_types_value_once():
 
 
 @pytest.mark.extended("a recorded run; the core has those of the markets")
-def test_a_sweep_of_consensus_has_the_rounds_to_the_tolerance_as_its_last_column():
+def test_a_sweep_of_consensus_has_the_rounds_to_the_tolerance_only_on_request():
     scenario = {
         "topology": PATH,
         "environment": {"kind": "consensus", "values": {"ann": 26.0, "ben": 19.0, "cem": 22.0, "dot": 13.0}},
         "mechanism": {"name": "consensus", "primitive": "ratio"},
     }
-    table = vicinal.sweep(scenario, seeds=1, lockstep=True, library="pyarrow", progress=False)
+    table = vicinal.sweep(scenario, lockstep=True, curves=True, library="pyarrow", progress=False)
     assert table.column_names[-1] == "rounds_to_tolerance"
     assert 0 < table["rounds_to_tolerance"][0].as_py() < table["rounds"][0].as_py()
+
+    Path("mean.json").write_text(json.dumps(scenario | {"record": {"plot": False}}))
+    command = ["sweep", "mean.json", "--seeds=0-0", "--lockstep", "--jobs=1", "--out=mean"]
+    assert main(command) == 0
+    assert pq.read_schema("mean/sweep.parquet").names[-1] == "hash"  # as in version 0.10
+    assert main([*command, "--metric=rounds_to_tolerance"]) == 0
+    assert pq.read_table("mean/sweep.parquet")["rounds_to_tolerance"] == table["rounds_to_tolerance"]
 
 
 @pytest.mark.extended("a template loads every bundled scenario")

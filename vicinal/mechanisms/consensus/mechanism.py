@@ -59,9 +59,6 @@ class Consensus(Mechanism):
     }
     _masking_support = "vicinal.mechanisms.consensus._scenario.masking:ConsensusMasking"
     agreed = ("primitive", "rounds")
-    measures: ClassVar[Mapping[str, str]] = {
-        "rounds_to_tolerance": "rounds of the primitive until all estimates are first within the tolerance"
-    }
     not_applicable: ClassVar[Mapping[str, str]] = {
         NASH: "consensus is not a game, so it has no equilibrium",
         DEVIATION: "consensus is not a game, so agents have no payoffs",
@@ -107,7 +104,7 @@ class Consensus(Mechanism):
 
         return judge(run)
 
-    def _measures_need_record(self, loaded: LoadedScenario) -> bool:
+    def _counts_to_tolerance(self, loaded: LoadedScenario) -> bool:
         """Return whether the run can have ``rounds_to_tolerance``, which needs all estimates of a mean."""
         averages = loaded.spec.mechanism.primitive not in (*EXACT_ALGORITHMS, "trimmed")
         return averages and len(loaded.graph) <= loaded.spec.record.agents

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
 def list_strategy_names(result: Result) -> list[str]:
     """Return the attributes that ``read_strategies`` can give to a result."""
-    return [] if result.run_dir is None else list(result.family._strategy_fields)
+    has_reports = result.run_dir is not None and Path(result.run_dir, REPORTS_FILE).is_file()
+    return list(result.family._strategy_fields) if has_reports else []
 
 
 def read_strategies(result: Result, name: str) -> Any:

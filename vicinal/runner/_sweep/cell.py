@@ -72,6 +72,7 @@ class SweepPlan:
         literal_texts: the ``key=value`` of the overrides and the grid whose values were strings in Python.
             They identify the sweep without quotes, but stay text whatever they spell.
         ignored_notices: the names in ``notices.ignore``, which the scenarios of the runs lack.
+        to_tolerance: whether to record the runs of consensus for ``rounds_to_tolerance``, which takes time.
     """
 
     source: SweepSource
@@ -86,6 +87,7 @@ class SweepPlan:
     sent: bool = False
     literal_texts: frozenset[str] = frozenset()
     ignored_notices: tuple[str, ...] = ()
+    to_tolerance: bool = False
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -143,13 +145,16 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             row[SAMPLE_COLUMN] = sample[0]
         gain = plan.gain and "gain" not in loaded.family.measures
         measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
+        counts = (plan.to_tolerance or plan.curves) and loaded.family._counts_to_tolerance(loaded)
         with _keep_source_valid(plan.source):
-            if plan.curves or plan.sent:
+            if plan.curves or plan.sent or counts:
                 result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
             else:
                 result, metrics = measure(warn=notices.append)
         _require_whole_record(result)
         row |= metrics
+        if counts or plan.to_tolerance:
+            row.setdefault("rounds_to_tolerance", result.numbers.get("rounds_to_tolerance"))
         if isinstance(loaded.family, BareProtocol):
             row[RETURNED_KEY] = digest_returned_values(result)
         if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
