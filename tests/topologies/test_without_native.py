@@ -4,6 +4,7 @@ import json
 import pickle
 
 import networkx as nx
+import numpy as np
 import pytest
 
 import vicinal
@@ -62,3 +63,32 @@ def test_advice_accepts_a_configuration_with_a_number_for_its_id():
     with pytest.raises(RuntimeError) as caught:
         raise RuntimeError(config.agent)
     assert advise_on_error(caught.value) == ""
+
+
+@pytest.mark.extended("runs sweeps")
+@pytest.mark.parametrize("silence", [{"native": False}, {"overrides": "mechanism.native=false"}])
+def test_the_sweep_of_a_file_resumes_when_its_notices_are_silenced(silence, tmp_path, caplog, capsys):
+    path = tmp_path / "pair.json"
+    path.write_text(json.dumps(PAIR))
+    vicinal.sweep(path, lockstep=True, out=tmp_path / "out")
+    assert "as the string" in caplog.text
+    caplog.clear()
+    vicinal.sweep(path, lockstep=True, out=tmp_path / "out", **silence)
+    assert "as the string" not in caplog.text
+    assert "1 of 1 runs are already done" in capsys.readouterr().err
+
+
+@pytest.mark.extended("runs sweeps")
+def test_a_native_sweep_does_not_resume_without_native(tmp_path):
+    path = tmp_path / "pair.json"
+    path.write_text(json.dumps(PAIR | {"mechanism": MECHANISM | {"native": True}}))
+    vicinal.sweep(path, lockstep=True, out=tmp_path / "out")
+    with pytest.raises(vicinal.UserError, match="differs in its overrides"):
+        vicinal.sweep(path, lockstep=True, out=tmp_path / "out", native=False)
+
+
+@pytest.mark.extended("runs sweeps")
+def test_the_sweep_of_a_matrix_has_no_notice_on_arrows(tmp_path, caplog):
+    vicinal.sweep(np.roll(np.eye(3), 1, axis=1), protocol=introduce, lockstep=True, out=tmp_path)
+    assert "as the string" in caplog.text
+    assert "against the arrow" not in caplog.text

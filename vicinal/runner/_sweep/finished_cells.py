@@ -127,6 +127,9 @@ def sweep_identity(
         optional["grid_modules"] = grid_modules
     if plan.inputs is not None and plan.inputs.data_digests:
         optional["data"] = plan.inputs.name_data_digests(loaded.path.parent)
+    overrides = [x for x in plan.overrides if key_of(x).partition(".")[0] != "notices"]
+    if loaded._native is False and not read_native(content.get("mechanism")):  # it only silences notices
+        overrides = [x for x in overrides if key_of(x) != "mechanism.native"]
     return {
         "format": FORMAT,
         "scenario": digest_sections(content),
@@ -136,7 +139,7 @@ def sweep_identity(
         "counts_steps": plan.counts_steps,
         "modules": modules,
         **optional,
-        "overrides": [x for x in plan.overrides if key_of(x).partition(".")[0] != "notices"],
+        "overrides": overrides,
         "mode": "lockstep" if plan.lockstep else "virtual",
     }
 
