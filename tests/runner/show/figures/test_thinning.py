@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 
 from tests.runner.show.built_runs import build_run, draw, quantity, read_curves
+from vicinal.interface._record import select_rows
 from vicinal.runner._record import downsampling
-from vicinal.runner._record.columns import select_rows
 from vicinal.runner._show.figures import thinning
 from vicinal.runner._show.figures.series import apply_combination, read_drawn_series
 

@@ -21,8 +21,8 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from vicinal.interface._record import Record
     from vicinal.interface.legend import Quantity
-    from vicinal.runner._record.columns import Record
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 Vector = NDArray[np.float64]

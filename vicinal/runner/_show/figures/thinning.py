@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.runner._record.columns import Record, concatenate_records, select_rows
+from vicinal.interface._record import Record, concatenate_records, select_rows
 from vicinal.runner._show.figures.plotted_run import ForwardFilledRecord
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from vicinal.runner._record.columns import Integers, Vector
+    from vicinal.interface._record import Integers, Vector
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 MAX_DRAWN_VALUES = 1_000_000  # of one panel; drawing that many takes about a second
