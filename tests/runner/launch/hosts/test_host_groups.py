@@ -101,5 +101,5 @@ def test_launch_refuses_link_faults_on_shared_connections_and_unknown_values():
     cut = {"kind": "cut", "at": 0, "links": [["a", "b"]], "lasts": 1}
     with pytest.raises(vicinal.UserError, match="a shared connection hides individual links"):
         launch([("a", "b")], greet, hosts=1, connections="host", faults={"event": [cut]})
-    with pytest.raises(ValueError, match="connections: got 'group'"):
-        launch([("a", "b")], greet, connections="group")
+    with pytest.raises(ValueError, match="connections: got 'process'"):
+        launch([("a", "b")], greet, connections="process")
