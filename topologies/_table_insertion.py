@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 from pydantic import BaseModel
 
-from vicinal.interface._generic.input_types import list_record_fields
+from vicinal.interface._user_protocols.input_types import list_record_fields
 from vicinal.interface.errors import Invalid, Problem, format_for_error, format_key_path, format_name_list
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.suggestions import did_you_mean

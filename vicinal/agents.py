@@ -35,39 +35,39 @@ if TYPE_CHECKING:
     from vicinal.node._async.linearizability import linearizable as linearizable
     from vicinal.node._async.node import Message as Message
     from vicinal.node._async.node import Node as Node
-    from vicinal.runner._agents.errors import Failure as Failure
-    from vicinal.runner._agents.errors import Nondeterministic as Nondeterministic
-    from vicinal.runner._agents.exploration import explore as explore
-    from vicinal.runner._agents.exploration_summary import Exploration as Exploration
-    from vicinal.runner._agents.hold_handle import HeldMessage as HeldMessage
-    from vicinal.runner._agents.hold_handle import Hold as Hold
-    from vicinal.runner._agents.interception.mqtt_server import mqtt_broker as mqtt_broker
-    from vicinal.runner._agents.programs.running import run_program as run_program
-    from vicinal.runner._agents.simulation import Simulation as Simulation
-    from vicinal.runner._agents.simulation import search as search
     from vicinal.runner._async_runs.launching import launch as launch
+    from vicinal.runner._explore.errors import Failure as Failure
+    from vicinal.runner._explore.errors import Nondeterministic as Nondeterministic
+    from vicinal.runner._explore.exploration import explore as explore
+    from vicinal.runner._explore.exploration_summary import Exploration as Exploration
+    from vicinal.runner._explore.hold_handle import HeldMessage as HeldMessage
+    from vicinal.runner._explore.hold_handle import Hold as Hold
+    from vicinal.runner._explore.interception.mqtt_server import mqtt_broker as mqtt_broker
+    from vicinal.runner._explore.programs.running import run_program as run_program
+    from vicinal.runner._explore.simulation import Simulation as Simulation
+    from vicinal.runner._explore.simulation import search as search
 
 _MODULES = {
-    "Exploration": "vicinal.runner._agents.exploration_summary",
-    "Failure": "vicinal.runner._agents.errors",
-    "HeldMessage": "vicinal.runner._agents.hold_handle",
-    "Hold": "vicinal.runner._agents.hold_handle",
+    "Exploration": "vicinal.runner._explore.exploration_summary",
+    "Failure": "vicinal.runner._explore.errors",
+    "HeldMessage": "vicinal.runner._explore.hold_handle",
+    "Hold": "vicinal.runner._explore.hold_handle",
     "KeyValue": "vicinal.node._async.history",
     "Message": "vicinal.node._async.node",
     "Node": "vicinal.node._async.node",
-    "Nondeterministic": "vicinal.runner._agents.errors",
+    "Nondeterministic": "vicinal.runner._explore.errors",
     "Operation": "vicinal.node._async.history",
     "Register": "vicinal.node._async.history",
-    "Simulation": "vicinal.runner._agents.simulation",
+    "Simulation": "vicinal.runner._explore.simulation",
     "Snapshot": "vicinal.node._async.conditions",
     "Undecided": "vicinal.node._async.linearizability",
     "check_linearizable": "vicinal.node._async.linearizability",
-    "explore": "vicinal.runner._agents.exploration",
+    "explore": "vicinal.runner._explore.exploration",
     "launch": "vicinal.runner._async_runs.launching",
     "linearizable": "vicinal.node._async.linearizability",
-    "mqtt_broker": "vicinal.runner._agents.interception.mqtt_server",
-    "run_program": "vicinal.runner._agents.programs.running",
-    "search": "vicinal.runner._agents.simulation",
+    "mqtt_broker": "vicinal.runner._explore.interception.mqtt_server",
+    "run_program": "vicinal.runner._explore.programs.running",
+    "search": "vicinal.runner._explore.simulation",
 }
 __all__ = [
     "Exploration",

@@ -23,9 +23,9 @@ from pydantic_core import PydanticUndefined
 from vicinal._standing.files.input_times import TimeOptions
 from vicinal._standing.files.network import _DecisionsSection
 from vicinal.interface import plugins
-from vicinal.interface._generic.async_agents import AsyncAgentsSection
-from vicinal.interface._generic.bare_protocol import ProtocolFunctionSection
-from vicinal.interface._generic.private_inputs import PrivateInputsSection
+from vicinal.interface._user_protocols.async_agents import AsyncAgentsSection
+from vicinal.interface._user_protocols.bare_protocol import ProtocolFunctionSection
+from vicinal.interface._user_protocols.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
 from vicinal.node.protocol._notice import NOTICE_NAMES
 from vicinal.topologies._tables.column_types import AgentTableFile

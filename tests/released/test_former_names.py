@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 import subprocess
 import sys
 
@@ -65,6 +66,21 @@ def test_every_module_that_moved_is_found_by_its_old_name(tmp_path):
     )
     now = "vicinal.mechanisms.network vicinal.node.protocol vicinal.node._driver.agent"
     assert python("-c", code, folder=tmp_path) == now
+
+
+@pytest.mark.parametrize(
+    ("former", "name", "current"),
+    [
+        ("runner._agents.errors", "Failure", "runner._explore.errors"),
+        ("runner._agents.world", "World", "runner._explore.seeded_run"),
+        ("interface._generic.bare_protocol", "BareProtocol", "interface._user_protocols.bare_protocol"),
+        ("runner._virtual.lockstep", "run_protocol_in_lockstep", "runner._modes.lockstep"),
+        ("runner._record.columns", "Record", "interface._record"),
+    ],
+)
+def test_a_pickle_of_0_10_finds_what_has_moved(former, name, current):
+    found = pickle.loads(f"cvicinal.{former}\n{name}\n.".encode())
+    assert found.__module__ == f"vicinal.{current}"
 
 
 def test_name_that_never_existed_is_not_found(tmp_path):

@@ -11,15 +11,15 @@ from rich.console import Console
 
 from vicinal._cli import standard_streams
 from vicinal._cli.run_command import make_warning_printer
-from vicinal.interface._generic.answer_check import EXPECTED_CHECK
-from vicinal.runner._agents.search_options import DEFAULT_STEPS
-from vicinal.runner._agents.seed_search import is_undecided
+from vicinal.interface._user_protocols.answer_check import EXPECTED_CHECK
 from vicinal.runner._async_runs.scenario_search import (
     ExploreRequest,
     explore_scenario,
     failure_to_dict,
     search_scenario,
 )
+from vicinal.runner._explore.search_options import DEFAULT_STEPS
+from vicinal.runner._explore.seed_search import is_undecided
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._modes.unrecorded_run import run_unrecorded
 from vicinal.runner._request.load_scenario import load_user_scenario
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Mapping, Sequence
 
-    from vicinal.runner._agents.errors import Failure
+    from vicinal.runner._explore.errors import Failure
     from vicinal.topologies import LoadedScenario
 
 

@@ -8,7 +8,7 @@ from vicinal.mechanisms.dynamic._protocol.policy import SolverSettings
 from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
-from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
+from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 
 
 def play_and_judge(loaded):

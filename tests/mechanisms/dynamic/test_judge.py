@@ -9,7 +9,7 @@ import pytest
 
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
-from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
+from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.topologies import load_scenario
 
 PAIR = {

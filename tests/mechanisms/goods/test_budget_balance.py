@@ -11,7 +11,7 @@ from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.protocol import lockstep
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
-from vicinal.runner._virtual import lockstep as stepped
+from vicinal.runner._modes import lockstep as stepped
 from vicinal.topologies import load_scenario
 
 

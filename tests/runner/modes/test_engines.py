@@ -36,7 +36,7 @@ def test_an_engine_records_and_reports_progress_on_request(tmp_path, monkeypatch
 @pytest.mark.parametrize("may_thin", [False, True])
 def test_lockstep_thins_only_with_permission(monkeypatch, may_thin):
     engine = Mock(return_value=({}, 0.0))
-    monkeypatch.setattr("vicinal.runner._virtual.lockstep.run_scenario_in_lockstep", engine)
+    monkeypatch.setattr("vicinal.runner._modes.lockstep.run_scenario_in_lockstep", engine)
     run(ROUNDS, "lockstep", may_thin=may_thin)
     assert engine.call_args.kwargs["thin"] == may_thin
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from vicinal.runner import pytest_plugin
-from vicinal.runner._agents.search_defaults import SEARCH_DEFAULTS
+from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
 
 NOTICES = """
 import logging, pytest
@@ -31,7 +31,7 @@ def test_unexpected(doubtful): pass
 def test_intended(doubtful): pass
 """
 DEFAULTS = """
-from vicinal.runner._agents.search_defaults import SEARCH_DEFAULTS
+from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
 
 def test_defaults(): print("defaults:", SEARCH_DEFAULTS.seed, SEARCH_DEFAULTS.seconds)
 """

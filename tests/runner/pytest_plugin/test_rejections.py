@@ -12,7 +12,7 @@ from vicinal.broker.virtual import Stalled
 from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.in_rounds import in_rounds
-from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
+from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.runner.errors import RunFailed
 from vicinal.runner.testing import parts_of

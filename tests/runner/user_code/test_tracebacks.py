@@ -150,7 +150,7 @@ def test_a_refused_argument_shows_only_the_call(call):
 
 
 @pytest.mark.parametrize(
-    "broken", ["runner.api.conclude_run", "interface._generic.bare_agent.start_protocol"]
+    "broken", ["runner.api.conclude_run", "interface._user_protocols.bare_agent.start_protocol"]
 )
 def test_a_bug_of_vicinal_keeps_its_whole_traceback(broken, monkeypatch):
     def idle(config):

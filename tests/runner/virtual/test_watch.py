@@ -8,7 +8,8 @@ import pytest
 import vicinal
 from vicinal.mechanisms import Say
 from vicinal.runner._async_runs import virtual_run
-from vicinal.runner._virtual import lockstep, virtual_time
+from vicinal.runner._modes import lockstep
+from vicinal.runner._virtual import virtual_time
 
 IN_ROUNDS = {"name": "protocol", "function": f"{__name__}:count_in_rounds"}
 IN_SECONDS = {"name": "async", "function": f"{__name__}:count_in_seconds", "duration": 1}

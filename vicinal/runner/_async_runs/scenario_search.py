@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol.imports import import_object
-from vicinal.runner._agents.errors import Failure, Nondeterministic
-from vicinal.runner._agents.exploration import Search
-from vicinal.runner._agents.search_options import build_search_options
-from vicinal.runner._agents.seed_search import count_conditions, find_failing_run, is_too_slow_to_repeat
-from vicinal.runner._agents.seeded_run import World
 from vicinal.runner._async_runs.virtual_run import build_scenario_setup
+from vicinal.runner._explore.errors import Failure, Nondeterministic
+from vicinal.runner._explore.exploration import Search
+from vicinal.runner._explore.search_options import build_search_options
+from vicinal.runner._explore.seed_search import count_conditions, find_failing_run, is_too_slow_to_repeat
+from vicinal.runner._explore.seeded_run import World
 from vicinal.runner._judge import precheck
 from vicinal.runner._request.load_scenario import load_user_scenario
 from vicinal.runner.errors import RunFailed, UserError
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from vicinal.node._async.conditions import Condition
-    from vicinal.runner._agents.exploration_summary import Exploration
-    from vicinal.runner._agents.setup import Setup
+    from vicinal.runner._explore.exploration_summary import Exploration
+    from vicinal.runner._explore.setup import Setup
     from vicinal.topologies import LoadedScenario
 
 

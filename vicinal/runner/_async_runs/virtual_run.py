@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface._default_evaluation import REPLAY_CHECK
-from vicinal.interface._generic.async_agents import Verdicts, judge_conditions
 from vicinal.interface._replay_control import REPLAY_TRACKER, SKIPPED_REASON, SKIPS_REPLAY
+from vicinal.interface._user_protocols.async_agents import Verdicts, judge_conditions
 from vicinal.interface.checks import measured, unchecked
 from vicinal.node._async.agent_function import convert_return_value, convert_state, describe_exception
 from vicinal.node._async.condition_checker import ConditionChecker
@@ -30,10 +30,10 @@ from vicinal.node.protocol._async_rules import ASYNC_KIND, to_user_config
 from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE, split_long_estimate
 from vicinal.node.protocol._native import Nodes
 from vicinal.node.protocol.imports import import_object
-from vicinal.runner._agents.audit import needs_audit
-from vicinal.runner._agents.errors import Failure, Nondeterministic
-from vicinal.runner._agents.seeded_run import World
-from vicinal.runner._agents.setup import Setup
+from vicinal.runner._explore.audit import needs_audit
+from vicinal.runner._explore.errors import Failure, Nondeterministic
+from vicinal.runner._explore.seeded_run import World
+from vicinal.runner._explore.setup import Setup
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._record.events import RunEventLog
 from vicinal.runner._record.final_reports import DEPARTED_START_VALUES, START_VALUES

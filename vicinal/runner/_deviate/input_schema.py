@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import PydanticUserError, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from vicinal.interface._generic.input_types import backport_typed_dicts, find_input_type
+from vicinal.interface._user_protocols.input_types import backport_typed_dicts, find_input_type
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

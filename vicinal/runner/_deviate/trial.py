@@ -18,8 +18,8 @@ from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
 from vicinal.runner._judge.result_defaults import fill_report_defaults, require_outcome_fields
 from vicinal.runner._modes.engines import RunObservers, run_in_this_process
+from vicinal.runner._modes.lockstep import run_protocol_in_lockstep
 from vicinal.runner._threads.blocking import run_blocking
-from vicinal.runner._virtual.lockstep import run_protocol_in_lockstep
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._default_evaluation import NO_OPTIMUM
-from vicinal.interface._generic.answer_check import describe_wrong_value
-from vicinal.interface._generic.bare_protocol import BareProtocol
 from vicinal.interface._missing_results import is_about_unheard
+from vicinal.interface._user_protocols.answer_check import describe_wrong_value
+from vicinal.interface._user_protocols.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED
 from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_bundled

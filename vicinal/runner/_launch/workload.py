@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.broker.codec import MAX_MESSAGE_MIB
 from vicinal.broker.workload import Workload
-from vicinal.interface._generic.bare_protocol import BareProtocolSection
+from vicinal.interface._user_protocols.bare_protocol import BareProtocolSection
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario

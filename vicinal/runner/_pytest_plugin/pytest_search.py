@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from vicinal.runner._agents.search_defaults import (
+from vicinal.runner._explore.search_defaults import (
     OPTIONS_LEFT_OFF,
     SEARCH_DEFAULTS,
     THOROUGH_OPTIONS,

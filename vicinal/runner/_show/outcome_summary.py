@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface._default_evaluation import flatten_numbers
-from vicinal.interface._generic.bare_protocol import BareProtocol
+from vicinal.interface._user_protocols.bare_protocol import BareProtocol
 from vicinal.interface.legend import Legend
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.units import Units

@@ -13,8 +13,12 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
-from vicinal.interface._generic.answer_check import EXPECTED_CHECK, ROUNDS_TO_TOLERANCE, describe_wrong_value
-from vicinal.interface._generic.bare_protocol import BareProtocol
+from vicinal.interface._user_protocols.answer_check import (
+    EXPECTED_CHECK,
+    ROUNDS_TO_TOLERANCE,
+    describe_wrong_value,
+)
+from vicinal.interface._user_protocols.bare_protocol import BareProtocol
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import count_sent_messages

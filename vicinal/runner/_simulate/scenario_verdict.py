@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._generic.answer_check import EXPECTED_CHECK, describe_wrong_value
+from vicinal.interface._user_protocols.answer_check import EXPECTED_CHECK, describe_wrong_value
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._judge.simulated_run import describe_failed_check, find_size_errors
 from vicinal.runner._judge.split_runs import restrict_scenario_to_agents
+from vicinal.runner._modes.lockstep import build_lockstep_report
 from vicinal.runner._modes.unrecorded_run import run_unrecorded
-from vicinal.runner._virtual.lockstep import build_lockstep_report
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:

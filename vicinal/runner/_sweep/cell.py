@@ -11,9 +11,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._generic.agent_sample import AGENT_SAMPLE, count_sample
-from vicinal.interface._generic.answer_check import collect_convergence_notices
-from vicinal.interface._generic.bare_protocol import BareProtocol
+from vicinal.interface._user_protocols.agent_sample import AGENT_SAMPLE, count_sample
+from vicinal.interface._user_protocols.answer_check import collect_convergence_notices
+from vicinal.interface._user_protocols.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.node.protocol._notice import Notice, is_advisory, name_of, reword
 from vicinal.runner._judge.verdict_summary import summarise_verdict

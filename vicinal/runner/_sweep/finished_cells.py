@@ -18,7 +18,7 @@ from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from vicinal.broker._system.portability import lock_file
-from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
+from vicinal.interface._user_protocols.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._record.arrow import nullable_column, to_arrow_file
 from vicinal.runner._record.files import replace_atomically
 from vicinal.runner._sweep.cell import (

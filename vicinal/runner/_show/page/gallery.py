@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._generic.agent_errors import fill_forward
+from vicinal.interface._user_protocols.agent_errors import fill_forward
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
 from vicinal.runner._judge.verdict_summary import summarise_stored_verdict
 from vicinal.runner._record import directory

@@ -1,0 +1,61 @@
+"""Test that the exception of a background task is reported exactly if its agent does not handle it."""
+
+import asyncio
+import contextlib
+
+import pytest
+
+from vicinal.agents import Failure, Simulation
+from vicinal.runner._explore import loop
+
+ALONE = {"a": []}
+
+
+async def fail(error=KeyError, after=0):
+    await asyncio.sleep(after)
+    raise error
+
+
+@pytest.mark.parametrize("start", [asyncio.create_task, asyncio.gather])
+def test_one_forgotten_exception_is_found_among_many_that_are_handled(start, monkeypatch):
+    monkeypatch.setattr(loop, "_MIN_FAILED_TASKS_TO_PRUNE", 1)
+
+    async def agent(node):
+        node.state["started"] = bool(start(fail(IndexError)))
+        for _ in range(10):
+            with contextlib.suppress(KeyError):
+                await start(fail())
+
+    with pytest.raises(Failure, match=r"^IndexError"):
+        Simulation(ALONE, agent).run()
+
+
+@pytest.mark.parametrize(("cleaning_up", "is_named"), [(1, False), (99, True)])
+def test_an_exception_in_a_task_group_is_named_only_while_the_group_waits(cleaning_up, is_named, caplog):
+    async def linger():
+        try:
+            await asyncio.sleep(9)
+        except asyncio.CancelledError:
+            await asyncio.sleep(cleaning_up)
+
+    async def agent(node):
+        with contextlib.suppress(ExceptionGroup):
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(linger())
+                tasks.create_task(fail())
+
+    Simulation(ALONE, agent).run()
+    assert ("KeyError" in caplog.text) == is_named
+
+
+@pytest.mark.parametrize("always", [[], [lambda net: net.now < 4]])
+def test_a_failure_names_the_exception_and_its_diagram_ends_there(always):
+    async def agent(node):
+        node.state["started"] = bool(asyncio.create_task(fail(after=2.5)))
+        for second in range(6):
+            node.broadcast(second)
+            await asyncio.sleep(1)
+
+    with pytest.raises(Failure, match="raised KeyError") as caught:
+        Simulation([("a", "b")], agent, always=always).run()
+    assert caught.value.diagram.endswith(" 2")

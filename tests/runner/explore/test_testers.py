@@ -1,0 +1,120 @@
+"""Test what a test with a workload needs: spared agents, and messages that lead to a mistake."""
+
+import asyncio
+import functools
+import importlib.util
+import random
+
+import pytest
+
+from vicinal.agents import Failure, Nondeterministic, Simulation, explore
+from vicinal.runner._explore.arguments import build_setup
+from vicinal.runner._explore.plans import FAULT_CLASSES, Planner
+from vicinal.runner._explore.step_kinds import StepClassifier
+from vicinal.runner._explore.strikes import StruckWorld
+
+GRAPH = {"tester": ["s0", "s1", "s2"], "s0": ["s1", "s2"]}
+SMALL = {"duration": 1, "steps": 3000, "progress": False}
+
+
+async def chatter(node):
+    node.state["restarted"] = "started" in node.store
+    node.store["started"] = True
+    while True:
+        with node.operation("read"):
+            node.broadcast("ping")
+        node.state["heard"] = (await node.receive()).sender
+        await asyncio.sleep(0.1)
+
+
+def list_struck_agents(spare):
+    setup, _ = build_setup(GRAPH, chatter, 1)
+    rng = random.Random(0)
+    classifier = StepClassifier(setup.configs)
+    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0, until=0.9, early_share=0, spare=spare)
+    struck = set()
+    for number in range(100):
+        plan = planner.add_holds(planner.draw(number, classifier.counts))
+        plan = planner.add_permanent_crashes(plan, ["s0", "s1", "s2"])
+        world = StruckWorld(setup, plan, classifier, rng, spare=spare)
+        world.run_plan(1000)
+        classifier.count_run(world.seen)
+        for event in world.events:
+            groups = getattr(event, "groups", [getattr(event, "agents", ())])
+            struck |= {(event.kind, name) for group in groups for name in group}
+    return struck
+
+
+@pytest.mark.extended("takes over a quarter of a second")
+def test_no_kind_of_plan_strikes_a_spared_agent():
+    expected = {(kind, name) for kind in ("crash", "pause", "partition") for name in ("s1", "s2")}
+    assert list_struck_agents(["tester", "s0"]) == expected
+
+
+def test_a_pass_says_who_was_spared():
+    def tester_never_crashed(net):
+        return not net.states.get("tester", {}).get("restarted")
+
+    with pytest.raises(Failure):
+        explore(GRAPH, chatter, always=[tester_never_crashed], shrink=False, **SMALL)
+    tried = explore(GRAPH, chatter, always=[tester_never_crashed], spare=["tester"], **SMALL)
+    assert tried.faults["crash"]
+    assert "Spared from crashes, pauses and isolation: tester." in str(tried)
+
+
+@pytest.mark.parametrize(
+    ("spare", "text"),
+    [("tester", "expected a list"), (["x"], "'x' is not in"), (["tester", "s0", "s1", "s2"], "every agent")],
+)
+def test_a_wrong_list_of_spared_agents_is_refused(spare, text):
+    with pytest.raises(ValueError, match=f"^spare: .*{text}"):
+        explore(GRAPH, chatter, spare=spare)
+
+
+@pytest.mark.extended("takes over a quarter of a second")
+def test_an_unmet_situation_mentions_its_own_memory():
+    def take_notes(net):
+        net.memory["noted"] = True
+
+    with pytest.raises(Failure, match=r"its own net\.memory"):
+        explore(GRAPH, chatter, always=[take_notes], sometimes=[lambda net: "noted" in net.memory], steps=1)
+
+
+@pytest.mark.parametrize(("function", "error", "line"), [("fail", Failure, 3), ("now", Nondeterministic, 5)])
+def test_a_failure_in_an_installed_package_names_its_line_too(tmp_path, function, error, line):
+    file = tmp_path / "site-packages" / "some_library.py"
+    file.parent.mkdir()
+    file.write_text("import time\ndef fail():\n    return {}['x']\ndef now():\n    return time.time()\n")
+    spec = importlib.util.spec_from_file_location("some_library", file)
+    library = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(library)
+
+    async def agent(node):
+        getattr(library, function)()
+
+    with pytest.raises(error, match=rf"test_testers\.py, line \d+\), in .*some_library\.py, line {line}\b"):
+        Simulation(GRAPH, agent, audit=True).run()
+
+
+def test_neither_the_standard_library_nor_a_package_that_calls_the_user_is_blamed():
+    library = {}
+    exec(compile("def call(function): function()", "/site-packages/some_library.py", "exec"), library)
+
+    async def agent(node):
+        library["call"](lambda: node.random.choice([]))
+
+    with pytest.raises(Failure) as caught:
+        Simulation(GRAPH, agent).run()
+    assert caught.value.reason.count(".py") == caught.value.reason.count(__file__) == 1
+
+
+class Predicate:
+    def __call__(self):
+        return False
+
+
+@pytest.mark.parametrize("result", [functools.partial(bool, 0), Predicate(), Predicate])
+@pytest.mark.vicinal_unchecked
+def test_a_condition_that_returns_a_callable_is_not_checked(caplog, result):
+    Simulation(GRAPH, chatter, duration=0.1, eventually=[lambda net: result]).run()
+    assert f"not checked: <lambda> returned a {type(result).__name__}, which counts as true" in caplog.text

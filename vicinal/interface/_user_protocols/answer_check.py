@@ -1,0 +1,278 @@
+"""Compare what a protocol function returned and recorded with the expected answer."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._user_protocols.agent_sample import AGENT_SAMPLE, count_sample, note_sample
+from vicinal.interface._user_protocols.estimate_errors import (
+    ERROR_LABEL,
+    FINAL_ERRORS,
+    NEVER_FINITE,
+    EstimateComparison,
+    scale_differences,
+)
+from vicinal.interface._user_protocols.expected_answer import to_number_array
+from vicinal.interface._user_protocols.measurements import ESTIMATE
+from vicinal.interface._user_protocols.record_endings import (
+    RETURNED_AFTER,
+    count_own_rounds,
+    describe_not_finite_endings,
+)
+from vicinal.interface._user_protocols.start_check import (
+    START_DIFFERENCE,
+    describe_passing_start,
+    measure_passing_start,
+)
+from vicinal.interface.checks import Check, measured, shown, unchecked
+from vicinal.interface.errors import format_for_error, format_name_list
+from vicinal.interface.legend import Quantity
+from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from numpy.typing import NDArray
+
+    from vicinal.interface._user_protocols.agent_errors import AgentErrors
+    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal.interface.game import FinishedRun, Results
+
+EXPECTED_CHECK = "expected"
+ROUNDS_TO_TOLERANCE = "rounds to tolerance"
+# The number of a result with the last estimate of each async agent that is judged by it, unless it is long.
+JUDGED_ESTIMATES = "judged_estimates"
+# The numbers that a sweep adds as columns if the scenario has an expected answer.
+CONVERGENCE_MEASURES = {
+    "rounds_to_tolerance": "rounds after which every agent's estimate stays within the tolerance",
+    "observed_rate": "factor by which the estimates' error changes per round",
+    "bytes_to_tolerance": "bytes that the agents' function sent in the rounds to the tolerance",
+    "seconds_to_tolerance": "seconds after which every agent's estimate stays within the tolerance",
+}
+
+
+def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the numbers that an expected answer adds to those ``known`` without it.
+
+    They are defined in docs/reference/protocol-functions.md.
+    """
+    numbers = compare_return_values(expected, run.results)
+    numbers |= dict.fromkeys(CONVERGENCE_MEASURES)
+    short = {i: value for i, value in expected.values.items() if value.size <= MAX_RECORDED_ENTRIES}
+    if short and (expected.allows_long_estimates or len(short) == len(expected.values)):
+        numbers["expected"] = {i: value.tolist() for i, value in short.items() if i in run.results}
+    if infinite := [i for i in expected.values if run.results.get(i, {}).get(NEVER_FINITE)]:
+        numbers[NEVER_FINITE] = infinite
+    own_rounds = {} if run.free else count_own_rounds(run)
+    comparison = EstimateComparison.of_result({**known, **numbers, RETURNED_AFTER: own_rounds})
+    errors = None if comparison is None or run.record is None else comparison.measure(run.record)
+    if errors is not None and not run.free and len({own_rounds[i] for i in errors.agents}) > 1:
+        numbers[RETURNED_AFTER] = {i: own_rounds[i] for i in errors.agents}
+    if numbers["error"] is None:
+        return numbers
+    is_met = numbers["error"] <= expected.tolerance
+    if is_met and (difference := measure_passing_start(expected, run.results, errors)):
+        numbers[START_DIFFERENCE] = difference
+    if errors is not None:
+        numbers |= _measure_convergence(errors, expected, run, is_met=is_met)
+    return numbers
+
+
+def _measure_convergence(
+    errors: AgentErrors, expected: ExpectedAnswer, run: FinishedRun, *, is_met: bool
+) -> dict[str, Any]:
+    """Return the numbers that come from the record. ``is_met`` says whether the return values pass."""
+    numbers: dict[str, Any] = {}
+    if errors.mismatched:
+        numbers |= {"mismatched_agents": errors.mismatched} if errors.agents else {"estimate_mismatch": True}
+    if errors.agents and (sample := count_sample(expected.loaded)):
+        numbers[AGENT_SAMPLE] = sample
+    if errors.agents and not run.free:
+        numbers["observed_rate"] = errors.fit_rate(expected.loaded.spec.record.every or 1)
+        if is_met:
+            numbers |= _count_rounds_to_tolerance(errors, expected, run)
+    return numbers
+
+
+def _count_rounds_to_tolerance(
+    errors: AgentErrors, expected: ExpectedAnswer, run: FinishedRun
+) -> dict[str, int]:
+    """Return the count for a run whose return values are within the tolerance, and any higher proven one."""
+    total = max(component.rounds or 0 for component in run.components)
+    count = errors.count_rounds(expected.tolerance, expected.loaded.spec.record.every or 1) or total
+    proven = errors.count_proven_rounds(expected.tolerance) or total
+    if proven > count:
+        return {"rounds_to_tolerance": count, "proven_rounds_to_tolerance": proven}
+    return {"rounds_to_tolerance": count}
+
+
+def compare_return_values(expected: ExpectedAnswer, results: Results) -> dict[str, Any]:
+    """Return the largest error of the return values and the agent that has it.
+
+    If a value cannot be compared, the error is None and ``mismatch`` says why. It is also None if no agent is
+    judged.
+    """
+    numbers: dict[str, Any] = {
+        "error": None,
+        "tolerance": expected.tolerance,
+        "error_scale": expected.scale,
+        "not_judged": [agent for agent in expected.values if agent not in results],
+    }
+    if left_out := expected.left_out:
+        numbers["left_out"] = left_out
+    if has_long_estimates(expected):
+        numbers[FINAL_ERRORS] = {i: None for i in expected.values if i in results}
+    errors = {}
+    for agent, result in results.items():
+        if agent not in expected.values:
+            continue
+        returned, target = to_number_array(result["value"]), expected.values[agent]
+        if returned is None or returned.shape != target.shape:
+            return numbers | {"mismatch": _explain_mismatch(agent, result["value"], expected)}
+        errors[agent] = float(scale_differences(returned, target, expected.scale).max())
+    if not errors:
+        return numbers
+    if FINAL_ERRORS in numbers:
+        numbers[FINAL_ERRORS] = errors
+    worst = max(errors, key=errors.__getitem__)
+    return numbers | {"error": errors[worst], "worst_agent": worst}
+
+
+def has_long_estimates(expected: ExpectedAnswer) -> bool:
+    """Return whether the record holds the errors of the estimates instead of their entries."""
+    return expected.allows_long_estimates and expected.entries > MAX_RECORDED_ENTRIES
+
+
+def _explain_mismatch(agent: str, value: object, expected: ExpectedAnswer) -> str:
+    returned, target = to_number_array(value), expected.values[agent]
+    description = format_for_error(value) if returned is None else _describe_shape(returned)
+    text = f"agent {agent} returned {description}, but expected is {_describe_shape(target)}"
+    if value is None and expected.loaded._has_async_agents:
+        text += f"; return it, or call node.record({ESTIMATE}=...)"
+    elif target.shape == (len(expected.loaded.agents),):
+        text += "; for one value per agent, use a dict"
+    return text
+
+
+def describe_wrong_value(numbers: Mapping[str, Any]) -> str:
+    """Return "; agent A returned X; expected Y" for the worst entry of an answer that misses the tolerance.
+
+    The text is empty for any other result, and for arrays that are too long to be among its numbers.
+    """
+    try:
+        agent = numbers["worst_agent"]
+        if numbers["error"] <= numbers["tolerance"]:
+            return ""
+        is_estimate = agent in numbers.get(JUDGED_ESTIMATES, ())
+        found = np.ravel(np.asarray(numbers[JUDGED_ESTIMATES if is_estimate else "values"][agent], float))
+        target = np.ravel(numbers["expected"][agent])
+        entry = int(scale_differences(found, target, 1.0).argmax())
+    except (LookupError, TypeError, ValueError):  # a mechanism may use these names for numbers of its own
+        return ""
+    digits = next((n for n in (6, 12) if f"{found[entry]:.{n}g}" != f"{target[entry]:.{n}g}"), 17)
+    verb = "estimated" if is_estimate else "returned"
+    place = f" in entry {entry}" if found.size > 1 else ""
+    return f"; agent {agent} {verb} {found[entry]:.{digits}g}{place}; expected {target[entry]:.{digits}g}"
+
+
+def _describe_shape(array: NDArray[np.float64]) -> str:
+    return f"an array of shape {array.shape}" if array.ndim else "one number"
+
+
+def _flatten(values: Mapping[str, Any]) -> dict[str, list[float]]:
+    return {agent: np.ravel(value).tolist() for agent, value in values.items()}
+
+
+def collect_convergence_notices(numbers: Mapping[str, Any]) -> dict[str, str]:
+    """Return the notices about what a run's curves and their numbers do not show, by subject."""
+    notices = {f"not finite: {name}": notice for name, notice in describe_not_finite_endings(numbers)}
+    if numbers.get("estimate_mismatch"):
+        notices["length"] = (
+            f"record[{ESTIMATE!r}] differs in length from expected; only the return value is judged"
+        )
+    if agents := numbers.get("mismatched_agents"):
+        notices["length"] = (
+            f"record[{ESTIMATE!r}] differs in length from expected at agent {format_name_list(agents)}; "
+            "the error curve and its numbers cover only the other agents"
+        )
+    if proven := numbers.get("proven_rounds_to_tolerance"):
+        notices["rounds"] = (
+            f"the agents record in different rounds, so {numbers['rounds_to_tolerance']} rounds to tolerance "
+            f"may be too few: the record proves the tolerance only after {proven} rounds. Record "
+            f"{ESTIMATE!r} in the same rounds at all agents"
+        )
+    if START_DIFFERENCE in numbers:
+        notices["start"] = describe_passing_start(numbers)
+    return notices
+
+
+def list_answer_checks(numbers: Mapping[str, Any]) -> Iterator[Check]:
+    """Yield the check of the return values, and the figures on convergence that the numbers have."""
+    tolerance = numbers["tolerance"]
+    if numbers["error"] is None and "mismatch" not in numbers:
+        yield unchecked(EXPECTED_CHECK, "every agent with a result is left out of the expected answer")
+    elif numbers["error"] is None:
+        reason = "the return values cannot be compared with the expected answer"
+        yield Check(EXPECTED_CHECK, "fail", None, tolerance, reason, numbers["mismatch"], "differs")
+    else:
+        reason = (
+            f"largest difference from the expected answer, at agent {numbers['worst_agent']}, "
+            f"divided by {numbers['error_scale']:.6g}"
+        )
+        statement = f"the return values are within {tolerance:g} of the expected answer"
+        yield measured(EXPECTED_CHECK, numbers["error"], tolerance, reason, statement=statement)
+    if left_out := numbers.get("left_out"):
+        yield shown("agents left out", len(left_out), f"not compared: {format_name_list(left_out)}")
+    if absent := numbers["not_judged"]:
+        yield unchecked("agents without a result", f"not judged: {format_name_list(absent)}")
+    if (count := numbers.get("rounds_to_tolerance")) is not None:
+        which = "every recorded" if "proven_rounds_to_tolerance" in numbers else "every"
+        reason = f"from then on, {which} estimate is within {tolerance:g}"
+        yield shown(ROUNDS_TO_TOLERANCE, count, reason + note_sample(numbers))
+    if (rate := numbers.get("observed_rate")) is not None:
+        yield shown(
+            "observed rate", rate, "factor of the error per round" + note_sample(numbers), value=f"{rate:.6g}"
+        )
+
+
+def describe_estimate(expected: Mapping[str, Any], scale: float, returned: Mapping[str, Any]) -> Quantity:
+    """Return the recorded estimate as the quantity whose error figures and the page show.
+
+    Its final values are those of the judged ``returned`` values that have the expected length.
+    """
+    targets = _flatten(expected)
+    arrays = {agent: to_number_array(value) for agent, value in returned.items() if agent in targets}
+    final = {i: x for i, x in arrays.items() if x is not None and x.size == len(targets[i])}
+    return Quantity(
+        ESTIMATE,
+        ESTIMATE,
+        "Estimate",
+        "as recorded",
+        _flatten(final),
+        targets,
+        target="the expected answer",
+        each="entry",
+        relative=False,
+        distance=ERROR_LABEL,
+        scale=scale,
+    )
+
+
+def describe_estimate_error(final_errors: Mapping[str, float | None]) -> Quantity:
+    """Return the recorded error of long estimates as that quantity, given each judged agent's final one."""
+    return Quantity(
+        ESTIMATE_ERROR,
+        ESTIMATE,
+        "Error of the estimate",
+        "largest entry",
+        {agent: [error] for agent, error in final_errors.items() if error is not None},
+        {agent: [0.0] for agent in final_errors},
+        target="the expected answer",
+        each="entry",
+        log=True,
+        relative=False,
+        distance=ERROR_LABEL,
+    )

@@ -1,0 +1,289 @@
+"""Present a user's ``async def`` agent as a mechanism, so that scenarios and commands can run it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, ClassVar, Literal
+
+import numpy as np
+from pydantic import Field
+
+from vicinal.interface._user_protocols.agent_sample import note_sample
+from vicinal.interface._user_protocols.answer_check import JUDGED_ESTIMATES
+from vicinal.interface._user_protocols.bare_protocol import BareProtocol, BareProtocolSection
+from vicinal.interface._user_protocols.condition_checks import (
+    FUNCTION_NAME,
+    ConditionNames,
+    condition_to_check,
+    copy_as_json,
+    explain_unusable_conditions,
+    find_flaw,
+)
+from vicinal.interface._user_protocols.expected_answer import KEY
+from vicinal.interface._user_protocols.measurements import ESTIMATE
+from vicinal.interface.checks import Check, shown, unchecked
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.game import Precheck
+from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.node._arrays.references import list_files, load_arrays
+from vicinal.node._async.agent_function import require_agent
+from vicinal.node._async.condition_checker import ConditionChecker
+from vicinal.node._async.conditions import Snapshot
+from vicinal.node._async.history import CompleteHistory
+from vicinal.node._async.linearizability import Linearizable
+from vicinal.node._async.native_snapshot import NativeSnapshot
+from vicinal.node._async.none_results import NONE_AS_TRUE
+from vicinal.node.protocol._async_rules import ASYNC_AGENT_SETTINGS, ASYNC_DRIVER, REPORTS_ESTIMATE
+from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY, DOUBTS_KEY, GAPS_KEY, Evidence
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+from vicinal.node.protocol._native import Nodes
+from vicinal.node.protocol._native_data import restore_types
+from vicinal.node.protocol._notice import Notice, is_advisory
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal.interface.game import FinishedRun, Game, Results, Rules
+    from vicinal.node._async.history import Operation
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+_BECAUSE = 'because mechanism.name = "async"'
+# The keys of ``[stopping]`` that say how closely the agents must meet an expected answer.
+_ACCURACY_KEYS = {"tolerance", "scale"}
+_NEEDS_HISTORY = "needs --virtual, or processes with mechanism.history"
+# The verdicts on a run's conditions: "always" or "eventually" -> "module:function" -> why the condition
+# fails, or None if it holds. A condition that was not checked has no entry.
+Verdicts = dict[str, dict[str, str | None]]
+
+
+class AsyncAgentsSection(BareProtocolSection):
+    """The scenario settings that name a user's async agent and the conditions that its runs must meet.
+
+    To check a history, name a module attribute such as ``consistent = linearizable(KeyValue())`` as a
+    condition. Of the scenario's faults, ``simulate --explore`` applies only ``faults.drift``. Under ``vicinal
+    run``, time zero is the moment at which every agent has subscribed. In containers, the recorder ends the
+    run at its ``duration``, without the agents that are down.
+    """
+
+    name: str = Field(description='"async"')
+    duration: float = Field(
+        default=60.0,
+        gt=0,
+        title="the seconds after which the run ends",
+        description="a number of seconds > 0",
+    )
+    always: ConditionNames = Field(
+        default_factory=list,
+        title="conditions that must hold throughout the run; each becomes a check",
+        description='a list of "module:function"',
+    )
+    eventually: ConditionNames = Field(
+        default_factory=list,
+        title="conditions that must hold at the end of the run; each becomes a check",
+        description='a list of "module:function"',
+    )
+    seed: int | None = Field(
+        default=None,
+        ge=0,
+        title="the seed of `node.random` and of the simulation; it leaves a random graph unchanged",
+        description="a whole number >= 0; without it the scenario's",
+    )
+    fifo: bool | None = Field(
+        default=None,
+        title="whether each simulated link keeps the order of its messages",
+        description="true or false; without it messages can overtake each other",
+    )
+    typed_arrays: bool | None = Field(
+        default=None,
+        title="whether NumPy arrays of any numeric type arrive with their type and shape",
+        description="true or false; without it only float64 arrays do, and others arrive as tuples",
+    )
+    live_states: bool | None = Field(
+        default=None,
+        title="whether `eventually` sees the states as `always` does, in a simulation",
+        description="true or false; without it they are JSON data, except under `--explore`",
+    )
+    intercept: bool | Literal["full"] | None = Field(
+        default=None,
+        title="whether the sockets, clocks and random numbers of libraries lead to the simulated node",
+        description='true, false, or "full" to answer select and poll too; only a simulation takes it',
+    )
+    datagram_kind: str | None = Field(
+        default=None,
+        pattern=FUNCTION_NAME,
+        title="with `intercept`, the function that names the kind of a datagram or write, given its bytes",
+        description='"module:function"',
+    )
+    history: bool | None = Field(
+        default=None,
+        title="whether processes on one machine keep the operations that `linearizable` checks",
+        description="true or false; a simulation always keeps them",
+    )
+
+
+class AsyncAgents(BareProtocol):
+    """A mechanism that runs one coroutine at every agent, and has one check for each of its conditions."""
+
+    section = AsyncAgentsSection
+    protocols: ClassVar[Mapping[str, str]] = {
+        "free": "vicinal.node._process.async_agents.hosted_agent:HostedAsyncAgent"
+    }
+    outcome = OutcomeSpec(
+        allocation=None, payment=None, extra=(Column("value", "values"), Column("state", "states"))
+    )
+    agreed = ()
+
+    def check(self, spec: Scenario) -> None:
+        if "stopping" in spec.model_fields_set and spec.mechanism.expected is None:
+            raise invalid("stopping", "given", f"no such section, {_BECAUSE}; set mechanism.duration")
+        if others := sorted(spec.stopping.model_fields_set - _ACCURACY_KEYS):
+            raise invalid(
+                f"stopping.{others[0]}", "given", f"no such key, {_BECAUSE}; set mechanism.duration"
+            )
+        if spec.mechanism.datagram_kind and not spec.mechanism.intercept:
+            raise invalid("mechanism.datagram_kind", "given", "mechanism.intercept = true beside it")
+        implied = ASYNC_AGENT_SETTINGS["recovery"]
+        for key, value in spec.recovery.model_dump(exclude_unset=True).items():
+            if key not in implied or value != implied[key]:
+                expected = f"no such key, {_BECAUSE}: agents always restart alone, with their store"
+                raise invalid(f"recovery.{key}", f"got {format_for_error(value)}", expected)
+
+    def classes(self, spec: Scenario) -> Mapping[str, str]:
+        named = {"mechanism.function": spec.mechanism.function}
+        for kind in ("always", "eventually"):
+            named |= {f"mechanism.{kind}[{k}]": name for k, name in enumerate(getattr(spec.mechanism, kind))}
+        if isinstance(spec.mechanism.expected, str):
+            named[KEY] = spec.mechanism.expected
+        if spec.mechanism.datagram_kind:
+            named["mechanism.datagram_kind"] = spec.mechanism.datagram_kind
+        # Other processes cannot import the main script, so they would fail to open the stored run.
+        return {key: name for key, name in named.items() if not name.startswith("__main__:")}
+
+    def rules(self, spec: Scenario) -> Rules:
+        rules = {key: value for key, value in super().rules(spec).items() if key != "stopping"}
+        if spec.synchrony.step_timeout is not None:
+            rules["step_timeout"] = spec.synchrony.step_timeout
+        if spec.mechanism.expected is not None:
+            rules[REPORTS_ESTIMATE] = True
+        return {"seed": spec.seed, **rules, "tick": spec.synchrony.period, **ASYNC_DRIVER}
+
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+        try:
+            require_agent(import_object(game.rules["function"]))
+        except (TypeError, ValueError) as error:
+            return Precheck(refuse=f"mechanism.function: {str(error).removeprefix('agent: ')}")
+        problem = explain_unusable_conditions(game.rules)
+        return Precheck(refuse=problem) if problem else None
+
+    def judge(self, run: FinishedRun) -> dict[str, object]:
+        rules = run.game.rules
+        snapshot = build_snapshot(run.results, run.game._nodes, run._history)
+        # Only the simulator sees every step and keeps the conditions' memory, so it supplies the verdicts.
+        verdicts = next(iter(run.results.values())).get("verdicts")
+        evidence = Evidence()
+        if verdicts is None:
+            has_history = run._history is not None
+            names = [name for name in rules["eventually"] if has_history or not _needs_history(name)]
+            checker = ConditionChecker()
+            verdicts = {"always": {}, "eventually": judge_conditions(names, snapshot, checker)}
+            evidence = checker.count_evidence(snapshot)
+        conditions = [
+            {"name": name, "kind": kind, "checked": name in verdicts[kind], "flaw": verdicts[kind].get(name)}
+            for kind in ("always", "eventually")
+            for name in dict.fromkeys(rules[kind])
+        ]
+        estimates = {}
+        if run.game._expected is not None:
+            estimates = _collect_judged_estimates(run.results, run.game._expected)
+            answers = {i: {**run.results[i], "value": estimate} for i, estimate in estimates.items()}
+            run = replace(run, results={**run.results, **answers})
+        short = {i: x for i, x in estimates.items() if not list_files(x)}
+        remarks = {
+            GAPS_KEY: evidence.list_gaps(),
+            DOUBTS_KEY: [doubt for doubt in evidence.doubts if not is_advisory(doubt)],
+            ADVISORY_DOUBTS_KEY: [doubt for doubt in evidence.doubts if is_advisory(doubt)],
+        }
+        return {
+            **self._judge_answers(run),
+            "conditions": conditions,
+            "returned": list(snapshot.results),
+            "ended_at": snapshot.now,
+            "async_tick_seconds": rules["tick"],
+            **({JUDGED_ESTIMATES: short} if short else {}),
+            **{key: texts for key, texts in remarks.items() if texts},
+        }
+
+    def _list_run_notices(self, result: Result) -> Iterator[str]:
+        yield from super()._list_run_notices(result)
+        yield from (Notice(NONE_AS_TRUE, text) for text in result.numbers.get(DOUBTS_KEY, ()))
+
+    def checks(self, found: Result) -> Iterator[Check]:
+        conditions = found.numbers["conditions"]
+        violated = any(condition["kind"] == "always" and condition["flaw"] for condition in conditions)
+        for condition in conditions:
+            name = condition["name"].partition(":")[2]
+            if not condition["checked"]:
+                remedy = "needs --virtual" if condition["kind"] == "always" else _NEEDS_HISTORY
+                yield unchecked(name, "the run ended at a violation" if violated else remedy)
+            else:
+                yield condition_to_check(condition)
+        yield from self._list_answer_checks(found)
+        if (seconds := found.numbers.get("seconds_to_tolerance")) is not None:
+            clock = "virtual" if found.mode == "virtual" else "real"
+            reason = f"in {clock} time; from then on, every estimate is within it"
+            yield shown("seconds to tolerance", seconds, reason + note_sample(found.numbers))
+
+    def verify(self, evidence: RecordedRun) -> Iterator[Check]:
+        return self.checks(evidence.judged())
+
+
+def _collect_judged_estimates(results: Results, expected: ExpectedAnswer) -> dict[str, Any]:
+    """Return the last ``estimate`` of each agent that returned no value, in the form of a return value."""
+    estimates = {}
+    for agent, target in expected.values.items():
+        if agent in results and results[agent]["value"] is None and ESTIMATE in results[agent]:
+            estimate = np.array(load_arrays(results[agent][ESTIMATE]))
+            value = estimate.reshape(target.shape) if estimate.size == target.size else estimate
+            is_short = value.size <= MAX_RECORDED_ENTRIES
+            estimates[agent] = value.tolist() if is_short else expected.value_to_json(value)
+    return estimates
+
+
+def _needs_history(name: str) -> bool:
+    try:
+        return isinstance(import_object(name), Linearizable)
+    except ValueError:  # `judge_conditions` reports this
+        return False
+
+
+def build_snapshot(results: Results, nodes: Mapping[str, Any], history: list[Operation] | None) -> Snapshot:
+    """Return the snapshot at the end of a run, from the results in the agents' reports.
+
+    ``nodes`` has each agent's node with ``native``, and is otherwise empty.
+    """
+    plain = copy_as_json(results)
+    now = max(result["ended_at"] for result in plain.values())
+    states = {
+        i: restore_types(x["state"], x.get("state_types")) for i, x in plain.items() if x["state"] is not None
+    }
+    values = {i: restore_types(x["value"], x.get("value_types")) for i, x in plain.items() if x["returned"]}
+    if not nodes:
+        return Snapshot(now, states, values, history=history)
+    if history is not None:
+        history = CompleteHistory(replace(operation, agent=nodes[operation.agent]) for operation in history)
+    return NativeSnapshot(now, states, values, history=history, nodes=Nodes(nodes.items()))
+
+
+def judge_conditions(
+    names: Iterable[str], snapshot: Snapshot, checker: ConditionChecker
+) -> dict[str, str | None]:
+    """Return why each condition ``module:function`` fails, or None. One that raises an exception fails."""
+    verdicts: dict[str, str | None] = {}
+    for name in names:
+        reason = find_flaw(name, snapshot, checker)
+        verdicts[name] = None if reason is None else f"at {snapshot.now:.3f} s: {reason}"
+    return verdicts

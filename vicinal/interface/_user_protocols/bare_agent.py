@@ -1,0 +1,220 @@
+"""Run a bare protocol, which is a user's generator function without a mechanism class, inside an agent."""
+
+from __future__ import annotations
+
+import copy
+import inspect
+import json
+import sys
+from dataclasses import dataclass, fields, is_dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._message_copies import copy_received, copy_say, copy_with_record
+from vicinal.interface._user_protocols.gradient_mode import GradientMode
+from vicinal.interface._user_protocols.measurements import AgentMeasurements, add_initial_names
+from vicinal.interface._user_protocols.native_messages import NativeMessages
+from vicinal.interface.outcome import AgentResult
+from vicinal.node._arrays.array_file import ArrayFileError
+from vicinal.node._arrays.references import keeps_arrays, load_arrays
+from vicinal.node._arrays.returned import to_json_with_references
+from vicinal.node.protocol import Say
+from vicinal.node.protocol._async_rules import sends_long_estimates
+from vicinal.node.protocol._contract import locate_definition, name_function, require_say, start_protocol
+from vicinal.node.protocol._early_return import is_waiting
+from vicinal.node.protocol._long_estimate import list_estimate_entries
+from vicinal.node.protocol._native import unpack_body
+from vicinal.node.protocol._native_data import split_types, unpack_input
+from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol.imports import import_object
+from vicinal.node.protocol.plain_data import to_plain_data
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+
+@dataclass(frozen=True)
+class ReturnValue(AgentResult):
+    """The value that a user's protocol function returned at one agent, as JSON data."""
+
+    value: Any
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class ValueWithStart(ReturnValue):
+    """The return value of a recorded agent, with the entries of the ``estimate`` in its first message.
+
+    The record has no row for those. An entry that is not finite is None, and so is the list if there was no
+    short estimate.
+
+    Such notes on the record describe one life of an agent, and may differ after a restart. So they are
+    reported, but the result compares and prints as a plain ``ReturnValue``.
+    """
+
+    first_estimate: list[float | None] | None
+
+    def _without_notes(self) -> ReturnValue:
+        return ReturnValue(**{field.name: getattr(self, field.name) for field in fields(ReturnValue)})
+
+    def __eq__(self, other: object) -> bool:
+        return self._without_notes() == other
+
+    def __hash__(self) -> int:
+        return hash(self._without_notes())
+
+    def __repr__(self) -> str:
+        return repr(self._without_notes())
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class PartlyRecordedValue(ValueWithStart):
+    """The return value of an agent whose rows do not tell everything.
+
+    Attributes:
+        omitted: each measurement that could not be recorded -> what it was.
+        never_finite: whether it recorded an entry of its estimate only as infinity.
+        ends_not_finite: each measurement that ends as NaN or infinity -> such an entry of it.
+        waited: the last rounds, in which it only waited for the others to return.
+        resumed: whether it knows all this only since a snapshot.
+    """
+
+    omitted: dict[str, str]
+    never_finite: bool
+    ends_not_finite: dict[str, str]
+    waited: int
+    resumed: bool
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class ValueWithTypes(PartlyRecordedValue):
+    """A return value with ``native`` that holds tuples or keys, which ``restore_types`` brings back."""
+
+    value_types: Any
+
+
+def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
+    """Run the user's protocol function, named in ``config.rules``, for one agent. The function receives a
+    configuration with the private input and the public parameters that the user supplied.
+    """
+    function = import_object(config.rules["function"])
+    rules = {"stopping": config.rules["stopping"], **config.rules["rules"]}
+    records_initial = config.rules.get("record_initial") and resume is None
+    size_limit = wire_format_of(config).size_limit if sends_long_estimates(config.rules) else None
+    keep_arrays = keeps_arrays(config.rules)
+    own_copy: Callable[[Any], Any] = load_arrays if keep_arrays else copy.deepcopy
+    config = replace(config, utility=own_copy(config.private["value"]), contract=own_copy(rules))
+    native = NativeMessages(config) if config._nodes else None
+    if native:
+        config = replace(config, utility=unpack_input(config.private), contract=unpack_input(config.rules))
+        config = native.nodes.show_config(config)
+        resume = unpack_body(resume)
+    resumable = _takes_resume(function)
+    protocol = start_protocol(function, config, **({"resume": resume} if resumable else {}))
+    measurements = AgentMeasurements(size_limit)
+    step = GradientMode().step
+    waited = 0
+    first_estimate = None
+    # Forward the user's messages with a loop instead of `yield from`, because no snapshots for crash recovery
+    # are saved while a protocol is inside `yield from`.
+    try:
+        say = _prepare_message(step(protocol, None), protocol, measurements)
+        if say.record and resume is None:
+            first_estimate = _list_finite_entries(say.record)
+        if records_initial and say.record:
+            # Without its snapshot, a restart from this message starts afresh, and records them again.
+            say = copy_say(say, record=add_initial_names(say.record), snapshot=None)
+        while True:
+            if say.snapshot is not None and not (resumable and protocol.gi_yieldfrom is None):
+                say = copy_say(say, snapshot=None)
+            waited = waited + 1 if say.kind and is_waiting(say) else 0
+            if native is None:
+                heard = copy_received((yield say))
+            else:
+                heard = native.show(copy_received((yield native.address(say))))
+            say = _prepare_message(step(protocol, heard), protocol, measurements)
+    except StopIteration as stop:
+        returned = stop.value
+    value, types = split_types(returned) if native else (returned, None)
+    result = ReturnValue(_to_json_data(value, function, keep_arrays=keep_arrays))
+    if config.record_every:
+        result = _add_record_notes(result, measurements, first_estimate, waited, resumed=resume is not None)
+    elif first_estimate is not None:  # the start is judged also for agents outside the recorded sample
+        result = ValueWithStart(result.value, first_estimate)
+    if types is not None:
+        result = _add_types(result, types)
+    if isinstance(returned, AgentResult):
+        return replace(result, satisfied=returned.satisfied, stalled=returned.stalled)
+    return result
+
+
+def _takes_resume(function: Callable[..., Protocol]) -> bool:
+    """Return whether a function has the parameter ``resume``."""
+    # This runs for each agent, and `inspect.signature` takes as long as several steps.
+    is_undecorated = inspect.isfunction(function) and not vars(function)
+    if is_undecorated and "resume" not in function.__code__.co_varnames:
+        return False
+    return "resume" in inspect.signature(function).parameters
+
+
+def _add_record_notes(
+    result: ReturnValue,
+    measurements: AgentMeasurements,
+    first_estimate: list[float | None] | None,
+    waited: int,
+    *,
+    resumed: bool,
+) -> ReturnValue:
+    """Return the result together with what the agent's rows do not tell, if there is anything."""
+    never_finite = measurements.is_never_finite
+    endings = measurements.find_not_finite_endings()
+    if measurements.omitted or never_finite or endings or (waited and measurements.has_estimate):
+        notes = (measurements.omitted, never_finite, endings, waited, resumed)
+        return PartlyRecordedValue(result.value, first_estimate, *notes)
+    return result if first_estimate is None else ValueWithStart(result.value, first_estimate)
+
+
+def _add_types(result: ReturnValue, types: Any) -> ValueWithTypes:
+    without_notes = ValueWithTypes(result.value, None, {}, False, {}, 0, False, types)
+    return replace(without_notes, **{field.name: getattr(result, field.name) for field in fields(result)})
+
+
+def _list_finite_entries(record: Mapping[str, float]) -> list[float | None] | None:
+    entries = list_estimate_entries(record)
+    return [float(x) if abs(x) <= sys.float_info.max else None for x in entries] or None
+
+
+def _prepare_message(say: Say, protocol: Protocol, measurements: AgentMeasurements) -> Say:
+    """Check what the user's protocol has yielded, and return a copy with its measurements flattened."""
+    if type(say) is not Say or type(say.to) is not dict:
+        require_say(say, protocol, ("to",))
+    if say.record is None:
+        return copy_with_record(say, None)
+    if type(say.record) is not dict:
+        require_say(say, protocol, ("record",))
+    return copy_with_record(say, measurements.flatten(say.record))
+
+
+def _to_json_data(returned: object, function: Callable[..., Protocol], *, keep_arrays: bool) -> Any:
+    try:
+        if keep_arrays:
+            return to_json_with_references(returned, _unpack_object)
+        return json.loads(
+            json.dumps(to_plain_data(returned), allow_nan=False, default=lambda array: array.tolist())
+        )
+    except ArrayFileError as error:
+        raise ValueError(
+            f"the return value of {name_function(function)}{locate_definition(function)}: {error}"
+        ) from None
+    except (AttributeError, TypeError, ValueError):
+        raise ValueError(
+            f"the protocol returned {returned!r}; expected None, finite numbers, arrays, text, lists, dicts "
+            f"or a dataclass from {name_function(function)}{locate_definition(function)}"
+        ) from None
+
+
+def _unpack_object(value: Any) -> object:
+    """Return the fields of a dataclass without copying them, or the plain form of a number of NumPy."""
+    if is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in fields(value)}
+    return value.tolist()

@@ -1,0 +1,431 @@
+"""Present a user's generator function (a bare protocol) as a mechanism. The runner can then record it, plot
+it and use it in parameter sweeps.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import re
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+from pydantic import Field, JsonValue, SerializerFunctionWrapHandler, field_validator, model_serializer
+from pydantic_core import PydanticCustomError
+
+from vicinal.broker.codec import MAX_MESSAGE_MIB
+from vicinal.interface import _default_evaluation
+from vicinal.interface._array_comparison import measure_array_agreement
+from vicinal.interface._stored_protocols import stored_protocol_name
+from vicinal.interface._user_protocols import answer_check
+from vicinal.interface._user_protocols.bare_agent import run_agent
+from vicinal.interface._user_protocols.condition_checks import (
+    FUNCTION_NAME,
+    ConditionNames,
+    condition_to_check,
+    copy_as_json,
+    explain_unusable_conditions,
+    judge_return_values,
+)
+from vicinal.interface._user_protocols.estimate_errors import FINAL_ERRORS
+from vicinal.interface._user_protocols.expected_answer import KEY, ExpectedAnswer, find_excepted_agents
+from vicinal.interface._user_protocols.long_lists import describe_long_results
+from vicinal.interface._user_protocols.measurements import ESTIMATE, INITIAL_PREFIX, TOO_LONG
+from vicinal.interface._user_protocols.record_endings import ENDS_NOT_FINITE, find_not_finite_endings
+from vicinal.interface.checks import shown, unchecked
+from vicinal.interface.errors import invalid
+from vicinal.interface.game import Precheck
+from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.interface.section import Section
+from vicinal.node._arrays.references import keeps_arrays, list_files, summarise_arrays
+from vicinal.node._async.none_results import NONE_AS_TRUE
+from vicinal.node.protocol._async_rules import REPORTS_ESTIMATE
+from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY
+from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR, HOW_TO_RECORD
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._user_code import is_bundled
+from vicinal.node.protocol._world import WORLD, WORLD_PREFIX, find_world
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game, Results, Rules
+    from vicinal.interface.legend import Quantity
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies.model import Scenario
+
+# The number of a result that only runs with ``native`` have.
+NATIVE_TYPES = "native_types"
+_OUTCOME = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
+
+
+class BareProtocolSection(Section):
+    """The scenario settings that name a user's function, its public parameters and its expected answer."""
+
+    name: str = Field(description='"protocol"')
+    function: str = Field(
+        # The second form is the label of a partial in a sweep.
+        pattern=r"^([\w.]+:\w+|__main__:\w+\(.*\)\w*)$",
+        title="the function that every agent runs",
+        description='"module:function"',
+    )
+    rules: dict[str, JsonValue] = Field(
+        default_factory=dict,
+        title="the public parameters: `config.rules` in a protocol, `node.rules` in an async agent",
+        description="a table of public parameters",
+    )
+    max_message_mib: int | None = Field(
+        default=None,
+        ge=1,
+        le=MAX_MESSAGE_MIB,
+        title="the size limit of one message, in MiB",
+        description=f"a whole number from 1 to {MAX_MESSAGE_MIB}; without it 1",
+    )
+    keep_arrays: bool | None = Field(
+        default=None,
+        title="whether the arrays in inputs, rules and return values stay arrays, and are stored as files",
+        description="true or false; without it they become lists",
+    )
+    native: bool | None = Field(
+        default=None,
+        title="whether your code sees the graph's own nodes in their order, edges carry messages from the "
+        "first end to the second, and data keep their keys, tuples and arrays",
+        description="true or false; without it nodes become string ids, and [i, j] means that i listens to j",
+    )
+    expected: JsonValue = Field(
+        default=None,
+        title="what the agents must return, to within `stopping.tolerance`; they do not see it",
+        description='a number, an array, a table with one for each agent, or "module:function" of all inputs',
+    )
+    expected_except: list[str | int] | None = Field(
+        default=None,
+        title="the agents, such as Byzantine ones, that `expected` leaves out, or without it recorded means",
+        description="a list of agents",
+    )
+
+    @field_validator("expected")
+    @classmethod
+    def _require_function_name(cls, value: JsonValue) -> JsonValue:
+        if isinstance(value, str) and not re.fullmatch(r"[\w.]+:\w+", value):
+            raise PydanticCustomError("function_name", "not module:function")
+        return value
+
+    @model_serializer(mode="wrap")
+    def _omit_absent_keys(self, handler: SerializerFunctionWrapHandler) -> Any:
+        """Dump a scenario that uses none of these keys as the versions without them did."""
+        optional = {"max_message_mib", "typed_arrays", "expected", "expected_except", "record_initial"}
+        optional |= {"intercept", "datagram_kind", "history", "keep_arrays", "world", "eventually", "native"}
+        return {key: x for key, x in handler(self).items() if x is not None or key not in optional}
+
+
+class ProtocolFunctionSection(BareProtocolSection):
+    """A user's protocol function, its public parameters, and the answer that it should give.
+
+    With ``keep_arrays``, only inputs may hold NaN, ``array_file`` can name nothing else, and ``node.state``
+    keeps no arrays. Your own broker must accept a third more than a result's size.
+
+    ``native`` implies ``keep_arrays``. A node is then an integer if the scenario lists it as one, a generator
+    numbers it, or all names in a graph's file are plain integers. Keys that name agents accept nodes too.
+    """
+
+    record_initial: bool | None = Field(
+        default=None,
+        title="whether the `record` of the first message is kept, as `initial.NAME`",
+        description="true or false; without it the record starts after the first round",
+    )
+    eventually: ConditionNames | None = Field(
+        default=None,
+        title="conditions on `net.results`, the return values of all agents; each becomes a check",
+        description='a list of "module:function"',
+    )
+    world: str | None = Field(
+        default=None,
+        pattern=FUNCTION_NAME,
+        title="the plant that all agents act on: a function or generator from actions to readings",
+        description='"module:function"',
+    )
+
+
+def records_initial_values(scenario: Scenario) -> bool:
+    """Return whether the measurements ``initial.NAME`` are those of ``record_initial``, not the user's."""
+    # A stored run that is opened without its code has a stand-in for the section.
+    return scenario.mechanism.name == "protocol" and bool(getattr(scenario.mechanism, "record_initial", None))
+
+
+def mark_world_quantity(quantity: Quantity) -> Quantity:
+    """Return a quantity of a run that has a world, marked as the world's if its name says so."""
+    if not quantity.name.startswith(WORLD_PREFIX):
+        return quantity
+    title = quantity.name.removeprefix(WORLD_PREFIX).replace("_", " ")
+    return replace(quantity, title=f"World: {title}", of="world")
+
+
+class BareProtocol(Mechanism):
+    """A mechanism that runs any protocol function. Its return values are checked if the scenario gives the
+    expected answer.
+    """
+
+    section: ClassVar[type[Section]] = ProtocolFunctionSection
+    protocols: ClassVar[Mapping[str, str]] = dict.fromkeys(
+        ("rounds", "free"), "vicinal.interface._user_protocols.bare_agent:run_agent"
+    )
+    outcome = _OUTCOME
+    judge_accepts_sampled_record = True
+    stop_text = "finished"
+    measures: ClassVar[Mapping[str, str]] = {
+        "mean": "mean of all numbers that the agents returned",
+        "spread": "largest difference between the values of two agents",
+    }
+
+    def classes(self, spec: Scenario) -> Mapping[str, str]:
+        # Do not declare a function from ``__main__`` as a required import. Other processes cannot import it,
+        # so they would fail to open the stored run.
+        named = {"mechanism.function": spec.mechanism.function, KEY: spec.mechanism.expected}
+        named["mechanism.world"] = getattr(spec.mechanism, "world", None)
+        conditions = getattr(spec.mechanism, "eventually", None) or ()
+        named |= {f"mechanism.eventually[{k}]": name for k, name in enumerate(conditions)}
+        return {key: x for key, x in named.items() if isinstance(x, str) and not x.startswith("__main__:")}
+
+    def rules(self, spec: Scenario) -> Rules:
+        hidden = {"expected": None, "expected_except": None, "native": None}
+        public = spec.mechanism.model_copy(update=hidden)
+        rules = dict(super().rules(spec.model_copy(update={"mechanism": public})))
+        if keeps_arrays(rules) and spec.mechanism.expected is not None:
+            rules[REPORTS_ESTIMATE] = True
+        if find_world(rules):
+            rules["life"] = stored_protocol_name("vicinal.interface._user_protocols.world:run_in_world")
+        return rules
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        super().check_graph(spec, graph, directed)
+        if getattr(spec.mechanism, "world", None) is None:
+            return
+        events = () if spec.faults is None else spec.faults.event
+        if WORLD in graph:
+            raise invalid(
+                "mechanism.world", f"given with an agent named {WORLD}", "another name for that agent"
+            )
+        remedy = (
+            "a run without that, because the world waits for every agent's action; for agents that do not "
+            "wait, step a Simulation from a loop of your own"
+        )
+        obstacles = {
+            'synchrony.mode = "free"': spec.synchrony.mode == "free",
+            'recovery.on_down = "continue"': spec.recovery.on_down == "continue",
+            "an agent that leaves, joins or is down forever": any(
+                event.kind in ("leave", "join") or getattr(event, "down", 0) == "forever" for event in events
+            ),
+        }
+        for obstacle in filter(obstacles.get, obstacles):
+            raise invalid("mechanism.world", f"given with {obstacle}", remedy)
+
+    def _load_expected_answer(self, loaded: LoadedScenario) -> ExpectedAnswer | None:
+        expected = getattr(loaded.spec.mechanism, "expected", None)
+        if expected is None:
+            find_excepted_agents(loaded)  # refuses an unknown agent
+            return None
+        return ExpectedAnswer(expected, loaded)
+
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+        if problem := _why_not_runnable(game.rules["function"]) or _why_bundled_function_refuses(game):
+            return Precheck(refuse=f"mechanism.function: {problem}")
+        problem = explain_unusable_conditions(game.rules)
+        return Precheck(refuse=problem) if problem else None
+
+    def judge(self, run: FinishedRun) -> dict[str, object]:
+        """Return the numbers of the result.
+
+        Returns:
+            mean, spread: of the returned numbers, if all agents return equally many. The spread is the
+                largest difference between two agents.
+            error, tolerance, error_scale: the error, its limit and its divisor. The error is None if the
+                shapes differ, and a sweep calls it ``distance``.
+            worst_agent: the agent with the largest error.
+            not_judged, left_out: the agents without a result, and those in ``expected_except``.
+            never_finite: the agents that recorded an entry of the estimate only as infinity.
+            mismatched_agents: those whose estimate has another length.
+            ends_not_finite: measurement -> agent -> its last finite round.
+            agent_sample: the numbers of recorded agents and of all agents.
+            start_difference: the distance of the start from the answer, if that is within the tolerance.
+            returned_after: each agent's rounds, if they differ.
+            final_errors: each agent's error, with long estimates.
+            rounds_to_tolerance, bytes_to_tolerance, seconds_to_tolerance: None if the check fails. The
+                first two need synchronous rounds, and the seconds are None in lockstep.
+            proven_rounds_to_tolerance: the later round from which the count is certain, if the record has
+                gaps.
+            observed_rate: the factor by which the error changes in a round, from a least-squares fit of
+                log(error) between 75 % and 15 % of its range. It is None with fewer than eight rounds, or
+                less than a tenfold change.
+        """
+        return self._judge_answers(run) | _judge_conditions(
+            run.game.rules.get("eventually"), run.game, run.results
+        )
+
+    def _judge_answers(self, run: FinishedRun) -> dict[str, object]:
+        measure = measure_array_agreement if keeps_arrays(run.game.rules) else _measure_agreement
+        numbers = measure(run.results)
+        if endings := find_not_finite_endings(run):
+            numbers[ENDS_NOT_FINITE] = endings
+        if run.game._expected is not None:
+            numbers |= answer_check.evaluate_answer(run.game._expected, run, numbers)
+        if run.game._nodes:
+            numbers[NATIVE_TYPES] = _collect_types(run.results)
+        if run.game.rules.get("record_initial"):
+            numbers["initial_values"] = True
+        if omitted := {k: x for result in run.results.values() for k, x in result.get("omitted", {}).items()}:
+            numbers["not_recorded"] = omitted
+        return numbers
+
+    def checks(self, found: Result) -> Iterator[Check]:
+        yield from map(condition_to_check, found.numbers.get("conditions", ()))
+        yield from self._list_answer_checks(found)
+
+    def _list_answer_checks(self, found: Result) -> Iterator[Check]:
+        if "error" in found.numbers:
+            yield from answer_check.list_answer_checks(found.numbers)
+        for name, meaning in self.measures.items():
+            if name in found.numbers:
+                yield shown(name, found.numbers[name], meaning)
+
+    def _list_run_notices(self, result: Result) -> Iterator[str]:
+        numbers = result.numbers
+        yield from describe_long_results(numbers.get("values", {}))
+        omitted = numbers.get("not_recorded", {}) | numbers.get("world_not_recorded", {})
+        for name, description in omitted.items():
+            judged = name == ESTIMATE and "error" in numbers
+            advice = "only the return value is judged" if judged else "record a number, such as a norm"
+            if name not in numbers.get("not_recorded", {}) and not description.endswith(TOO_LONG):
+                advice = "a world can record a number or an array"
+            if name == ESTIMATE and description.endswith(TOO_LONG):
+                advice += f"; {HOW_TO_RECORD}"
+            yield Notice(
+                "doubtful-record", f"record[{name!r}] was left out, because it held {description}; {advice}"
+            )
+        for notice in answer_check.collect_convergence_notices(numbers).values():
+            yield Notice("doubtful-record", notice)
+        yield from _describe_not_finite_world(numbers)
+        for doubt in numbers.get(ADVISORY_DOUBTS_KEY, ()):
+            yield Notice(NONE_AS_TRUE, doubt, advisory=True)
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        if list_files(found.numbers.get("values")):
+            values = summarise_arrays(found.numbers["values"], MAX_RECORDED_ENTRIES)
+            found = replace(found, numbers=found.numbers | {"values": values})
+        numbers = found.numbers
+        replaced: tuple[str, ...] = ()
+        if "expected" in numbers and ESTIMATE in numbers.get("recorded_names", ()):
+            judged = {**numbers["values"], **numbers.get(answer_check.JUDGED_ESTIMATES, {})}
+            estimate = answer_check.describe_estimate(numbers["expected"], numbers["error_scale"], judged)
+            yield estimate
+            ends_at_values = any(numbers["values"].get(agent) is not None for agent in estimate.values)
+            replaced = (ESTIMATE, "value") if ends_at_values else (ESTIMATE,)
+        elif FINAL_ERRORS in numbers and ESTIMATE_ERROR in numbers.get("recorded_names", ()):
+            yield answer_check.describe_estimate_error(numbers[FINAL_ERRORS])
+            replaced = (ESTIMATE_ERROR,)
+        for quantity in super().quantities(found):
+            is_initial = "initial_values" in numbers and quantity.name.startswith(INITIAL_PREFIX)
+            if not is_initial and quantity.name not in replaced:
+                yield mark_world_quantity(quantity) if "acting_rounds" in numbers else quantity
+
+    def target(self, game: Game) -> Quantity | None:
+        expected = game._expected
+        if expected is not None and answer_check.has_long_estimates(expected):
+            return answer_check.describe_estimate_error(dict.fromkeys(expected.values))
+        if expected is None or expected.entries > MAX_RECORDED_ENTRIES:
+            return None
+        return answer_check.describe_estimate(expected.values, expected.scale, {})
+
+    def verify(self, evidence: RecordedRun) -> Iterator[Check]:
+        # If this is only a part of the network, the checks of the whole compare all values at once.
+        if evidence.loaded is evidence.whole and (expected := evidence.whole._expected) is not None:
+            numbers = answer_check.compare_return_values(expected, evidence.results)
+            yield from answer_check.list_answer_checks(numbers)
+        if evidence.loaded is evidence.whole:
+            yield from _verify_conditions(evidence)
+        problem = _why_not_runnable(evidence.rules["function"])
+        yield (
+            unchecked(_default_evaluation.REPLAY_CHECK, problem)
+            if problem
+            else _default_evaluation.check_replay(_OUTCOME, evidence)
+        )
+
+
+def _describe_not_finite_world(numbers: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a notice for each measurement of a world that ends as NaN or infinity, which is None here."""
+    for name, value in numbers["world"].items() if "acting_rounds" in numbers else ():
+        is_left_out = value is None and WORLD_PREFIX + name in numbers.get("world_not_recorded", {})
+        if not is_left_out and np.isnan(np.array(value, float)).any():
+            yield Notice(
+                "doubtful-record",
+                f"the world's record[{name!r}] ends as no finite number; curves stop at the latest finite "
+                "value. For a value that was not measured, record None",
+            )
+
+
+def _collect_types(results: Results) -> dict[str, Any]:
+    """Return the types of the ``values`` and the ``states``, for the agents at which JSON has lost some."""
+    return {
+        name: copy_as_json({i: result[field] for i, result in results.items() if result.get(field)})
+        for name, field in (("values", "value_types"), ("states", "state_types"))
+    }
+
+
+def _judge_conditions(names: list[str] | None, game: Game, results: Results) -> dict[str, Any]:
+    return judge_return_values(names, game, results) if names else {}
+
+
+def _verify_conditions(recorded_run: RecordedRun) -> Iterator[Check]:
+    """Evaluate the conditions again. Those of a script or notebook may no longer exist."""
+    for name in recorded_run.rules.get("eventually", ()):
+        if problem := explain_unusable_conditions({"eventually": [name]}):
+            yield unchecked(name.partition(":")[2], problem)
+        else:
+            numbers = _judge_conditions([name], recorded_run.loaded.game(), recorded_run.results)
+            yield from map(condition_to_check, numbers["conditions"])
+
+
+def _measure_agreement(results: Results) -> dict[str, object]:
+    """Return the mean and the spread of the return values, if they are equally many numbers."""
+    rows = [_default_evaluation.flatten_numbers(result["value"]) or [] for result in results.values()]
+    if not all(rows) or len(set(map(len, rows))) > 1:
+        return {}
+    return {"mean": float(np.mean(rows)), "spread": float(np.ptp(rows, axis=0).max())}
+
+
+def _why_bundled_function_refuses(game: Game) -> str | None:
+    """Return why a bundled function cannot run this game, which it says before its first message, or None."""
+    if is_bundled(game.rules["function"]):
+        try:
+            for config in game.parts("precheck").values():
+                next(run_agent(config), None)
+        except ValueError as error:
+            return f"{game.rules['function']}: {error}"
+    return None
+
+
+def _why_not_runnable(name: str) -> str | None:
+    """Return the reason why ``module:function`` cannot be run, or None if it can."""
+    try:
+        function = import_object(name)
+    except ValueError as error:
+        return str(error)
+    if inspect.iscoroutinefunction(function):
+        return (
+            f"{name} is an `async def` agent; expected a generator function. Set mechanism.name = "
+            '"async", or use vicinal.agents.Simulation'
+        )
+    if isinstance(function, functools.partial):
+        function = function.func
+    if callable(function) and inspect.isgeneratorfunction(type(function).__call__):
+        return None
+    is_function = inspect.isfunction(function) or inspect.ismethod(function)
+    return None if is_function else f"{name} is not a function; expected a generator function"

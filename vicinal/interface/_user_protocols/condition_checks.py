@@ -1,0 +1,82 @@
+"""The conditions that a scenario names as ``always`` and ``eventually``, as checks of a run."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Annotated, Any
+
+from pydantic import Field
+
+from vicinal.interface._user_protocols.expected_answer import ValuesByAgent
+from vicinal.interface.checks import Check
+from vicinal.node._arrays.references import bind_references, list_files, load_arrays
+from vicinal.node._async.agent_function import describe_exception
+from vicinal.node._async.condition_checker import ConditionChecker
+from vicinal.node._async.conditions import Snapshot, require_conditions
+from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY, GAPS_KEY
+from vicinal.node.protocol._native import Nodes
+from vicinal.node.protocol._native_data import restore_types
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import Game, Results
+
+FUNCTION_NAME = r"^[\w.]+:\w+$"
+ConditionNames = list[Annotated[str, Field(pattern=FUNCTION_NAME, description='"module:function"')]]
+
+
+def explain_unusable_conditions(rules: Mapping[str, Any]) -> str | None:
+    """Return why one of a scenario's conditions cannot be imported or could never fail, or None."""
+    try:
+        for kind in ("always", "eventually"):
+            require_conditions(f"mechanism.{kind}", [import_object(name) for name in rules.get(kind, ())])
+    except (TypeError, ValueError) as error:
+        return str(error)
+    return None
+
+
+def find_flaw(name: str, snapshot: Snapshot, checker: ConditionChecker) -> str | None:
+    """Return why the condition ``module:function`` fails, or None. One that raises an exception fails."""
+    try:
+        return checker.find_violation(import_object(name), snapshot)
+    except Exception as error:
+        return f"it raised {describe_exception(error)}"
+
+
+def copy_as_json(by_agent: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a sorted copy of reported data that is the same in every mode, with any kept arrays loaded."""
+    # Lists that travelled over the broker arrive as tuples.
+    plain: dict[str, Any] = json.loads(json.dumps(dict(sorted(by_agent.items()))))
+    if files := list_files(by_agent):
+        plain = load_arrays(bind_references(plain, files))
+    return plain
+
+
+def judge_return_values(names: list[str], game: Game, reported: Results) -> dict[str, Any]:
+    """Evaluate conditions on what the agents of a protocol function returned, as numbers for a result."""
+    values = copy_as_json({i: result["value"] for i, result in reported.items()})
+    if game._nodes:
+        restored = {i: restore_types(value, reported[i].get("value_types")) for i, value in values.items()}
+        results = Nodes(game._nodes.items()).index(restored)
+    else:
+        labels = game.graph.graph.get("labels", {})
+        ids = {label: agent for agent, label in labels.items() if label not in game.graph}
+        results = ValuesByAgent(lambda node: ids.get(str(node), str(node)))
+        results.update(values)
+    snapshot, checker = Snapshot(results=results), ConditionChecker()
+    conditions = [
+        {"name": name, "kind": "eventually", "checked": True, "flaw": find_flaw(name, snapshot, checker)}
+        for name in dict.fromkeys(names)
+    ]
+    evidence = checker.count_evidence(snapshot)
+    remarks = {GAPS_KEY: evidence.list_gaps(), ADVISORY_DOUBTS_KEY: list(evidence.doubts)}
+    return {"conditions": conditions, **{key: texts for key, texts in remarks.items() if texts}}
+
+
+def condition_to_check(condition: Mapping[str, Any]) -> Check:
+    """Return the check for an entry of a result's ``conditions`` that has been evaluated."""
+    name, flaw = condition["name"].partition(":")[2], condition["flaw"]
+    reason = f"must hold {'after every step' if condition['kind'] == 'always' else 'at the end'}"
+    return Check(name, "fail" if flaw else "pass", None, None, reason, flaw, "fails" if flaw else "holds")

@@ -1,0 +1,197 @@
+"""The error of the agents' recorded estimates in each round, for results and figures alike."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+
+from vicinal.interface._user_protocols.agent_errors import AgentErrors, fill_forward
+from vicinal.interface._user_protocols.record_endings import ENDS_NOT_FINITE, RETURNED_AFTER
+from vicinal.node.protocol._long_estimate import ESTIMATE, ESTIMATE_ERROR
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from numpy.typing import NDArray
+
+    from vicinal.interface._record import Record
+
+ERROR_LABEL = "largest error"
+# The number of a result that maps each judged agent to its final error, in place of a long ``expected``.
+FINAL_ERRORS = "final_errors"
+# The number of a result that lists the agents whose recorded estimate stayed infinite.
+NEVER_FINITE = "never_finite"
+
+
+def scale_differences(
+    values: NDArray[np.float64], target: object, scale: float | NDArray[np.float64]
+) -> NDArray[np.float64]:
+    """Return |values - target| / scale. An overflow gives the largest float, which JSON can store."""
+    with np.errstate(over="ignore"):
+        differences: NDArray[np.float64] = np.abs(values - np.asarray(target)) / scale
+    return differences.clip(max=sys.float_info.max)
+
+
+class _PieceErrors(NamedTuple):
+    """The part of ``AgentErrors`` from one piece of a record. Both tables are NaN where an agent has no row.
+
+    ``held`` is ``recorded`` itself unless some row lacks an entry.
+    """
+
+    rounds: NDArray[np.int64]
+    recorded: NDArray[np.float64]
+    held: NDArray[np.float64]
+
+
+class _EntryScanner:
+    """The reader of a record's pieces, which carries each entry's latest error from one to the next.
+
+    Args:
+        targets: with shape (agents, names) of the record, and NaN for what is not compared.
+        scales: each agent's divisor.
+    Attributes:
+        agents: the indices of the agents that have a target.
+    """
+
+    def __init__(self, targets: NDArray[np.float64], scales: NDArray[np.float64]) -> None:
+        is_entry = ~np.isnan(targets)
+        owners = is_entry.nonzero()[0]
+        self.agents, self._first_entries = np.unique(owners, return_index=True)
+        self._columns = np.where(is_entry.ravel(), is_entry.cumsum() - 1, -1)
+        self._targets = targets[is_entry]
+        self._scales = scales[owners]
+        self._latest = np.full(owners.size, np.nan)
+        self._begins = np.full(owners.size, -1)
+
+    @property
+    def begins(self) -> NDArray[np.int64]:
+        """For each agent, the round from which all its entries have a value."""
+        return np.maximum.reduceat(self._begins, self._first_entries)
+
+    def read(self, piece: Record) -> _PieceErrors:
+        """Return the errors in the next piece."""
+        columns = self._columns.take(piece.agent * len(piece.names) + piece.name)
+        rounds, values = piece._tabulate(columns, self._targets.size)
+        errors = scale_differences(values, self._targets, self._scales)
+        recorded = np.fmax.reduceat(errors, self._first_entries, axis=1)
+        if not rounds.size:
+            return _PieceErrors(rounds, recorded, recorded)
+        has_row = ~np.isnan(errors)
+        is_new = np.isnan(self._latest) & has_row.any(axis=0)
+        self._begins[is_new] = rounds[has_row.argmax(axis=0)[is_new]]
+        held = recorded
+        if not has_row.all():
+            errors = fill_forward(np.vstack([self._latest, errors]))[1:]
+            held = np.fmax.reduceat(errors, self._first_entries, axis=1)
+            held[np.isnan(recorded)] = np.nan
+        self._latest = errors[-1]
+        return _PieceErrors(rounds, recorded, held)
+
+
+def _join_pieces(pieces: list[_PieceErrors], agent_count: int) -> _PieceErrors:
+    """Join the errors of pieces, whose rounds overlap if components end in different epochs."""
+    rounds = np.unique(np.concatenate([np.empty(0, np.int64), *(piece.rounds for piece in pieces)]))
+    recorded = np.full((rounds.size, agent_count), np.nan)
+    held = recorded if all(piece.held is piece.recorded for piece in pieces) else recorded.copy()
+    for piece in pieces:
+        rows = rounds.searchsorted(piece.rounds)
+        recorded[rows] = np.fmax(recorded[rows], piece.recorded)
+        held[rows] = np.fmax(held[rows], piece.held)
+    return _PieceErrors(rounds, recorded, held)
+
+
+@dataclass(frozen=True)
+class EstimateComparison:
+    """A comparison of each agent's own rows of the measurement ``name`` with its own target.
+
+    Attributes:
+        scale: the divisor of errors.
+        never_finite: the agents that recorded some entry only as infinity, which leaves no row.
+        ends_not_finite: those at which some entry ends as NaN or infinity, and so may have no row either.
+        long: further agents, for which the record holds the error instead of the entries.
+        returned_after: each agent's number of rounds, where it is known.
+        ends_with_rows: whether an agent counts as returned after its last row, because that is not known.
+    """
+
+    name: str
+    targets: Mapping[str, Any]
+    scale: float
+    never_finite: Collection[str] = ()
+    ends_not_finite: Collection[str] = ()
+    long: Collection[str] = ()
+    returned_after: Mapping[str, int] = field(default_factory=dict)
+    ends_with_rows: bool = False
+
+    @classmethod
+    def of_result(
+        cls, numbers: Mapping[str, Any], *, ends_with_rows: bool = False
+    ) -> EstimateComparison | None:
+        """Return the comparison that a result's numbers describe, or None if they have no targets."""
+        if FINAL_ERRORS not in numbers and "expected" not in numbers:
+            return None
+        targets = numbers.get("expected", {})
+        return cls(
+            ESTIMATE,
+            targets,
+            numbers["error_scale"],
+            never_finite=numbers.get(NEVER_FINITE, ()),
+            ends_not_finite=numbers.get(ENDS_NOT_FINITE, {}).get(ESTIMATE, ()),
+            long=set(numbers.get(FINAL_ERRORS, ())) - set(targets),
+            returned_after=numbers.get(RETURNED_AFTER, {}),
+            ends_with_rows=ends_with_rows,
+        )
+
+    def measure(self, record: Record, *, sampled: bool = False) -> AgentErrors:
+        """Return the errors in the last epoch of a record; see ``align_final_epochs``.
+
+        If the record is only a sample, all rounds are read from disk, unless ``sampled`` is set.
+        """
+        targets, mismatched = self._match_entries(record)
+        scales = np.array([1.0 if agent in self.long else self.scale for agent in record.agents])
+        scanner = _EntryScanner(targets, scales)
+        agents = [record.agents[k] for k in scanner.agents]
+        pieces = []
+        thinned_from = None
+        for piece in [record] if sampled or not agents else record._scan():
+            pieces.append(scanner.read(piece))
+            thinned_from = piece.thinned_from
+        rounds, recorded, held = _join_pieces(pieces, len(agents))
+        held = fill_forward(held)
+        if self.ends_with_rows:
+            has_later_row = np.logical_or.accumulate(~np.isnan(recorded[::-1]))[::-1]
+            held = np.where(has_later_row, held, np.nan)
+        elif len(set(self.returned_after.values())) > 1:
+            has_returned = rounds[:, None] + 1 >= [self.returned_after.get(agent, np.inf) for agent in agents]
+            held = np.where(has_returned, recorded, held)
+        stays_partial = bool(self.never_finite)
+        return AgentErrors(
+            rounds, agents, recorded, held, scanner.begins, mismatched, stays_partial, thinned_from
+        )
+
+    def _match_entries(self, record: Record) -> tuple[NDArray[np.float64], list[str]]:
+        """Return the target by agent and name of the record, or NaN, and the agents with another length."""
+        entry_by_name = {f"{self.name}.{k}": k for k in range(MAX_RECORDED_ENTRIES)} | {self.name: 0}
+        entries = np.array([entry_by_name.get(name, -1) for name in record.names], int)
+        is_error = np.array([name == ESTIMATE_ERROR for name in record.names], bool)
+        has_rows = record._mark_recorded_names()
+        targets = np.full(has_rows.shape, np.nan)
+        mismatched = []
+        for k, agent in enumerate(record.agents):
+            own = has_rows[k] & (entries >= 0)
+            if agent in self.long and has_rows[k, is_error].any():
+                targets[k, is_error] = 0.0
+            elif own.any() and (agent in self.targets or agent in self.long):
+                target = np.ravel(self.targets.get(agent, ()))
+                length = entries[own].max() + 1
+                may_lack_entries = agent in self.never_finite or agent in self.ends_not_finite
+                fits = length == target.size or (length < target.size and may_lack_entries)
+                is_number_and_vector = np.count_nonzero(entries[own] == 0) > 1
+                if fits and not is_number_and_vector:
+                    targets[k, own] = target[entries[own]]
+                else:
+                    mismatched.append(agent)
+        return targets, mismatched

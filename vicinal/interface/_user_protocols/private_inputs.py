@@ -1,0 +1,155 @@
+"""The default environment, in which the scenario lists one private input per agent."""
+
+from __future__ import annotations
+
+import functools
+import json
+from typing import TYPE_CHECKING, Any
+
+from pydantic import Field, PydanticUserError, TypeAdapter, ValidationError
+
+from vicinal.interface import plugins
+from vicinal.interface._user_protocols.input_types import backport_typed_dicts, find_input_type
+from vicinal.interface._user_protocols.long_lists import NOTICE_ABOVE_ARRAYS, STACKING_ADVICE
+from vicinal.interface._user_protocols.random_inputs import draw_inputs
+from vicinal.interface.claims import get_claims
+from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_for_error, invalid
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+from vicinal.interface.section import Section
+from vicinal.node.protocol._notice import Notice
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.node.protocol import AgentId
+    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies.model import Scenario
+
+_KEY = "environment.values"
+_FEW_ARRAYS_PER_AGENT = 10  # such as the samples and labels for training and testing, which need no stacking
+
+
+class PrivateInputsSection(Section):
+    """The private input of every agent."""
+
+    kind: str = Field(description=f'"{PRIVATE_INPUTS}"')
+    values: dict[str, Any] = Field(
+        title="the private inputs: `config.private` in a protocol, `node.private` in an async agent",
+        description="a table: agent id = the agent's private input, or a draw such as { uniform = [lo, hi] }",
+    )
+
+
+class PrivateInputs(Environment):
+    """The environment that gives each agent its input from the scenario as ``config.private["value"]``. It
+    has no utility function of its own; a ``DirectMechanism`` supplies one.
+    """
+
+    kind = PRIVATE_INPUTS
+    section = PrivateInputsSection
+    agent_table = _KEY
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
+        values = draw_inputs(_KEY, spec.environment.values, list(graph), spec.seed)
+        if not values and spec.mechanism.name == "protocol":
+            values = {i: {} for i in graph}
+        if plugins.names_async_agents(spec.mechanism.name):
+            values = {**{i: {} for i in graph}, **values}
+        if problems := find_agent_entry_problems(_KEY, values, list(graph), "an input"):
+            raise Invalid(*problems)
+        mechanism = plugins.load_mechanism(spec.mechanism.name)
+        mechanism_class: type = type(mechanism)
+        try:
+            adapter = _build_input_adapter(mechanism_class)
+        except (PydanticUserError, NameError) as error:  # NameError: an annotation cannot be resolved
+            raise invalid(
+                "mechanism.name",
+                getattr(error, "message", str(error)),
+                "an input type that pydantic can validate",
+            ) from None
+        inputs: dict[AgentId, PrivateInput] = {
+            i: {"value": _validate_private_input(adapter, i, values[i])} for i in graph
+        }
+        return mechanism._prepare_inputs(spec, inputs) if isinstance(mechanism, DirectMechanism) else inputs
+
+    def _list_notices(self, loaded: LoadedScenario) -> Iterator[str]:
+        count = len(loaded._array_files)
+        if count > max(NOTICE_ABOVE_ARRAYS, _FEW_ARRAYS_PER_AGENT * len(loaded.graph)):
+            yield Notice(
+                "slow", f"{count:,} arrays are stored in a file each, which is slow; {STACKING_ADVICE}"
+            )
+
+    def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, object]:
+        return {"environment": {"kind": self.kind, "values": {i: x["value"] for i, x in own.items()}}}
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        return super().describe_private_input({"value": own["value"]})
+
+    def optimum(self, game: Game) -> Amounts | None:
+        if "class" not in game.rules:
+            return None
+        return instantiate_mechanism(game.rules).optimum(_list_inputs(game))
+
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
+        if "class" not in game.rules:
+            return super().utilities_of_allocation(game, amounts)
+        mechanism = instantiate_mechanism(game.rules)
+        return {i: float(mechanism.utility(game.private[i]["value"], x)) for i, x in amounts.items()}
+
+    def welfare(self, game: Game, amounts: Amounts) -> float:
+        return super().welfare(game, amounts) - self.allocation_cost(game, amounts)
+
+    def is_feasible(self, game: Game, amounts: Amounts) -> bool | None:
+        mechanism = _find_claiming_mechanism(game)
+        return None if mechanism is None else mechanism.is_feasible(_list_inputs(game), amounts)
+
+    def outside_utility(self, game: Game, agent: AgentId) -> float:
+        mechanism = _find_claiming_mechanism(game)
+        return 0.0 if mechanism is None else float(mechanism.outside_utility(game.private[agent]["value"]))
+
+    def allocation_cost(self, game: Game, amounts: Amounts) -> float:
+        mechanism = _find_claiming_mechanism(game)
+        return 0.0 if mechanism is None else float(mechanism.allocation_cost(amounts))
+
+
+@functools.lru_cache(maxsize=8)
+def _build_input_adapter(mechanism: type) -> TypeAdapter[Any]:
+    """Return the validator of a mechanism's inputs. It is cached, since a search needs it for each run."""
+    return TypeAdapter(backport_typed_dicts(find_input_type(mechanism)))
+
+
+def _list_inputs(game: Game) -> dict[AgentId, Any]:
+    return {i: private_input["value"] for i, private_input in game.private.items()}
+
+
+def _find_claiming_mechanism(game: Game) -> DirectMechanism[Any] | None:
+    """Return the game's ``DirectMechanism`` if it declares claims. A class without claims may use the names
+    of the methods that support them for something else.
+    """
+    mechanism = instantiate_mechanism(game.rules) if "class" in game.rules else None
+    return None if get_claims(mechanism) is None else mechanism
+
+
+def _validate_private_input(adapter: TypeAdapter[Any], agent: AgentId, value: Any) -> Any:
+    """Check the type of an agent's private input and return the input as JSON data, or raise ``Invalid``."""
+    try:
+        text = json.dumps(value, allow_nan=False)
+    except (TypeError, ValueError):
+        raise invalid(
+            f"{_KEY}.{agent}", f"got {format_for_error(value)}", "finite numbers, text, lists or tables"
+        ) from None
+    try:
+        return adapter.dump_python(adapter.validate_json(text, strict=True), mode="json")
+    except ValidationError as error:
+        first = error.errors()[0]
+        key = ".".join(map(str, (_KEY, agent, *first["loc"])))
+        if first["type"] == "missing":
+            raise invalid(key, "missing", "a value") from None
+        raise invalid(
+            key, f"got {format_for_error(first['input'])}", first["msg"].removeprefix("Input should be ")
+        ) from None

@@ -1,0 +1,93 @@
+"""Find out whether a run would have passed with the values that its agents started from."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._user_protocols.expected_answer import to_number_array
+from vicinal.node._arrays import references
+from vicinal.node._arrays.array_file import ArrayFile
+from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from numpy.typing import NDArray
+
+    from vicinal.interface._user_protocols.agent_errors import AgentErrors
+    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal.interface.game import Results
+
+# The number of a result that holds what ``measure_passing_start`` returns, if anything.
+START_DIFFERENCE = "start_difference"
+# Differences up to this fraction of the answer count as rounding. It allows for 450 steps of a float64, which
+# a mean of many equal inputs can be off by.
+_ROUNDING = 1e-13
+
+
+def measure_passing_start(
+    expected: ExpectedAnswer, results: Results, errors: AgentErrors | None
+) -> float | None:
+    """Return how far the start is from the answer, if it is within the tolerance but not merely rounded.
+
+    An agent starts from the estimate that it had before it heard a message, or else from an input that has
+    the answer's shape. If only other agents have such a start, its first row in ``errors`` stands in.
+    """
+    limit = expected.tolerance * expected.scale
+    differences: dict[str, float] = {}
+    judged = {agent: target for agent, target in expected.values.items() if agent in results}
+    for agent, target in judged.items():
+        if (
+            start := _find_start(results[agent], expected.loaded.private[agent]["value"], target)
+        ) is not None:
+            with np.errstate(over="ignore"):
+                differences[agent] = float(np.abs(start - target).max())
+            if not differences[agent] <= limit:
+                return None
+    if not differences:
+        return None
+    if errors is not None:
+        for agent, column in zip(errors.agents, errors.recorded.T, strict=True):
+            if agent not in differences and (rows := column[~np.isnan(column)]).size:
+                differences[agent] = float(rows[0]) * expected.scale
+    largest = max(differences.values())
+    differs = any(x > _ROUNDING * np.abs(judged[agent]).max() for agent, x in differences.items())
+    return largest if differs and largest <= limit else None
+
+
+def _find_start(
+    result: Mapping[str, Any], private: Any, target: NDArray[np.float64]
+) -> NDArray[np.float64] | None:
+    if (first := result.get(FIRST_ESTIMATE)) is not None and len(first) == target.size:
+        # An entry that was not finite is None, and becomes NaN here.
+        return np.array(first, float).reshape(target.shape)
+    if not _may_have_size(private, target.size):
+        return None
+    start = to_number_array(private)
+    return start if start is not None and start.shape == target.shape else None
+
+
+def _may_have_size(value: Any, size: int) -> bool:
+    """Rule out most inputs without converting them, since they may hold an agent's whole training data."""
+    while isinstance(value, list | tuple) and value:
+        size, remainder = divmod(size, len(value))
+        if remainder:
+            return False
+        value = value[0]
+    if isinstance(value, dict):
+        return (
+            isinstance(value.get(references.KEY), ArrayFile)
+            and np.size(references.load_arrays(value)) == size
+        )
+    return size == 1
+
+
+def describe_passing_start(numbers: Mapping[str, Any]) -> str:
+    """Return the notice for a result whose numbers have ``START_DIFFERENCE``."""
+    return (
+        f"the agents start within the tolerance, although up to {numbers[START_DIFFERENCE]:.3g} from the "
+        "expected answer, so a function that does nothing would pass too. Errors are divided by "
+        f"{numbers['error_scale']:.6g}; set stopping.scale to the size of the differences that matter"
+    )

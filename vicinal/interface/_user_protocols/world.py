@@ -1,0 +1,284 @@
+"""Run a protocol function and its world: a user's function from all agents' actions to their readings.
+
+One round before the agents' first carries the first readings, and one after their last ends the world. An
+action is a direct message ``(action,)``, a reading is ``(reading,)``, and an agent that returns sends ``()``.
+"""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._message_copies import copy_if_mutable, copy_received, copy_say
+from vicinal.interface._user_protocols.bare_agent import run_agent
+from vicinal.interface.errors import format_name_list
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol._contract import locate_definition
+from vicinal.node.protocol._native import pack_body, unpack_body
+from vicinal.node.protocol._user_code import (
+    format_location,
+    format_relative_path_advice,
+    format_user_error_location,
+)
+from vicinal.node.protocol._validation import as_decoded_by_receiver, format_body
+from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol._world import (
+    ACT_KIND,
+    ACT_TOGETHER,
+    ANY_KIND,
+    READ_KIND,
+    RETURN_KIND,
+    STEP_LENGTHS,
+    WORLD,
+    WORLD_PREFIX,
+    remove_world,
+)
+from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+    from numpy.typing import NDArray
+
+    from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.node.protocol.protocol import Accepts
+
+_HOW_TO_ACT = "`yield from config.world.act(...)`"
+
+
+@dataclass(frozen=True)
+class WorldConfig:
+    """What a world knows: the agents' sorted ids or native nodes, the public rules and the seed."""
+
+    agents: tuple[str, ...]
+    rules: Mapping[str, Any]
+    seed: int
+
+
+class WorldAccess:
+    """An agent's access to the world, as ``config.world``. ``reading`` is its latest reading."""
+
+    def __init__(self, reading: Any) -> None:
+        self.reading = reading
+        # Actions bypass ``Say``, so that ``together`` and other wrappers need not know of them.
+        self._actions: list[Any] = []
+        self._unstarted = 0
+
+    def act(self, action: Any = None, record: Mapping[str, Any] | None = None) -> Protocol:
+        """Act in the same round as all agents, and return the next reading. This takes two rounds."""
+        self._unstarted += 1
+        return self._exchange(action, record)
+
+    def _exchange(self, action: Any, record: Mapping[str, Any] | None) -> Protocol:
+        self._unstarted -= 1
+        self._actions.append(action)
+        yield Say(kind=ACT_KIND, record=record)
+        yield Say(kind=READ_KIND)
+        return self.reading
+
+    def _require_no_lost_action(self) -> None:
+        if self._unstarted:
+            raise ValueError(f"an action was never sent; expected {_HOW_TO_ACT}, with its `yield from`")
+        if len(self._actions) > 1:
+            raise ValueError(f"two protocols acted in one round; expected one {_HOW_TO_ACT} at a time")
+
+
+def run_in_world(config: AgentConfig, resume: Any = None) -> Protocol:
+    """Run the world, or the protocol function of an agent that has one."""
+    if config.agent == WORLD:
+        rules = {**config.rules, "function": f"{__name__}:step_world", "record_initial": None}
+        # `step_world` gets only the user's rules, from which the format of messages cannot be derived.
+        config = replace(config, _wire_format=wire_format_of(config))
+        private = {"function": rules["world"], "ids": config.private.get("ids", {})}
+        return (yield from run_agent(replace(config, contract=rules, utility={"value": private})))
+    if resume is None:
+        resume = (None, _copy_reading((yield Say(kind=READ_KIND)).told[WORLD]))
+    snapshot, reading = resume
+    world = WorldAccess(unpack_body(reading))
+    protocol = run_agent(replace(remove_world(config), _world=world), snapshot)
+    pack = pack_body if config._nodes else _keep_body
+    heard: Any = None
+    try:
+        while True:  # a loop, because no snapshot is saved inside `yield from`
+            heard = yield _add_action(protocol.send(heard), world, pack)
+            broadcasts, direct = dict(heard.said), dict(heard.told)
+            del broadcasts[WORLD]
+            if WORLD in direct:
+                world.reading = _copy_reading(direct.pop(WORLD))
+            heard = Heard(broadcasts, direct)
+    except StopIteration as stop:
+        result = stop.value
+    world._require_no_lost_action()
+    yield Say(to={WORLD: ()}, kind=RETURN_KIND)
+    return result
+
+
+def _keep_body(body: Any) -> Any:
+    return body
+
+
+def _copy_reading(message: tuple[Any]) -> Any:
+    return unpack_body(copy_received(Heard({}, {WORLD: message})).told[WORLD])[0]
+
+
+def _add_action(say: Say, world: WorldAccess, pack: Callable[[Any], Any]) -> Say:
+    """Return an agent's message with any action, and with validators and a snapshot that know the world."""
+    world._require_no_lost_action()
+    if WORLD in say.to:
+        raise ValueError(f"the world is no neighbour, so `to` cannot name it; expected {_HOW_TO_ACT}")
+    changes: dict[str, Any] = {"steady": 0} if say.steady else {}
+    if world._actions:
+        changes["to"] = {**say.to, **copy_if_mutable(Say(to={WORLD: pack((world._actions.pop(),))})).to}
+    for name in ("accepts", "accepts_told"):
+        if (accepts := getattr(say, name)) is not None:
+            changes[name] = partial(_accept_world, accepts)
+    if say.snapshot is not None:
+        changes["snapshot"] = (say.snapshot, pack(world.reading))
+    return copy_say(say, **changes) if changes else say
+
+
+def _accept_world(accepts: Accepts, body: object, sender: str) -> bool:
+    return sender == WORLD or accepts(body, sender)
+
+
+def step_world(config: AgentConfig) -> Protocol:
+    """Step the user's world whenever the agents act. Return the count of steps and its last measurements."""
+    function, agents = import_object(config.private["function"]), config.in_neighbours
+    ids = None if config._nodes else config.private["ids"]
+    protocol = _start_world(function, WorldConfig(agents, config.rules, config.seed))
+    steps = 0
+    lengths: list[list[int]] = []
+    actions: dict[str, Any] | None = None
+    latest: dict[str, Any] = {}
+    try:
+        while True:
+            try:
+                say = _address_readings(protocol.send(actions), agents, ids)
+                _require_sendable_readings(say, config)
+            except Exception as error:
+                reason = _describe_failure(error, function, protocol)
+                raise AgentError(f"the world, step {steps}: {reason}") from error
+            latest |= {name: _copy_numbers(x) for name, x in (say.record or {}).items() if x is not None}
+            record = {f"{WORLD_PREFIX}{name}": x for name, x in (say.record or {}).items()}
+            direct = (yield replace(say, record=record or None)).direct
+            rounds = 1
+            while not direct:
+                rounds += 1
+                direct = (yield Say(kind=ANY_KIND)).direct
+            actions = _read_actions(direct, agents, steps)
+            if not actions:
+                numbers = {name: _to_finite_numbers(x) for name, x in latest.items()}
+                return {"steps": steps, STEP_LENGTHS: lengths} | numbers
+            steps += 1
+            if not lengths or lengths[-1][0] != rounds:
+                lengths.append([rounds, 0])
+            lengths[-1][1] += 1
+    finally:
+        protocol.close()
+
+
+def _start_world(function: Callable[..., Any], config: WorldConfig) -> Generator[Any, Any, Any]:
+    """Return a world as a generator. A plain function gives no first readings."""
+    if inspect.isgeneratorfunction(function) or inspect.isgeneratorfunction(type(function).__call__):
+        return (yield from function(config))
+    keywords = {"rules": config.rules} if "rules" in inspect.signature(function).parameters else {}
+    actions = yield dict.fromkeys(config.agents)
+    while True:
+        actions = yield function(actions, **keywords)
+
+
+def _describe_failure(error: Exception, function: Callable[..., Any], protocol: Any) -> str:
+    frame = getattr(protocol.gi_yieldfrom, "gi_frame", None)  # the user's generator, if it waits at a `yield`
+    place = format_location(frame.f_code.co_filename, frame.f_lineno) if frame else ""
+    location = format_user_error_location(error) or place or locate_definition(function)
+    if isinstance(error, StopIteration):
+        return f'it returned before the agents; expected readings, which may say "done"{location}'
+    return f"{type(error).__name__}: {error}{location}{format_relative_path_advice(error)}"
+
+
+def _address_readings(output: Any, agents: tuple[Any, ...], ids: Mapping[str, str] | None) -> Say:
+    """Return the message for what a world gave: readings by agent, or a ``Say`` with them as ``to``.
+
+    ``ids`` has the id for each node's name that is not one. With ``native``, it is None.
+    """
+    say = output if isinstance(output, Say) else Say(to=output)
+    if say.body is not None:
+        raise TypeError("it gave Say(body), but a world cannot broadcast; expected Say(to={agent: reading})")
+    given = _unpack_series(say.to)
+    if not isinstance(given, Mapping):
+        raise TypeError(f"it gave {format_body(given)}; expected {{agent: reading}}, or Say(to=...) of that")
+    if ids is not None:
+        given = {ids.get(str(name), str(name)): reading for name, reading in given.items()}
+    readings = {agent: (_unpack_series(reading),) for agent, reading in given.items()}
+    if readings.keys() != set(agents):
+        missing, unknown = (
+            [i for i in agents if i not in readings],
+            sorted(readings.keys() - set(agents), key=str),
+        )
+        problems = [f"no reading for agent {format_name_list(missing)}"] if missing else []
+        problems += [f"a reading for {format_name_list(unknown)}, which the graph lacks"] if unknown else []
+        raise ValueError(f"it gave {', and '.join(problems)}; expected one for each node, if only None")
+    if not isinstance(say.record, Mapping | None):
+        raise TypeError(f"it gave Say(record={say.record!r:.60}); expected record={{name: number}}")
+    if "steps" in (say.record or ()):
+        raise ValueError('it recorded "steps", which is the count in result.world; expected another name')
+    return Say(to=readings, kind=ANY_KIND, record=say.record, takes=say.takes)
+
+
+def _unpack_series(value: Any) -> Any:
+    """Return a Series of pandas as a dict from its labels to its values, and anything else unchanged."""
+    pandas = sys.modules.get("pandas")
+    if pandas is None or not isinstance(value, pandas.Series):
+        return value
+    if value.index.has_duplicates:
+        label = value.index[value.index.duplicated()][0]
+        raise ValueError(f"it gave a Series that has the label {label} twice; expected each label once")
+    return value.to_dict()
+
+
+def _require_sendable_readings(say: Say, config: AgentConfig) -> None:
+    """Refuse a reading here, where its agent and the step are known, and not later as a message."""
+    wire = wire_format_of(config)
+    for agent, message in copy_if_mutable(say).to.items():
+        try:
+            as_decoded_by_receiver(pack_body(message) if config._nodes else message, wire)
+        except (TypeError, ValueError) as error:
+            raise ValueError(f"the reading of agent {agent} is {format_body(message[0])}: {error}") from None
+
+
+def _read_actions(direct: Mapping[str, tuple[Any]], agents: tuple[str, ...], steps: int) -> dict[str, Any]:
+    """Return all agents' actions from one round's messages to the world, or nothing if all have returned."""
+    actions = {i: message[0] for i, message in direct.items() if message}
+    verb, first = ("acted", actions) if actions else ("returned", direct)
+    if len(first) < len(agents):
+        others = format_name_list([i for i in agents if i not in first])
+        raise AgentError(
+            f"after step {steps} of the world, {format_name_list(list(first))} {verb}, and {others} did not; "
+            f"{ACT_TOGETHER}"
+        )
+    return actions
+
+
+def _copy_numbers(measurement: Any) -> NDArray[Any] | None:
+    """Return a copy of a measurement, which the world may change in place, or None if it holds no numbers."""
+    if getattr(measurement, "requires_grad", False):
+        measurement = measurement.detach()
+    try:
+        array = np.asarray(measurement)
+    except ValueError:  # rows of different lengths, which the record leaves out with a notice
+        return None
+    return array.copy() if array.dtype.kind in "biuf" else None
+
+
+def _to_finite_numbers(array: NDArray[Any] | None) -> Any:
+    """Return a measurement as JSON data, with None for whatever is no finite number."""
+    if array is None:
+        return None
+    return np.where(np.isfinite(array), array.astype(object), np.array(None)).tolist()

@@ -1,0 +1,194 @@
+"""Validate the arguments that ``Simulation``, ``search`` and ``explore`` share."""
+
+from __future__ import annotations
+
+import functools
+import operator
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Literal
+
+from vicinal.node._async.agent_function import function_name, require_agent, require_seconds
+from vicinal.node._async.conditions import require_conditions
+from vicinal.node.protocol._native import Nodes, key_to_json, tell_nodes
+from vicinal.node.protocol._wire_format import wire_format_from_arguments
+from vicinal.runner._explore.setup import Setup, log_notice
+from vicinal.runner._virtual.graph_configs import parts_of, to_directed_graph
+from vicinal.topologies._connectivity import describe_missing_paths
+from vicinal.topologies._conventions import StatedGraph, describe_conventions
+from vicinal.topologies._native_nodes import describe_unusable_node
+from vicinal.topologies._node_names import describe_names_for_ids
+from vicinal.topologies._python_api.edge_sources import is_matrix
+
+if TYPE_CHECKING:
+    from vicinal.node._async.agent_function import Agent
+    from vicinal.node._async.conditions import Condition
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+DEFAULT_DURATION = 60.0
+_QUOTED_INPUT_CHARS = 200  # the line that reproduces a failure only names longer inputs
+
+
+def build_setup(
+    graph: object,
+    agent: Agent,
+    duration: float = DEFAULT_DURATION,
+    rules: Mapping[str, Any] | None = None,
+    private: Mapping[Any, Any] | None = None,
+    always: Iterable[Condition] = (),
+    eventually: Iterable[Condition] = (),
+    directed: bool = False,
+    fifo: bool = False,
+    live_states: bool = False,
+    *,
+    native: bool | None = None,
+    typed_arrays: bool = False,
+    keep_arrays: bool = False,
+    max_message_mib: int = 1,
+    step_timeout: float | None = None,
+    intercept: bool | Literal["full"] = False,
+    datagram_kind: Callable[[bytes], str | None] | None = None,
+) -> tuple[Setup, dict[Hashable, str]]:
+    """Validate the arguments of ``Simulation``. Return its setup, and the agent id of each graph node."""
+    require_agent(agent)
+    require_seconds("duration", duration)
+    always = require_conditions("always", always)
+    eventually = require_conditions("eventually", eventually)
+    if step_timeout is not None:
+        require_seconds("step_timeout", step_timeout)
+    _require_interception(intercept, datagram_kind)
+    if not isinstance(keep_arrays, bool):
+        raise ValueError(f"keep_arrays: got {keep_arrays!r:.100}; expected True or False")
+    if not isinstance(native, bool | None):
+        raise ValueError(f"native: got {native!r:.100}; expected True or False")
+    keeps_arrays = keep_arrays or bool(native)
+    wire = wire_format_from_arguments(max_message_mib, keeps_arrays or typed_arrays)
+    configs, ids = _configure_agents(graph, directed, rules, private, native, [agent, *always, *eventually])
+    nodes = {agent: node for node, agent in ids.items()}
+    configs = {
+        i: replace(config, _wire_format=wire, _keeps_arrays=keeps_arrays, _sends_long_estimates=keeps_arrays)
+        for i, config in configs.items()
+    }
+    options = {
+        "rules": rules,
+        "private": private,
+        "directed": directed,
+        "native": native,
+        "fifo": fifo,
+        "live_states": live_states and bool(eventually),  # it affects no other condition
+        "typed_arrays": typed_arrays,
+        "keep_arrays": keep_arrays,
+        "max_message_mib": max_message_mib if max_message_mib > 1 else None,
+        "step_timeout": step_timeout,
+        "intercept": intercept,
+        "datagram_kind": datagram_kind,
+    }
+    conditions = {"always": always, "eventually": eventually}
+    # Unlike a closure, this can be sent to a worker process.
+    describe_replay = functools.partial(_describe_replay, agent, duration, options, conditions)
+    setup = Setup(
+        tell_nodes(configs, nodes) if native else configs,
+        agent,
+        duration,
+        always,
+        eventually,
+        describe_replay,
+        fifo=fifo,
+        live_states=live_states,
+        step_timeout=step_timeout,
+        intercept=intercept,
+        datagram_kind=datagram_kind,
+        native=native,
+        nodes=Nodes((agent, key_to_json(node)) for agent, node in nodes.items()) if native else None,
+    )
+    return setup, ids
+
+
+def _require_interception(intercept: object, datagram_kind: object) -> None:
+    if not isinstance(intercept, bool) and intercept != "full":
+        raise ValueError(f"intercept: got {intercept!r:.100}; expected True or False, or 'full'")
+    if datagram_kind is not None and not callable(datagram_kind):
+        raise TypeError(
+            f"datagram_kind: got {datagram_kind!r:.100}; expected a function that takes the bytes of a "
+            "datagram, and returns a string"
+        )
+    if datagram_kind is not None and not intercept:
+        raise ValueError("datagram_kind: needs intercept=True")
+
+
+def _configure_agents(
+    graph: object,
+    directed: bool,
+    rules: Mapping[str, Any] | None,
+    private: Mapping[Any, Any] | None,
+    native: bool | None,
+    functions: Sequence[object],
+) -> tuple[dict[str, AgentConfig], dict[Hashable, str]]:
+    """Return the configuration of each agent, and the agent id of each graph node."""
+    for name, value in (("rules", rules), ("private", private)):
+        if value is not None and not isinstance(value, Mapping):
+            raise TypeError(f"{name}: got {value!r:.100}; expected a dict")
+    network, ids = to_directed_graph(graph, directed)
+    if not ids:
+        raise ValueError("graph: it has no nodes; expected at least one")
+    if native and (problem := describe_unusable_node(ids)):
+        raise ValueError(problem)
+    if native and not is_matrix(graph):  # row i of a matrix still says whom i listens to
+        network = network.reverse()
+    configs = parts_of(network, rules=rules, private=private)
+    for key in private or ():
+        if key not in ids and key not in configs:
+            raise ValueError(
+                f"private: agent {key!r} is not in the graph; expected one of {list(ids)!r:.200}"
+            )
+    if network.edges:  # tests of single agents leave out all edges on purpose
+        for notice in describe_missing_paths(network):
+            log_notice(notice)
+    if native is None:
+        stated = StatedGraph({agent: node for node, agent in ids.items()}, has_arrows=not is_matrix(graph))
+        for notice in describe_conventions(network, stated, functions=functions):
+            log_notice(notice)
+    names = {} if native else {agent: str(node) for node, agent in ids.items()}
+    inputs = {ids.get(key, key): value for key, value in (private or {}).items()}
+    for notice in describe_names_for_ids(names, rules, inputs):
+        log_notice(notice)
+    return configs, ids
+
+
+def _describe_replay(
+    agent: Agent,
+    duration: float,
+    options: Mapping[str, object],
+    conditions: Mapping[str, Iterable[Condition]],
+    seed: int,
+    faults: dict[str, Any],
+) -> str:
+    """Return the source code of a call that repeats a run."""
+    arguments = [f"graph, {function_name(agent)}, seed={seed}, faults={faults!r}, duration={duration!r}"]
+    arguments += [_quote_option(name, value) for name, value in options.items() if value]
+    arguments += [_quote_conditions(name, listed) for name, listed in conditions.items() if listed]
+    return f"Simulation({', '.join(arguments)}).run()"
+
+
+def _quote_option(name: str, value: object) -> str:
+    """Return a keyword argument as source code. A long value is replaced by a variable of the same name."""
+    if callable(value):
+        return f"{name}={function_name(value) if function_name(value).isidentifier() else name}"
+    source = repr(value)
+    return f"{name}={source if len(source) <= _QUOTED_INPUT_CHARS else name}"
+
+
+def _quote_conditions(name: str, conditions: Iterable[Condition]) -> str:
+    """Return a list of conditions as a keyword argument. A variable stands for it if one has no name."""
+    names = [getattr(condition, "__name__", "") for condition in conditions]
+    if all(text.isidentifier() or text.startswith("linearizable(") for text in names):
+        return f"{name}=[{', '.join(names)}]"
+    return f"{name}={name}"
+
+
+def to_seed(seed: Any) -> int:
+    """Return the argument ``seed`` as an int, or raise ``ValueError``."""
+    try:
+        return operator.index(seed)
+    except TypeError:
+        raise ValueError(f"seed: got {seed!r:.100}; expected a whole number") from None

@@ -1,0 +1,75 @@
+"""The virtual clock and event queue that all agents of a simulation share."""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+import sys
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._explore.errors import is_verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__tracebackhide__ = is_verdict
+
+# The time, a serial number that orders ties, the action or None once cancelled, and the action's arguments.
+ScheduledEvent = list[Any]
+_CANCELLED_BEFORE_PURGE = 1000
+
+
+class VirtualClock:
+    """A clock that jumps from event to event.
+
+    Unlike those of ``VirtualNetwork``, its events can be cancelled. Agents cancel most of their timeouts,
+    which would otherwise fill the memory until they expire.
+    """
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self._queue: list[ScheduledEvent] = []
+        self._serial = itertools.count()
+        self._cancelled = 0
+
+    def time(self) -> float:
+        """Return the virtual time in seconds."""
+        return self.now
+
+    def call_at(self, when: float, action: Callable[..., object], *args: object) -> ScheduledEvent:
+        """Schedule an action, for now if ``when`` has passed. Ties run in the order of scheduling."""
+        event = [when if when > self.now else self.now, next(self._serial), action, args]
+        heapq.heappush(self._queue, event)
+        return event
+
+    def call_first_at(self, when: float, action: Callable[..., object], *args: object) -> None:
+        """Schedule an action that precedes those of ``call_at`` at the same time, which must not be past."""
+        heapq.heappush(self._queue, [when, next(self._serial) - sys.maxsize, action, args])
+
+    def cancel(self, event: ScheduledEvent) -> None:
+        """Cancel an event that has not happened yet."""
+        event[2] = event[3] = None
+        self._cancelled += 1
+        if self._cancelled > _CANCELLED_BEFORE_PURGE and 2 * self._cancelled > len(self._queue):
+            self._queue[:] = [other for other in self._queue if other[2] is not None]
+            heapq.heapify(self._queue)
+            self._cancelled = 0
+
+    def run(self, end: float, done: Callable[[], object]) -> bool:
+        """Run the events before the time ``end``. Stop early and return True as soon as ``done()`` holds."""
+        queue = self._queue
+        while not done():
+            if not queue or queue[0][0] >= end:
+                self.now = max(self.now, float(end))
+                return False
+            when, _, action, args = heapq.heappop(queue)
+            if action is None:
+                self._cancelled -= 1
+            else:
+                self.now = when
+                action(*args)
+        return True
+
+    def clear(self) -> None:
+        """Drop all events."""
+        self._queue.clear()

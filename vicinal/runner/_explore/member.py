@@ -1,0 +1,99 @@
+"""What a simulation keeps of an agent across its crashes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from vicinal.node._async.waiting import locate_wait
+from vicinal.node._driver.traffic import MessageCounters
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.agent_config import AgentConfig
+    from vicinal.runner._explore.incarnation import Incarnation
+
+
+class Member:
+    """One agent of a simulation.
+
+    Attributes:
+        incarnation: the current one, or None while it is down and after it has returned.
+        starts: the number of incarnations so far.
+        down_until: the time before which it cannot start.
+        stored: the encoded store that the last incarnation left.
+    """
+
+    def __init__(self, config: AgentConfig) -> None:
+        self.id = config.agent
+        self.config = config
+        self.incarnation: Incarnation | None = None
+        self.starts = 0
+        self.down_until = 0.0
+        self.stored: dict[str, bytes] = {}
+        self._measurements: dict[str, float] = {}
+        self._first_measurements: dict[str, float] = {}
+        self._first_estimate: list[float] = []
+        self._traffic = MessageCounters()
+        self._dropped: Counter[str] = Counter()
+
+    @property
+    def measurements(self) -> dict[str, float]:
+        """The latest values that the current incarnation has recorded, or else the last one."""
+        return self._measurements if self.incarnation is None else self.incarnation.port.measurements
+
+    @property
+    def first_measurements(self) -> dict[str, float]:
+        """The ``Port.first_measurements`` of the first incarnation that has any."""
+        if self._first_measurements or self.incarnation is None:
+            return self._first_measurements
+        return self.incarnation.port.first_measurements
+
+    @property
+    def first_estimate(self) -> list[float]:
+        """The ``Port.first_estimate`` of the first incarnation."""
+        if self._first_estimate or self.incarnation is None:
+            return self._first_estimate
+        return self.incarnation.port.first_estimate
+
+    def count_traffic(self) -> MessageCounters:
+        """Return the messages that all incarnations have sent and received."""
+        total = MessageCounters()
+        counters = [self._traffic]
+        if self.incarnation is not None:
+            counters.append(self.incarnation.port.traffic)
+        for traffic in counters:
+            total.sent += traffic.sent
+            total.sent_bytes += traffic.sent_bytes
+            total.received += traffic.received
+            total.received_bytes += traffic.received_bytes
+            total.heard_from.update(traffic.heard_from)
+        return total
+
+    def count_dropped(self) -> Counter[str]:
+        """Return the number of messages that all incarnations have refused, by reason."""
+        return self._dropped + (Counter() if self.incarnation is None else self.incarnation.port.dropped)
+
+    def find_unretrieved_exception(self) -> tuple[float, BaseException] | None:
+        """Return the time and exception of a background task that has failed unnoticed, if there is one."""
+        return None if self.incarnation is None else self.incarnation.loop.find_unretrieved_exception()
+
+    def find_held_exception(self) -> tuple[float, BaseException] | None:
+        """Return the time and exception of a task whose ``TaskGroup`` still waits for a cancellation."""
+        return None if self.incarnation is None else self.incarnation.loop.find_held_exception()
+
+    def locate_wait(self) -> str | None:
+        """Return the lines at which the agent's function waits, or None if it is down or has returned."""
+        task = None if self.incarnation is None else self.incarnation.task
+        return None if task is None else locate_wait(task.get_coro())
+
+    def stop(self) -> None:
+        """End the current incarnation, if any, and keep its store, measurements and counts."""
+        if (incarnation := self.incarnation) is not None:
+            self._traffic = self.count_traffic()
+            self._dropped = self.count_dropped()
+            self._first_measurements = self.first_measurements
+            self._first_estimate = self.first_estimate
+            self.incarnation = None
+            incarnation.close()
+            self.stored = incarnation.port.stored
+            self._measurements = incarnation.port.measurements

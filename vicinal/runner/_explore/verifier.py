@@ -1,0 +1,299 @@
+"""Decide whether a simulated run has failed, and explain the failure.
+
+In a connection's handler, a ConnectionError, an IncompleteReadError and the end of a TLS stream do not fail
+the test. An exception handler of the loop does not prevent a failure.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING, NoReturn
+
+from vicinal.node._async.agent_function import (
+    convert_state,
+    describe_exception,
+    first_exception,
+    function_name,
+)
+from vicinal.node._async.condition_checker import ConditionChecker
+from vicinal.node._async.conditions import is_misled_by_json
+from vicinal.node._async.linearizability import CAUSE_TIME, Undecided
+from vicinal.node._async.waiting import describe_waits
+from vicinal.node.protocol._error_advice import advise_on_error
+from vicinal.node.protocol._native_data import restore_types
+from vicinal.node.protocol._notice import Notice
+from vicinal.runner._explore.diagram import draw_diagram
+from vicinal.runner._explore.errors import Failure, MissingExtra, Nondeterministic, is_verdict
+from vicinal.runner._explore.keep_alive_advice import advise_on_keep_alive
+from vicinal.runner._explore.loop import OutsideSimulation, Spinning
+from vicinal.runner._explore.setup import notice_once
+from vicinal.runner._explore.watchdog import StepTooLong
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from vicinal.node._async.conditions import Condition, Snapshot
+    from vicinal.node.protocol._evidence import Evidence
+    from vicinal.node.protocol.agent_config import AgentId
+    from vicinal.runner._explore.member import Member
+    from vicinal.runner._explore.programs.program import Program
+    from vicinal.runner._explore.seeded_run import World
+
+__tracebackhide__ = is_verdict
+
+_GUIDE = "docs/guides/existing-libraries.md"
+REMEDIES = "docs/reference/exploring.md#what-intercept-does-not-replace"
+_ONLY_LOGGED = (
+    "\nasyncio would only log this exception. If it is harmless, catch it in the handler or protocol; "
+    "see docs/reference/exploring.md#searching-past-a-failure"
+)
+_NOT_SHRUNK = "\nThe faults are not shrunk, because each attempt would take as long."
+
+
+class Verifier:
+    """The checks of one ``World``. A check that fails sets the world's ``failure``, and raises it.
+
+    Attributes:
+        connection_error: the latest exception of a protocol or a connection's handler.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.connection_error: BaseException | None = None
+        self._world = world
+        self._checker = ConditionChecker()
+
+    def count_evidence(self) -> Evidence:
+        """Return what the conditions have had to examine so far."""
+        setup = self._world.setup
+        evidence = self._checker.count_evidence(self._world.snapshot)
+        for condition in setup.always:
+            gap = f"{function_name(condition)} was never evaluated, because no agent took a step"
+            evidence.count(gap, self._checker.has_evaluated(condition))
+        for condition in setup.eventually:
+            gap = f"{function_name(condition)} was never evaluated, because only run() checks `eventually`"
+            evidence.count(gap, self._checker.has_evaluated(condition))
+        return evidence
+
+    def check_conditions(self, conditions: Iterable[Condition], *, names_waits: bool = False) -> None:
+        """Fail at the first condition that does not hold now, and say on request where the agents wait."""
+        world = self._world
+        world.snapshot.now = world.clock.now
+        for condition in conditions:
+            try:
+                reason = self._checker.find_violation(condition, world.snapshot)
+            except Undecided as error:
+                self._fail("undecided", str(error), error.with_traceback(None))  # its frames are large
+            except Exception as error:
+                origin = f"The condition {function_name(condition)} raised this at {world.clock.now:.3f} s."
+                advice = advise_on_error(error) or self._explain_missing_state(error)
+                origin += advice.replace("; ", "\n", 1)
+                error.add_note(f"{origin}\n{self._describe_replay()}")
+                raise
+            if reason is not None:
+                reason += self._blame_pending_exceptions()
+                if names_waits:
+                    reason += advise_on_keep_alive(world)
+                waits = self._describe_waits() if names_waits else ""
+                self._fail(function_name(condition), reason, waits=waits)
+
+    def _explain_missing_state(self, error: Exception) -> str:
+        """Return "; ADVICE" if a condition has looked up an agent that is not up, and otherwise ""."""
+        world = self._world
+        nodes = world.setup.nodes
+        agents = list(nodes.ids if nodes else world.members)
+        key = error.args[0] if isinstance(error, KeyError) and error.args else None
+        if key not in agents or key in world.snapshot.states:
+            return ""
+        return f"; {key!r} has not started or is down, so it is not in states; use states.get({key!r}, {{}})"
+
+    def check_background_tasks(self, members: Iterable[Member]) -> None:
+        """Fail if a task has raised an exception that its agent has not retrieved."""
+        for member in members:
+            if unretrieved := member.find_unretrieved_exception():
+                time, error = unretrieved
+                self._world.snapshot.memory[CAUSE_TIME] = time
+                self.fail_with_exception(member.id, error, f" in a background task at {time:.3f} s")
+            if held_exception := member.find_held_exception():
+                time, error = held_exception
+                self.notice_once(
+                    "TaskGroup",
+                    Notice(
+                        "unfinished-work",
+                        f"a task of agent {member.id} raised {describe_exception(error)} at {time:.3f} s "
+                        f"with seed {self._world.seed}, but its TaskGroup still waits for a task that it has "
+                        "cancelled",
+                    ),
+                )
+
+    def check_end_of_run(self) -> Snapshot:
+        """Check the background tasks and ``eventually``, and return the final snapshot as JSON data."""
+        world = self._world
+        self.check_background_tasks(world.members.values())
+        self._notice_late_publications()
+        final = self._build_final_snapshot()
+        live = replace(final, states={name: world.snapshot.states[name] for name in final.states})
+        if world.setup.live_states:
+            world.snapshot = live
+        else:
+            world.snapshot = final
+            self._notice_if_misled_by_json(final, live)
+        self.check_conditions(world.setup.eventually, names_waits=True)
+        return final
+
+    def fail_with_exception(self, agent: AgentId, error: BaseException, where: str = "") -> NoReturn:
+        """End the run because of an exception in an agent. ``where`` follows the agent's id in the reason."""
+        remark = _ONLY_LOGGED if error is self.connection_error else ""
+        error = first_exception(error)
+        if isinstance(error, KeyboardInterrupt | MissingExtra):
+            raise error
+        if (program := self._find_programs().get(agent)) is not None:
+            remark += program.advise(error)
+            if isinstance(error, OutsideSimulation):
+                text = f"the program of agent {agent} uses {error}, which is not simulated; {remark}"
+                raise Nondeterministic(text) from None
+        if isinstance(error, OutsideSimulation):
+            raise Nondeterministic(
+                f"agent {agent} uses {error}; a simulated agent takes time from node.time() and "
+                "asyncio.sleep, random numbers from node.random, and input from its node"
+                + _advise_on_libraries(error, intercepted=bool(self._world.setup.intercept))
+            ) from None
+        if isinstance(error, Spinning):
+            reason = f"agent {agent} {error} without letting time pass"
+            if isinstance(error, StepTooLong):
+                reason += "; step_timeout sets how long a step may take"
+                self._fail("spin", reason, error, remark + _NOT_SHRUNK)
+            if error.culprit is not None:
+                reason += f"; most often it ran {error.culprit}"
+            self._fail("spin", reason, error, remark)
+        reason = f"agent {agent}{where} raised {describe_exception(error)}"
+        self._fail(type(error).__name__, reason, error, remark)
+
+    def _build_final_snapshot(self) -> Snapshot:
+        world = self._world
+        states = {name: self._convert_state(name) for name in world.members if name in world.snapshot.states}
+        world.trace.add_to_digest(
+            json.dumps({name: plain for name, (plain, _) in states.items()}, sort_keys=True)
+        )
+        dropped = Counter[str]()
+        for member in world.members.values():
+            dropped.update(member.count_dropped())
+        return replace(
+            world.snapshot,
+            now=world.clock.now,
+            states={name: restore_types(plain, types) for name, (plain, types) in states.items()},
+            results=dict(sorted(world.snapshot.results.items())),
+            delivered=world.delivered,
+            dropped=dict(dropped),
+            digest=world.trace.digest(),
+        )
+
+    def _convert_state(self, agent: AgentId) -> tuple[object, object]:
+        try:
+            return convert_state(self._world.snapshot.states[agent], self._world.setup.configs[agent])
+        except ValueError as error:
+            self._fail("ValueError", f"agent {agent}: {error}")
+
+    def _notice_if_misled_by_json(self, converted: Snapshot, live: Snapshot) -> None:
+        setup = self._world.setup
+        for condition in setup.eventually:
+            name = function_name(condition)
+            if name not in setup.noticed and is_misled_by_json(condition, converted, live):
+                self.notice_once(
+                    name,
+                    f"{name} sees the final states as JSON data, and would give another verdict on the live "
+                    "ones; set live_states, or use explore",
+                )
+
+    def _notice_late_publications(self) -> None:
+        duration = self._world.setup.duration
+        for record in self._world.tcp.mqtt.records.values():
+            for time, message in record.planned[record.published :]:
+                if time >= duration:
+                    text = (
+                        f"mqtt_broker never sends the message to {message.topic!r:.60}: `publish` times it "
+                        f"at {time:g} s, but duration is {duration:g} s"
+                    )
+                    self.notice_once("late publication", Notice("unused-input", text, advisory=True))
+
+    def notice_once(self, subject: str, text: str) -> None:
+        """Log a notice, unless the same search has already given one about this subject."""
+        notice_once(self._world.setup, subject, text)
+
+    def _blame_pending_exceptions(self) -> str:
+        """Return a line for each agent with a failed task, and let the diagram end at the first of them.
+
+        The agent might still retrieve such an exception, but it is the likely cause of a failed condition.
+        """
+        lines = ""
+        for member in self._world.members.values():
+            if pending := member.find_unretrieved_exception() or member.find_held_exception():
+                time, error = pending
+                self._world.snapshot.memory.setdefault(CAUSE_TIME, time)
+                lines += f"\nBefore, a task of agent {member.id} raised {describe_exception(error)}"
+        return lines
+
+    def _describe_waits(self) -> str:
+        waits = {name: member.locate_wait() for name, member in self._world.members.items()}
+        programs = self._find_programs()
+        sentences = describe_waits({name: wait for name, wait in waits.items() if name not in programs})
+        text = "".join(f"\n{sentence}" for sentence in sentences)
+        return text + "".join(program.describe_threads() for program in programs.values())
+
+    def _find_programs(self) -> dict[AgentId, Program]:
+        """Return the latest program of each agent that is up and has called ``run_program``."""
+        loops = {name: one.incarnation.loop for name, one in self._world.members.items() if one.incarnation}
+        return {name: program for name, loop in loops.items() if (program := getattr(loop, "program", None))}
+
+    def _fail(
+        self, check: str, reason: str, cause: BaseException | None = None, remark: str = "", waits: str = ""
+    ) -> NoReturn:
+        world = self._world
+        diagram = draw_diagram(world.summarise(), list(world.members))
+        programs = self._find_programs().values()
+        reason += "".join(dict.fromkeys(program.advise_on_leftovers(programs) for program in programs))
+        remark += world.tcp.describe_late_handshake()
+        headline = f"{check} at {world.clock.now:.3f} s: {reason}{remark}{waits}"
+        world.failure = Failure(
+            f"{headline}\n\n{self._describe_replay()}\n\n{diagram}",
+            check=check,
+            reason=reason,
+            time=world.clock.now,
+            seed=world.seed,
+            faults=world.faults.model_dump(mode="json", exclude_defaults=True),
+            digest=world.trace.digest(),
+            diagram=diagram,
+        )
+        world.failure._waits = waits
+        raise world.failure from cause
+
+    def _describe_replay(self) -> str:
+        world = self._world
+        faults = world.faults.model_dump(mode="json", exclude_defaults=True)
+        line = world.setup.describe_replay(world.seed, faults)
+        if world.changed_by_hand:
+            return f"To reproduce, repeat the same calls on: {line.removesuffix('.run()')}"
+        return f"To reproduce: {line}"
+
+
+def _advise_on_libraries(error: OutsideSimulation, *, intercepted: bool) -> str:
+    """Return what to do if the code that has left the simulation is a library's, and cannot be changed."""
+    description = str(error)
+    if description.startswith("asyncio."):
+        return ""
+    if description.startswith(("a thread", "a subprocess", "a signal", "a pipe", "time.sleep")):
+        return f". If a library does this, replace that part of it, or test it with launch; see {_GUIDE}"
+    if not intercepted:
+        return f". For a library that uses TCP, UDP, clocks or random numbers, set `intercept`; see {_GUIDE}"
+    if description.startswith("a socket"):
+        return (
+            ". The option `intercept` simulates the non-blocking TCP and UDP sockets that an agent opens "
+            "itself, with IPv4, and TLS through asyncio or wrap_bio; configure the library for those, and "
+            f"see {REMEDIES}"
+        )
+    return (
+        ". The option `intercept` does not reach datetime, CPU clocks, conditions, or a function that a "
+        "class or a default argument has kept since its import; pass another one in, or for a kept function "
+        f"import the library first inside the agent. For datetime, see the recipe in {REMEDIES}"
+    )
