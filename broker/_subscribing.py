@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker.transport import NotPermitted
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
-
     from vicinal.broker.transport import Address, Transport
 
 # The number of SUBSCRIBE packets sent before waiting for their acknowledgements.

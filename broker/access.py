@@ -13,6 +13,7 @@ import hashlib
 import json
 import math
 import secrets
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -22,8 +23,6 @@ from vicinal.broker.transport import PACKET_LIMIT, BrokerError
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from vicinal.broker.cluster import ClusterServer
 
 # The broker disconnects a client that sends a payload of more than this many bytes. The agents' own size

@@ -18,6 +18,7 @@ import contextlib
 import logging
 import math
 import socket
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +32,6 @@ from vicinal.broker.transport import WRITE_LIMIT, BrokerRefused, BrokerUnreachab
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Callable, Sequence
 
     from paho.mqtt.client import Client as PahoClient
     from paho.mqtt.client import SocketLike

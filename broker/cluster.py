@@ -8,11 +8,8 @@ majority: three servers tolerate one failure, and two tolerate none.
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 # The maximum number of replicas of retained messages. The number is set explicitly. Otherwise NATS would
 # choose it when the first client connects, possibly before all servers are up.

@@ -14,7 +14,9 @@ import secrets
 import shutil
 import socket
 import sysconfig
+from collections.abc import Sequence
 from dataclasses import replace
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, Self
 
 from vicinal.broker import access, mqtt
@@ -27,9 +29,7 @@ from vicinal.broker.transport import Address, BrokerError, BrokerRefused, Broker
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
-    from types import TracebackType
 
     from vicinal.broker.cluster import ClusterServer, TlsCredentials
 

@@ -14,6 +14,7 @@ import functools
 import logging
 import socket
 import time
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import gmqtt
@@ -39,7 +40,6 @@ from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Sequence
 
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30

@@ -24,12 +24,10 @@ import signal
 import socket
 import sys
 import time
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 # Seconds that the agents' host processes get to shut down before they are killed.
 SHUTDOWN_GRACE_SECONDS = 3.0

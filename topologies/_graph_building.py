@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Hashable
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -28,7 +29,6 @@ from vicinal.topologies._sections.value_types import ID_RULE
 from vicinal.topologies.model import ExplicitTopology, FileTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable
     from pathlib import Path
 
 Edges = list[tuple[str, str]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, Problem, format_for_error
@@ -10,8 +11,6 @@ from vicinal.interface.plugins import names_async_agents
 from vicinal.topologies.faults import CrashEvent, JoinEvent, LeaveEvent, StateLossEvent
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-
     from vicinal.topologies.faults import AnyEvent
     from vicinal.topologies.model import Scenario
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Hashable, Iterable, Mapping
+from typing import Any
 
 from vicinal.node.protocol._native import key_from_json, key_to_json
 from vicinal.topologies._files.array_files import names_users_function
 from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._graphs.edge_data import list_stated_nodes
-
-if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable, Mapping
 
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
 

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Hashable, Iterator, Mapping
+from typing import Any
 
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.errors import format_for_error
 from vicinal.node.protocol._native import key_from_json, key_to_json
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Iterator, Mapping
-
 
 # The keys of a fault that name agents, and how many lists are around each. A list inside those is a tuple.
 _LIST_DEPTHS = {"agents": 1, "links": 2, "groups": 2}

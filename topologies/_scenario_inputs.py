@@ -5,6 +5,7 @@ values, so that they are drawn at random.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Hashable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -33,7 +34,6 @@ from vicinal.topologies.model import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Mapping
     from pathlib import Path
 
     import networkx as nx

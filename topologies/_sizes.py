@@ -5,6 +5,7 @@ is built.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from vicinal.interface.footprint import ProblemSize
 from vicinal.topologies._graphs.generators import GraphGenerator
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
     import networkx as nx
 
     from vicinal.interface.game import PrivateInput

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import unicodedata
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from pydantic import TypeAdapter, ValidationError
@@ -14,7 +15,6 @@ from vicinal.topologies._graph_building import build_graph
 from vicinal.topologies.model import Topology
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
     from pathlib import Path
 
 # A tree with this many children per agent is shallow, and no agent has many neighbours.

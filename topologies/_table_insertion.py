@@ -4,7 +4,7 @@ section receives the data.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property, lru_cache
 from pathlib import Path
@@ -40,8 +40,6 @@ from vicinal.topologies._tables.units import apply_time_headings, check_price_he
 from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from vicinal.interface.environment import Environment
     from vicinal.topologies._tables.agent_table import AgentRow
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -34,8 +35,6 @@ from vicinal.topologies._user_code import loading
 from vicinal.topologies._user_code.loading import describe_curvature_range, is_curvature_allowed
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from numpy.typing import NDArray
 
     from vicinal.topologies._sections.utility_families import AnyFamily

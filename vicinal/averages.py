@@ -14,6 +14,7 @@ Examples:
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -22,8 +23,6 @@ from vicinal.node.consensus._gossip.mixers import FlowUpdatingMixer, MetropolisM
 from vicinal.node.protocol import Say
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node.protocol import AgentConfig, Protocol
 
 __all__ = ["flow", "metropolis", "ratio"]

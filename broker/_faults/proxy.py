@@ -13,6 +13,7 @@ import heapq
 import ipaddress
 import random
 from collections import Counter
+from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from vicinal.broker import tls
@@ -32,7 +33,6 @@ from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
     import ssl
-    from types import TracebackType
 
     from vicinal.broker._faults.delivery_models import ProxyDeliveryModel
 

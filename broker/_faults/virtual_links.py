@@ -7,7 +7,7 @@ its arguments (random generator, src, dst, topic, now), so a seed reproduces a r
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -15,7 +15,6 @@ from vicinal.broker.virtual import DEFAULT_DELAY
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     Link = tuple[str, str]
 

@@ -9,11 +9,11 @@ import socket
 import subprocess
 import sys
 import threading
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     import asyncio
-    from collections.abc import Sequence
 
 # On Windows, ``os.kill`` ends the process at once and makes this number its exit code.
 SIGKILL: int = getattr(signal, "SIGKILL", 9)

@@ -10,11 +10,8 @@ import signal
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 # Pass this flag to ``os.open`` for binary data. Without it, Windows translates line ends.
 O_BINARY: int = getattr(os, "O_BINARY", 0)

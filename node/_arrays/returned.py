@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import base64
 import json
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import numpy as np
 
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile, ArrayFileError
 from vicinal.node._arrays.references import KEY
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _ATTACHMENT_KEYS = {KEY, "dtype", "shape", "base64"}
 

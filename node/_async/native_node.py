@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import MutableMapping
+from collections.abc import Callable, Hashable, Iterator, MutableMapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._async.node import Message, Node
@@ -11,8 +11,6 @@ from vicinal.node._async.plain_values import to_encodable
 from vicinal.node.protocol._native import KEYS_TAG, Nodes, key_from_json, key_to_json, pack_keys, unpack_keys
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Iterator
-
     from vicinal.node._async.history import Recorder
     from vicinal.node._async.port import Port
 

@@ -11,13 +11,12 @@ can fail because of a value that nobody reads, nor for a subclass or another mod
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._async.history import KeyValue, Register, are_alike
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.node._async.history import Operation
 
     # Takes the result of a read and a state.

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
+from types import FrameType
 
 from vicinal.node.protocol._user_code import is_user_file
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from types import FrameType
 
 _PACKAGE_FOLDERS = frozenset({"site-packages", "dist-packages"})
 _VICINAL = Path(__file__).parents[2]

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import signal
 import warnings
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from types import FrameType
+from types import FrameType
 
 _WARNINGS_FILE = warnings.formatwarning.__code__.co_filename
 _RETRY_SECONDS = 0.001

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import MutableMapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterator, MutableMapping
+from typing import Any
 
 from vicinal.broker import codec
 from vicinal.node._async.plain_values import to_encodable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 MAX_STORE_BYTES = 1 << 20
 

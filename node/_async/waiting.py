@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _MAX_NAMED_AGENTS = 20  # of those that wait at the same line
 _MAX_NAMED_CALLS = 5

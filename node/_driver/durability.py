@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.node._driver.store import Store, StoredState
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
 
 

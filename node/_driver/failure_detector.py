@@ -9,13 +9,12 @@ progress reports. With ``on_down = "continue"`` the agent also excludes neighbou
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from vicinal.node._driver.duration_estimate import DurationEstimate
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.node.protocol.agent_config import AgentId
 
 # An agent sends a heartbeat after this many seconds without publishing.

@@ -6,6 +6,7 @@ decides how a change affects the computation.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker import topics
@@ -15,8 +16,6 @@ from vicinal.node._driver.status import DONE, DOWN, JOIN, LEFT, QUIT, UP
 from vicinal.node.protocol.errors import ContractMismatch
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.status import AgentStatus
     from vicinal.node.protocol.agent_config import AgentId

@@ -20,14 +20,13 @@ False suspicions therefore heal, and a disconnected component rejoins as a whole
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.node._driver.failure_detector import HEARTBEAT_SECONDS, MISSED_HEARTBEATS_LIMIT, FailureDetector
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from vicinal.node._driver.status import AgentStatus
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import struct
 import zlib
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -18,7 +19,6 @@ from vicinal.broker._system.portability import O_BINARY, replace_file, sync_dire
 from vicinal.broker.codec import Malformed
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
 # The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.

@@ -6,11 +6,10 @@
 from __future__ import annotations
 
 import abc
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from vicinal.broker.codec import Message
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.store import StoredState

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import math
 import random
+from collections.abc import Collection, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -22,8 +23,6 @@ from vicinal.node._driver.synchroniser import Synchroniser
 from vicinal.node.protocol.in_rounds import needs_every_message
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from vicinal.broker.codec import Message
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.store import StoredState

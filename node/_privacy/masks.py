@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -24,8 +25,6 @@ from vicinal.node._privacy.keyring import SLOT_BYTES
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol.numbers import Vector
 
 _FRACTION_BITS = 128

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node._process.connection import ReconnectingConnection
     from vicinal.node._process.hosted_drivers import HostedDriver
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.mqtt import make_transport
@@ -12,8 +13,6 @@ from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachab
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.broker.transport import Address, OnLost, OnMessage, Transport, Will
     from vicinal.node._process.report_types import Outages
 

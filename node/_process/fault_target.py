@@ -22,14 +22,13 @@ import json
 import shutil
 import signal
 import sys
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import tls
 from vicinal.broker.transport import Address, BrokerError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node._process.start_message import StartMessage
 
 # Shells and Docker report death by a signal as this offset plus the signal number.

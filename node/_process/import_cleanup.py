@@ -10,14 +10,12 @@ import atexit
 import sys
 import tempfile
 import weakref
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
 
 from vicinal.node.protocol._user_code import format_location, is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import FrameType
 
 
 def leave_cleanup_to_caller(warn: Callable[[str], None]) -> None:

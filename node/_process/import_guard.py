@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._user_code import ModuleChanged
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 
 class ImportGuard:

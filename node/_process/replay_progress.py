@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import math
 import time
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node._process.report_types import ReplayReport
     from vicinal.node.protocol.agent_config import AgentConfig
 

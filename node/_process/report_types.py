@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NotRequired, TypedDict
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from collections.abc import Sequence
+from typing import NotRequired, TypedDict
 
 # How often an agent has lost an established connection, and the total seconds that it was without one.
 Outages = tuple[int, float]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections import deque
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -19,8 +20,6 @@ from vicinal.node._driver.states import GONE, LINGERING
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.node._process.connection import ReconnectingConnection
     from vicinal.node._process.hosted_drivers import HostedDriver
     from vicinal.node._process.start_message import StartMessage

@@ -21,14 +21,12 @@ import subprocess
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Any, NoReturn
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NoReturn
 
 from vicinal.broker._system import children
 from vicinal.node._process.ending import run_and_exit
 from vicinal.node._process.ticket import connect_to_runner
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
 
 # A host sends this message when it has done its imports.
 READY_MESSAGE = {"type": "imported"}

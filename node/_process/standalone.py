@@ -26,6 +26,7 @@ import signal
 import sys
 import threading
 import time
+from collections.abc import Coroutine, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -45,8 +46,6 @@ from vicinal.node.protocol._user_traceback import advise_on_breakpoint, format_u
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine, Sequence
-
     from vicinal.node._process.report_types import ReplayReport
     from vicinal.node._process.start_message import StartMessage
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Sequence
 from heapq import heapify, heapreplace
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from vicinal.node._driver.failure_detector import SILENCE_CHECK_INTERVAL
 from vicinal.node._driver.states import GONE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.node._process.driver_interface import Driver
 
 # Asynchronous agents are stepped for at most this many seconds at a time. The event loop then gets a turn to

@@ -11,8 +11,8 @@ import contextlib
 import functools
 import gc
 import sys
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from types import FunctionType, GeneratorType, ModuleType
-from typing import TYPE_CHECKING
 
 from vicinal.node._process.unclosed_files import (
     ARCHIVE_PACKAGES,
@@ -21,9 +21,6 @@ from vicinal.node._process.unclosed_files import (
     select_files,
 )
 from vicinal.node.protocol._user_code import is_user_file
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
 
 
 @functools.cache

@@ -9,16 +9,14 @@ import os
 import sys
 import time
 import weakref
+from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain, filterfalse
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS
 from vicinal.node.protocol._user_code import is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
 
 ARCHIVE_PACKAGES = ("gzip", "bz2", "lzma", "zipfile", "compression")
 # What these packages close is no output: temporary files, event loops and their transports.

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.broker.transport import Address
     from vicinal.node._process.connection import ReconnectingConnection
     from vicinal.node._process.hosted_drivers import HostedDriver

@@ -7,16 +7,14 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
+from collections.abc import Container, Iterator, Mapping, Sequence
 from types import FunctionType, ModuleType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from vicinal.node._shared_state.digests import digest_value
 from vicinal.node._shared_state.variables import AgentCode
 from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol.imports import import_object
-
-if TYPE_CHECKING:
-    from collections.abc import Container, Iterator, Mapping, Sequence
 
 
 class VariableDigests(NamedTuple):

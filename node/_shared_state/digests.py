@@ -9,17 +9,14 @@ import itertools
 import random
 import sys
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from types import CodeType, FunctionType, MappingProxyType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
 from vicinal.node._shared_state.contents import list_attributes, list_entries
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 # These limits keep a digest to a fraction of a second. The rest of a collection counts only with its length,
 # and a larger array with evenly spaced entries.

@@ -16,6 +16,7 @@ import hashlib
 import json
 import os
 import struct
+from collections.abc import Generator, Sequence
 from dataclasses import fields
 from typing import TYPE_CHECKING
 
@@ -25,8 +26,6 @@ from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
     from vicinal.node._privacy.keyring import MaskSettings
     from vicinal.node.protocol import AgentConfig, Heard, Say
 

@@ -9,12 +9,9 @@ so counters need ``tol / D``. Windows measure the spread directly.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeGuard
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from typing import TypeGuard
 
 # An agent that has no estimate reports this value to keep the agents from stopping. It cannot report None,
 # because the stopping rule reads None as "unchanged" and would use an outdated estimate.

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Sequence
 
 from vicinal.node.protocol import AgentId, Heard, Say
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
 
 # The placeholder for the stop round until one is announced. It is larger than any real round, and can be sent
 # as an integer.

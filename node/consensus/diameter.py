@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Generator
 
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import IDS
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 
 class DiameterTooSmall(AgentError):

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
 from vicinal.node.protocol.shapes import ID, exactly, integer, many, reals, row
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping, Sequence
-
 
 Numbers = tuple[float, ...]
 Entry = tuple[str, int, Any]  # id, version, value

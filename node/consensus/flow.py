@@ -5,7 +5,7 @@ ratio consensus on sparse graphs.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Mapping, Sequence
 
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
@@ -17,10 +17,6 @@ from vicinal.node.consensus.average import (
     validate_input,
 )
 from vicinal.node.protocol import AgentId, Heard, Say
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
 
 # What an agent stores about one neighbour: (id, net value transferred to it, its latest estimate of the mean,
 # the step at which it sent that estimate). The estimate is None before the neighbour's first message.

@@ -5,7 +5,7 @@ which every message arrives.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Mapping, Sequence
 
 from vicinal.node.consensus.average import (
     AverageResult,
@@ -16,10 +16,6 @@ from vicinal.node.consensus.average import (
     validate_input,
 )
 from vicinal.node.protocol import AgentId, Heard, Say
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
 
 Snapshot = tuple[float, float, float, int, bool, float, tuple[tuple[str, float], ...] | None]
 

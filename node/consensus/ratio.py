@@ -5,8 +5,9 @@ and duplicated messages, and agents that lose their state.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
@@ -18,9 +19,6 @@ from vicinal.node.consensus.average import (
     validate_input,
 )
 from vicinal.node.protocol import AgentId, Heard, Say
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
 
 RunningSums = tuple[float, float]
 Snapshot = tuple[

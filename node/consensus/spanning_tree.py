@@ -5,6 +5,7 @@ tree that the agents elect (convergecast).
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
@@ -14,8 +15,6 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, integer, many, optional, reals, row, text
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.node.protocol import Accepts, AgentConfig, AgentId, Heard, Say
     from vicinal.node.protocol.shapes import Shape
 

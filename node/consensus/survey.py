@@ -7,14 +7,10 @@ without a bound on the diameter.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Generator
 
 from vicinal.node.protocol import AgentId, Heard, Routes, Say
 from vicinal.node.protocol.shapes import integer, row
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
 
 # The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with
 # invented ids. A real network of this size would need a million processes, or tens of gigabytes of memory in

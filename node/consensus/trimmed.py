@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Iterable, Mapping, Sequence
 
 from vicinal.node.consensus.average import AverageResult, round_measurements, validate_input
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, row
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Mapping, Sequence
-
 
 Snapshot = tuple[float, int, float, bool]
 _DEGREE = row(COUNT, ID)

@@ -5,13 +5,9 @@ agents stop in the same round, once the two differ by no more than the tolerance
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Generator
 
 from vicinal.node.protocol import AgentId, Heard, Say
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
 
 Pair = tuple[float, float]
 Snapshot = tuple[int, Pair | None, bool]

@@ -7,6 +7,7 @@ the stopping rule. Its direct messages are tuples of (sender, receiver, body). E
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
@@ -14,8 +15,6 @@ from vicinal.node.protocol._validation import Rejection, describe_rejection
 from vicinal.node.protocol.protocol import Say
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node.protocol._local_group import LocalAgentGroup
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.protocol import Accepts

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import sys
 import traceback
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from vicinal.node.protocol._user_traceback import format_user_traceback
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 
 def close_all(generators: Iterable[object]) -> None:

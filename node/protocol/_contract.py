@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import inspect
 import reprlib
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Generator, Iterable
+from typing import Any
 
 from vicinal.node.protocol._user_code import format_location, is_vicinal_file
 from vicinal.node.protocol._world import ANY_KIND
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable
 
 _TABLE_EXAMPLES = {"to": "{neighbour: message}", "record": "{name: number}"}
 _SHORT = reprlib.Repr()

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol.protocol import Say
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, BlockMessages
 

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import functools
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from vicinal.node.protocol.errors import AgentError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 # The maximum number of measurement names in a batch.
 MAX_COLUMNS = 8192

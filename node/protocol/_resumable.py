@@ -5,6 +5,7 @@ snapshot.
 from __future__ import annotations
 
 import inspect
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from vicinal.node.protocol._contract import start_protocol
 from vicinal.node.protocol._user_code import is_bundled
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node.protocol import AgentConfig, Protocol
 
 

@@ -7,9 +7,9 @@ import opcode
 import os
 import sys
 import traceback
+from collections.abc import Iterator
 from itertools import dropwhile
-from types import TracebackType
-from typing import TYPE_CHECKING
+from types import FrameType, TracebackType
 
 from vicinal.node.protocol._user_code import (
     ModuleChanged,
@@ -19,10 +19,6 @@ from vicinal.node.protocol._user_code import (
     is_vicinal_file,
 )
 from vicinal.node.protocol.errors import AgentError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from types import FrameType
 
 MAX_TRACEBACK_CHARACTERS = 20_000
 BREAKPOINT_ADVICE = "; an agent's process has no terminal, so use breakpoint() in lockstep or in virtual time"

@@ -9,6 +9,7 @@ the set-up result, which starts the main computation; its last report is the dec
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -18,8 +19,6 @@ from vicinal.node.protocol.in_rounds import in_rounds
 from vicinal.node.protocol.protocol import read_takes
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node.protocol.agent_config import AgentConfig
 
 T = TypeVar("T")

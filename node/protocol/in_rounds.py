@@ -7,13 +7,12 @@ the driver provides none, so that a round-based stopping rule can end an asynchr
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.node.protocol import Accepts, Heard, Say
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.node.protocol import Factory, Protocol
     from vicinal.node.protocol.agent_config import AgentId
 

@@ -6,6 +6,7 @@ Every other way of running a round-based protocol must give bit-identical result
 from __future__ import annotations
 
 import gc
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -17,8 +18,6 @@ from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.block import Block, BlockMessages
 

@@ -7,14 +7,13 @@ per-agent protocols. NumPy's own sums, powers and logarithms cannot: their last 
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Flags, Indices, Vector
 

@@ -7,7 +7,8 @@ to other agents. All vectors have shape (K,).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 import numpy as np
 
@@ -18,9 +19,6 @@ from vicinal.node.utilities.errors import CurvatureLeft, NotFinite, NotInverted,
 from vicinal.node.utilities.log_cosh import LogCosh
 from vicinal.node.utilities.quadratic import Quadratic, QuadraticForm
 from vicinal.node.utilities.utility import Utility
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 __all__ = [
     "BoundedUtility",

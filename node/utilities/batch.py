@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -9,8 +10,6 @@ import numpy as np
 from vicinal.node.utilities.quadratic import Quadratic
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities.utility import Utility

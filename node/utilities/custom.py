@@ -6,6 +6,7 @@ point that the inversion visits. See docs/guides/utilities.md.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
@@ -22,8 +23,6 @@ from vicinal.node.utilities.inversion import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from numpy.typing import ArrayLike
 
     from vicinal.node.protocol.numbers import Matrix, Vector

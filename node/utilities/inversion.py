@@ -13,6 +13,7 @@ is raised. The solvers keep no state, so a replay gives the same bits.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -20,8 +21,6 @@ import numpy as np
 from vicinal.node.utilities.errors import NotInverted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node.protocol.numbers import Matrix, Vector
 
     Gradient = Callable[[Vector], Vector]

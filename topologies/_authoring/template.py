@@ -6,7 +6,8 @@ from __future__ import annotations
 
 import textwrap
 import tomllib
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
@@ -18,9 +19,6 @@ from vicinal.topologies._authoring.toml_format import format_entry, format_value
 from vicinal.topologies._validation_errors import GENERATORS, fields_by_key
 from vicinal.topologies.catalog import bundled
 from vicinal.topologies.model import Scenario, fill_default_plugins
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
 
 _SECTIONS = {
     "topology": "The agents, and who exchanges messages with whom. Use a `generator`, or `nodes` and "

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import csv
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from vicinal.topologies._files.graph_data import UnreadableFile
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 # Each row is a pair of its line number and its cells, which are stripped of surrounding spaces.
 Rows = list[tuple[int, list[str]]]

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 def read_json_graph(text: str) -> GraphData:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.topologies._files.edge_lists import NUMBER_PATTERN, is_number
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.topologies._files.cells import Rows
 
 MAX_EXTRA_MATRIX_ROWS = 20  # extra rows allowed in a matrix, for titles, totals and remarks

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from vicinal.topologies._files.graph_data import (
     FileEdge,
@@ -11,9 +11,6 @@ from vicinal.topologies._files.graph_data import (
     check_node_count,
     has_all_reverse_edges,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 def read_matrix_market(text: str) -> GraphData:

@@ -7,14 +7,13 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections import Counter
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.broker.topics import LEVEL
 from vicinal.topologies._files.graph_data import format_count, has_all_reverse_edges
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.topologies._files.graph_data import FileEdge, GraphData
 
 Names = Literal["ids", "labels"]

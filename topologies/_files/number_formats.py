@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from vicinal.topologies._files.graph_data import UnreadableFile
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 # This maps each decimal mark to the pattern of a number written with it. Digits may be grouped in threes, or
 # as in India (12,34,567).

@@ -7,12 +7,9 @@ merges vertices that share a label.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile, check_node_count
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 _WORD = re.compile(r'"([^"]*)"|(\S+)')
 Lines = list[tuple[int, list[str]]]

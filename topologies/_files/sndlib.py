@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from vicinal.topologies._files.graph_data import (
     FileEdge,
@@ -13,9 +13,6 @@ from vicinal.topologies._files.graph_data import (
     UnreadableFile,
     format_count,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 _SECTION = re.compile(r"^\s*([A-Z_]+)\s*\(\s*$")
 _WORD = re.compile(r"[()]|[^\s()]+")

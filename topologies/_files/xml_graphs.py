@@ -5,14 +5,12 @@ The networkx readers support neither nested nodes (yEd groups) nor a mix of dire
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from collections.abc import Iterator
+from typing import cast
 from xml.etree.ElementTree import Element, ParseError, XMLPullParser
 
 from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile
 from vicinal.topologies._files.sndlib import SndlibCapacityReader, parse_demand
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 _CHUNK_CHARS = 1 << 16  # characters parsed at a time, so that processed elements can be freed
 MAX_NESTING = 100  # the limit on nested elements

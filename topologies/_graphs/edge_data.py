@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from vicinal.topologies._files.naming import assign_agent_ids
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 
 def normalise_listed_graph(section: dict[str, Any]) -> dict[str, Any]:

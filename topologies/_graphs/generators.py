@@ -6,7 +6,8 @@ order. A generator without a ``seed`` uses the scenario's.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, ClassVar, Literal
+from collections.abc import Callable
+from typing import Annotated, ClassVar, Literal
 
 import networkx as nx
 import numpy as np
@@ -15,9 +16,6 @@ from pydantic import Field
 from vicinal.interface.errors import Invalid, format_for_error, invalid
 from vicinal.interface.footprint import ProblemSize
 from vicinal.interface.section import Section
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 # Random generators try this many consecutive seeds to find a connected graph. Even at the connectivity
 # threshold, about one graph in three is connected. If all tries fail, the requested graph is therefore far

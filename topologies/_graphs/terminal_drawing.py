@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -12,8 +13,6 @@ from vicinal.topologies._connectivity import is_strongly_connected
 from vicinal.topologies._graphs.layout import circular_layout, stress_layout
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from vicinal.topologies._graphs.layout import NodePositions
 
 MAX_DRAWN_AGENTS = 60  # A graph with more agents than this is summarised, as its drawing would be unreadable.

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
@@ -13,9 +14,6 @@ from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies._tables.agent_table import is_file_reference, to_builtins_keeping_labels
 from vicinal.topologies._tables.agent_table import read_agent_table as read_table
 from vicinal.topologies._tables.table_columns import drop_non_value_columns
-
-if TYPE_CHECKING:
-    from collections.abc import Hashable, Mapping
 
 
 @dataclass(frozen=True)

@@ -4,14 +4,11 @@ graph nodes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Hashable, Iterable, Mapping
+from typing import Any
 
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.topologies._files.naming import assign_agent_ids
-
-if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable
 
 
 def assign_link_ids(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Mapping
 from numbers import Real
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from vicinal.topologies._table_insertion import parameter_table_models
 from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Mapping
-
     import networkx as nx
     from pydantic import BaseModel
 

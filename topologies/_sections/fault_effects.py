@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import enum
 from abc import abstractmethod
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from vicinal.interface.section import Section
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.broker._faults.virtual_links import LinkOutage
 
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_for_error, format_key_path
 from vicinal.interface.suggestions import closest_name
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.topologies._sections.key_paths import Place
 
 KeyPath = tuple[str | int, ...]

@@ -7,7 +7,8 @@ These models validate single values. Checks that need the number of goods or the
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+from collections.abc import Mapping
+from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
@@ -24,9 +25,6 @@ from vicinal.topologies._sections.value_types import (
     distribution_tag,
     to_float,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 EXPECTED_NUMBERS = "a finite number, or a list of them with one per good"
 EXPECTED_NUMBERS_OR_RANGE = f"{{ uniform = [lo, hi] }}, {EXPECTED_NUMBERS}"

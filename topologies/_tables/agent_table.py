@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import dropwhile
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic import ValidationError
 
@@ -29,9 +29,6 @@ from vicinal.topologies._tables.table_file import (
     find_column,
     read_cells,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Container, Hashable, Sequence
 
 AGENT_COLUMN = "agent"  # the column that identifies the agent
 _INDEX = "Unnamed: index"  # A pandas frame's index is treated as an extra column with this name.

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal
+from collections.abc import Mapping
+from typing import Any, Literal
 
 from pydantic import Field
 
@@ -14,9 +15,6 @@ from vicinal.topologies._files.number_formats import (
     possible_decimal_marks,
 )
 from vicinal.topologies._tables.table_file import Records, TableFile, is_remark_column, parse_numeric_cells
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 ColumnType = Literal["text", "number", "bool"]
 TRUTH_WORDS = {"true": True, "false": False, "yes": True, "no": False}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
@@ -11,8 +12,6 @@ from vicinal.topologies._tables.column_types import TRUTH_WORDS, format_type_set
 from vicinal.topologies._tables.named_values import NamedValues
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from vicinal.topologies._tables.agent_table import AgentRow
 
 _MAX_NAMED_COLUMNS = 30  # a plain choice

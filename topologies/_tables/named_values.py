@@ -4,16 +4,14 @@ that a scenario stores.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.interface.errors import format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.table_loading import index_by_normalised_name, normalise_name
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Mapping, Sequence
 
 # While an environment expands its section, this returns agent id -> node name, or None for an invalid graph.
 # The hook ``expand_section`` is public, and has no argument for the names.

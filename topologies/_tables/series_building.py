@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from array import array
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import compress
 from typing import TYPE_CHECKING, NamedTuple
@@ -16,8 +17,6 @@ from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
 from vicinal.topologies._tables.time_series import TimeSeries
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from numpy.typing import NDArray
 
     from vicinal.topologies._tables.series_options import SeriesOptions

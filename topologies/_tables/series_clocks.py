@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import math
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
@@ -13,7 +14,6 @@ from vicinal.interface.errors import format_for_error
 from vicinal.topologies._tables.table_times import SECONDS_PER_DAY, TimeError, WrittenTime
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from datetime import tzinfo
 
 EPOCH = date(1970, 1, 1)

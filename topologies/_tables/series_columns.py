@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
@@ -13,8 +14,6 @@ from vicinal.topologies._tables.table_file import find_column
 from vicinal.topologies._tables.units import parse_price_unit, unit_in_heading
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from vicinal.topologies._tables.series_table import SeriesTable
 
 Quantity = Literal["price", "power", "other"]

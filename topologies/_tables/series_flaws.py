@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import bisect
 import math
+from collections.abc import Callable, Sequence
 from datetime import UTC
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
@@ -19,8 +20,6 @@ from vicinal.topologies._tables.series_registers import suggest_where
 from vicinal.topologies._tables.table_times import TimeError, explain_time_error
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.topologies._tables.series_options import SeriesOptions
     from vicinal.topologies._tables.series_table import SeriesColumn, SeriesTable
     from vicinal.topologies._tables.series_timeline import Timeline

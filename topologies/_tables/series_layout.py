@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections import Counter
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, format_name_list, invalid
@@ -20,7 +21,6 @@ from vicinal.topologies._tables.table_file import TableFile, locate_file_errors
 from vicinal.topologies._tables.units import parse_power_unit
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
     from pathlib import Path
 
     from vicinal.topologies._files.cells import Rows

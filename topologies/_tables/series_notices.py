@@ -6,13 +6,13 @@ import itertools
 import json
 import re
 from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
     from datetime import tzinfo
 
     from vicinal.topologies._tables.series_columns import Quantity

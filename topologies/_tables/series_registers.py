@@ -6,6 +6,7 @@ While its twin counts, a register has no value because it counts nothing, and no
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from difflib import SequenceMatcher
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from vicinal.topologies._tables.time_zones import bracketed_text
 from vicinal.topologies._tables.units import unit_in_heading
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from numpy.typing import NDArray
 
     from vicinal.topologies._tables.series_table import Indices, SeriesTable

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC
 from typing import TYPE_CHECKING
@@ -33,7 +34,6 @@ from vicinal.topologies._tables.time_pattern import TimePattern
 from vicinal.topologies._tables.time_zones import names_unknown_zone
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from datetime import tzinfo
 
     from vicinal.topologies._tables.series_table import SeriesTable

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -22,7 +22,6 @@ from vicinal.topologies._tables.table_file import TableFile, find_column
 from vicinal.topologies._tables.time_zones import parse_zone
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Iterable
     from datetime import tzinfo
     from pathlib import Path
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from vicinal.topologies._tables.table_file import find_column
 from vicinal.topologies._tables.time_pattern import TimePattern
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.topologies._tables.series_layout import SeriesFile
     from vicinal.topologies._tables.series_options import SeriesOptions
     from vicinal.topologies._tables.series_table import SeriesTable

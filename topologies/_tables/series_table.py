@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Literal
@@ -22,7 +23,6 @@ from vicinal.topologies._tables.table_times import TimeError, WrittenTime, parse
 from vicinal.topologies._tables.time_zones import parse_zone, zone_in_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
     from datetime import tzinfo
 
     from numpy.typing import NDArray

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
@@ -13,7 +14,6 @@ from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
 from vicinal.topologies._tables.time_series import utc_offset
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from datetime import tzinfo
 
     from numpy.typing import NDArray

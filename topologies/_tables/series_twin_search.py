@@ -7,6 +7,7 @@ the others are gaps. Rows stay unless there is evidence for another sensor.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -35,8 +36,6 @@ from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
 from vicinal.topologies._tables.units import unit_in_text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from numpy.typing import NDArray
 
     from vicinal.topologies._tables.series_options import SeriesRequest

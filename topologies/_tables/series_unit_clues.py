@@ -17,6 +17,7 @@ from __future__ import annotations
 import functools
 import itertools
 import re
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.topologies._files.number_formats import possible_decimal_marks
@@ -25,8 +26,6 @@ from vicinal.topologies._tables.time_zones import split_joined_words
 from vicinal.topologies._tables.units import parse_price_unit, unit_in_heading, unit_in_text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from vicinal.topologies._tables.series_table import SeriesTable
 
 HEADING = "the heading"

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.topologies._tables.series_time_columns import names_start_or_end
 from vicinal.topologies._tables.time_zones import parse_zone, zone_in_heading, zone_in_text, zone_of_lone_time
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
     from datetime import tzinfo
 
     from vicinal.topologies._tables.series_table import SeriesTable

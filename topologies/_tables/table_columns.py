@@ -5,7 +5,8 @@ environment expects. Unrelated columns are dropped.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Sequence
+from typing import Any
 
 from vicinal.interface.errors import format_name_list, invalid
 from vicinal.interface.suggestions import closest_name
@@ -17,9 +18,6 @@ from vicinal.topologies._files.table_loading import (
     normalise_column_name,
     normalise_name,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
 
 Rows = list[dict[str, Any]]
 # Optional parameters that unrelated columns, such as "max power", resemble too often to count as misspelt.

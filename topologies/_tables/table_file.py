@@ -6,6 +6,7 @@ import contextlib
 import json
 import re
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import Field
@@ -29,7 +30,6 @@ from vicinal.topologies._files.table_loading import (
 from vicinal.topologies._files.text_decoding import TextDecodingError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
 TABLE_FILE_NAME = re.compile(r".+\.(csv|tsv|txt|xlsx?)", re.I)

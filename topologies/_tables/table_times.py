@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import re
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, timezone
 from typing import TYPE_CHECKING
@@ -13,7 +14,6 @@ from vicinal.interface.errors import Invalid, format_for_error, invalid
 from vicinal.topologies._tables.time_zones import ABBREVIATION_OFFSETS, parse_zone
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
     from datetime import tzinfo
 
 SECONDS_PER_DAY = 86_400.0

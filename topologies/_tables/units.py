@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 import re
 import unicodedata
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
 from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.suggestions import closest_name
@@ -16,9 +17,6 @@ from vicinal.topologies._tables.time_zones import (
     parse_zone,
     zone_in_heading,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
 
 _SECONDS_PER_UNIT = {
     **dict.fromkeys(("s", "sec", "second"), 1),

@@ -9,9 +9,10 @@ import io
 import os
 import struct
 import sys
+from collections.abc import Iterable
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
-from typing import TYPE_CHECKING
+from types import ModuleType
 
 from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
 from vicinal.interface import plugins
@@ -19,10 +20,6 @@ from vicinal.interface._importable import RELOADED_MARKER
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from types import ModuleType
 
 # A scenario refers to user code as ``module:name``. For each such reference, this holds a snapshot of its
 # files at the last import.

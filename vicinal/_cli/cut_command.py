@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,6 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Collection, Mapping
 
 DESCRIPTION = """\
 Cut or restore the link between two neighbours in an active run or Compose

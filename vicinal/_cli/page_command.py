@@ -7,8 +7,9 @@ import contextlib
 import signal
 import sys
 import time
+from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._record.run_folder import resolve_newest_run
 from vicinal.runner._request import load_scenario as given
@@ -18,8 +19,6 @@ from vicinal.runner.errors import Interrupted, RunFailed, UserError
 if TYPE_CHECKING:
     import argparse
     import socket
-    from collections.abc import Callable, Coroutine
-    from typing import Any
 
     UntilSignal = Callable[[Coroutine[Any, Any, None]], Coroutine[Any, Any, None]]
 

@@ -6,6 +6,7 @@ import contextlib
 import os
 import re
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,7 +15,6 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterator
 
     from vicinal.runner._show.figures.canvas import FigureStyle
 

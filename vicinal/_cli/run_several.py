@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, EXIT_USER, print_er
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.runner._judge.result import Result
 
 EXIT_CODE_LABELS = {0: "passed", 1: "failed", 2: "was refused"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +32,6 @@ from vicinal.topologies._authoring.toml_format import format_entry, format_key, 
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Mapping, Sequence
 
     from vicinal.runner._explore.errors import Failure
     from vicinal.topologies import LoadedScenario

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 import time
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -22,7 +23,6 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Sequence
 
     from vicinal.topologies import LoadedScenario
 

@@ -9,13 +9,11 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
+from collections.abc import Iterator
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, TextIO, cast
+from typing import TextIO, cast
 
 from vicinal._cli.ascii_fallback import replace_unencodable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 # Standard output, while it is reserved for the command's result.
 _reserved_output: ContextVar[TextIO | None] = ContextVar("reserved_output", default=None)

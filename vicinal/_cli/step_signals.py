@@ -5,14 +5,12 @@ from __future__ import annotations
 import queue
 import signal
 import threading
-from typing import TYPE_CHECKING, Self
+from collections.abc import Callable
+from types import CodeType, FrameType
+from typing import Self
 
 from vicinal.runner._threads.deadline import GRACE_SECONDS, STEP_DEADLINE, StepDeadline
 from vicinal.runner._threads.stacks import find_step_below
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import CodeType, FrameType
 
 
 class StepSignals:

@@ -9,15 +9,12 @@ from __future__ import annotations
 import functools
 import os.path
 import sys
+from collections.abc import Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from typing import TYPE_CHECKING
+from types import CodeType, ModuleType
 
 from vicinal._compat.members import FORMER_EXPORTS, add_former_members
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from types import CodeType, ModuleType
 
 _PREFIX = "vicinal."
 

@@ -10,10 +10,8 @@ vicinal reaches the hooks through ``Plugin.plugin_hooks``.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
+from typing import Any
 
 # The names that version 0.2 added to each plugin class, as {name: its name in version 0.1, or None}.
 _ADDED_IN_0_2: dict[str, dict[str, str | None]] = {

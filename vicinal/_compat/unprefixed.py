@@ -8,14 +8,11 @@ tables map to the names of version 0.1, from which ``finder`` leads to the curre
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec
-from types import ModuleType
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from types import CodeType
+from types import CodeType, ModuleType
+from typing import Any
 
 # This maps each former package to the package that replaces it. Both names omit the ``vicinal.`` prefix.
 FOLDERS = {

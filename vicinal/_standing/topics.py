@@ -4,13 +4,10 @@ make one decision after another, and every agent has its own owner.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from vicinal.broker import access
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 # The broker user name of the network's operator, who admits and removes members.
 OPERATOR = "operator"

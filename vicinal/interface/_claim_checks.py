@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.node.protocol._evidence import GAPS_KEY, describe_hidden_verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.interface.claims import Claims
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import Amounts, FinishedRun, Game

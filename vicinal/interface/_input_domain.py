@@ -5,12 +5,10 @@ Inputs are JSON data. Only values under the same key are compared with each othe
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Sequence
+from typing import Any
 
 from vicinal.interface._input_changes import collect_numbers
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
 
 
 def has_foreign_sign(entry: object, true_entries: Sequence[object]) -> bool:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import itertools
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Sequence
+from typing import Any
 
 from vicinal.interface._input_changes import collect_numbers
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
 
 # A ranking of up to this many items is also tried in every order. Four items have 24 orders, and five 120.
 MAX_FULLY_PERMUTED = 4

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, invalid
 from vicinal.node._privacy.keyring import MAX_MASKED_MAGNITUDE, MAX_MASKED_NUMBERS, MIN_MASKED_MAGNITUDE
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.runner._judge.recorded_run import RecordedRun
 
     # Given the number of steps and their name, it provides a function to call with each number of new steps.

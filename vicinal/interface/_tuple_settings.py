@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from types import UnionType
-from typing import TYPE_CHECKING, Annotated, Any, Union, get_args, get_origin
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+from typing import Annotated, Any, Union, get_args, get_origin
 
 
 def mentions_tuple(kind: Any) -> bool:

@@ -4,10 +4,7 @@ quadratic utility, or ``w`` and ``s`` for a logarithmic one.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
 
 FAMILY_PARAMETERS = {"quadratic": {"theta", "sigma"}, "log": {"w", "s"}}
 

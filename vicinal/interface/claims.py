@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal, get_args
+from collections.abc import Mapping, Sequence
+from typing import Literal, get_args
 
 from vicinal.interface.suggestions import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 RunClaim = Literal["efficiency", "feasibility", "individual-rationality", "budget-balance", "no-deficit"]
 KitClaim = Literal[

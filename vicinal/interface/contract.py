@@ -6,12 +6,11 @@ arrays with one column per good (K) or feature (P). ``vicinal.mechanisms.game.pl
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, TypeVarTuple, cast
@@ -25,8 +26,6 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Amounts, Game, PrivateInput, Results, Rules
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say

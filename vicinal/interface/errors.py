@@ -5,13 +5,10 @@ from __future__ import annotations
 import json
 import math
 import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from vicinal.interface.suggestions import did_you_mean as did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
 
 _BARE_KEY_PATTERN = re.compile(r"[A-Za-z0-9_-]+\Z")  # a key that TOML allows without quotes
 _CREDENTIALS = re.compile(r"://[^\s\"]*@")

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import inspect
+from collections.abc import Callable
 from types import UnionType
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, ClassVar, TypeVar, Union, get_args, get_origin
 
 from pydantic import BaseModel, ConfigDict, Field, Tag, ValidationError, WrapValidator, create_model
 
 from vicinal.interface._tuple_settings import mentions_tuple, read_arrays_as_tuples
 from vicinal.interface.claims import Claims
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _SectionClass = TypeVar("_SectionClass", bound="type[Section]")
 

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
+from collections.abc import Iterable
 
 _LEADING_ZEROS = re.compile(r"(?<!\d)0+(?=\d)")
 _SIMILARITY_CUTOFF = 0.6  # difflib's default cutoff, which accepts two swapped letters in a word of five

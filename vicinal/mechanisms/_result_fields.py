@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import math
 import reprlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import Check, measured
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.interface.game import Results
 
 REPORTED_RESULTS_CHECK = "reported-results"

@@ -5,6 +5,7 @@ runs the same user-defined code on those inputs.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Generator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
@@ -14,8 +15,6 @@ from vicinal.node.consensus.sealed import derive_secret, sealed
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.node.protocol import Heard, Routes, Say
     from vicinal.topologies.model import Scenario

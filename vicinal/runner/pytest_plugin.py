@@ -17,6 +17,7 @@ Imports are deferred, so the plugin does not slow down projects that never use t
 from __future__ import annotations
 
 import warnings
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -25,8 +26,6 @@ from vicinal.runner._pytest_plugin.pytest_search import add_search_options, appl
 from vicinal.runner._pytest_plugin.pytest_unchecked import MARKER, UncheckedPasses
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, Sequence
-
     from vicinal.broker.access import Grant
     from vicinal.broker.embedded import EmbeddedBroker, Server
     from vicinal.runner.testing import Network, ProcessNetwork

@@ -15,7 +15,7 @@ import re
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -53,7 +53,6 @@ from vicinal.topologies.faults import FaultsSection, schedule
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Awaitable, Hashable, Sequence
 
     from vicinal.broker.transport import OnMessage
     from vicinal.broker.virtual import Fate, VirtualClient

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from vicinal.node._process.async_agents.errors import Delivery
 
 KEPT_DELIVERIES = 40

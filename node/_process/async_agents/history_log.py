@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 import struct
 import time
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
@@ -16,7 +17,6 @@ from vicinal.node._async.history import Operation
 from vicinal.node.protocol._native import pack_keys
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
     from pathlib import Path
 
 # All processes of a machine share this clock, and it never steps back. `time.monotonic` has these properties

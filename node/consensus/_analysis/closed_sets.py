@@ -9,13 +9,12 @@ stands for agent k.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from numpy.typing import NDArray
 
 # The search gives up when the number of explored branches times the number of agents reaches this limit.

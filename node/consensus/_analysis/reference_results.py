@@ -5,13 +5,12 @@ never use this module.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.node.consensus._primitives.catalogue import AVERAGING_ALGORITHMS, FINITE_ALGORITHMS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
 
 Numbers = tuple[float, ...]

@@ -4,6 +4,7 @@ the runner, which knows the whole graph.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from vicinal.node.consensus._analysis.closed_sets import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
 
 Cut = tuple[tuple[str, ...], tuple[str, ...]]

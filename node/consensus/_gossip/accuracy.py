@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Generator, Iterable
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -14,8 +15,6 @@ from vicinal.node.consensus._gossip.mixers import array_validator
 from vicinal.node.protocol import Say
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-
     from numpy.typing import ArrayLike
 
     from vicinal.node.protocol import AgentConfig, Heard

@@ -9,6 +9,7 @@ Arrays are never modified in place, because lockstep runs deliver them by refere
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import numpy as np
@@ -17,8 +18,6 @@ from vicinal.node.consensus.average import MAX_PLAUSIBLE_MAGNITUDE
 from vicinal.node.protocol import shapes
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Vector
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping, Sequence
-
     from vicinal.node.consensus._gossip.mixers import Mixer
     from vicinal.node.consensus._primitives.result import ConsensusAgentResult
     from vicinal.node.consensus._vectorised.averaging import VectorisedAveraging

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,6 @@ from vicinal.node.protocol.free_run import AsynchronousPlan
 from vicinal.node.protocol.in_rounds import throughout
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
-
     from vicinal.node.consensus._primitives.declaration import Values
     from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say
 

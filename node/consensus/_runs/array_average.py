@@ -7,6 +7,7 @@ estimates that passed the test. Stopping is therefore sound for any schedule and
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -27,8 +28,6 @@ from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES, SCALAR
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Vector
 

@@ -9,6 +9,7 @@ time, and a partition is waited for. The graph must be undirected.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -20,8 +21,6 @@ from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.node.protocol.shapes import COUNT, FLAG, ID, TEXT, many, optional, reals, row
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId, Protocol
 
 Edge = tuple[str, str]

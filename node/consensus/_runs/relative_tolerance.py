@@ -11,6 +11,7 @@ allows; see ``tolerance_schedule``.
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -18,8 +19,6 @@ from vicinal.node.consensus.average import validate_input
 from vicinal.node.consensus.extremes import maximum
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.node.protocol.numbers import Vector
 

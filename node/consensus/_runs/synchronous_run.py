@@ -4,6 +4,7 @@ the result and stop in the same round.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -31,8 +32,6 @@ from vicinal.node.consensus.windows import asynchronous_windows, windows
 from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say, together
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from vicinal.node.consensus.average import AverageResult, Tolerance
 
 

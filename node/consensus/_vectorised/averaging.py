@@ -7,6 +7,7 @@ Operations keep their order, so results are bit-identical. The protocols documen
 from __future__ import annotations
 
 import abc
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from vicinal.node.consensus import flow, metropolis, ratio
 from vicinal.node.consensus.average import NO_ESTIMATE, is_plausible_value
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Flags, Vector
     from vicinal.node.protocol.segments import IncomingEdges

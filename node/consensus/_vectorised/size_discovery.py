@@ -8,6 +8,7 @@ neighbours in other groups must also run ``discover_size_and_diameter``.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +20,6 @@ from vicinal.node.protocol.block import BlockMessages, MemberMessages, all_stop_
 from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.block import ExternalMessages
     from vicinal.node.protocol.numbers import Indices, Vector

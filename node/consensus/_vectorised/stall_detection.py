@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -15,8 +16,6 @@ from vicinal.node.consensus._stall_detection import (
 from vicinal.node.protocol.protocol import pair_validator
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.node.consensus._vectorised.stopping_rules import VectorisedCounters, VectorisedWindows
     from vicinal.node.protocol import Accepts, AgentId
     from vicinal.node.protocol.numbers import Vector

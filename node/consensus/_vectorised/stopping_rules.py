@@ -4,6 +4,7 @@ convergence and stop in the same round.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -12,8 +13,6 @@ from vicinal.node.consensus.counters import NEVER
 from vicinal.node.protocol.block import all_stop_together
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.consensus._vectorised.tree_election import VectorisedSpanningTree
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId

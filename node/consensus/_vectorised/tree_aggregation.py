@@ -6,6 +6,7 @@ cost almost nothing, so the time does not grow with the depth of the tree.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.node.consensus._tree_aggregation import (
@@ -19,8 +20,6 @@ from vicinal.node.protocol import Say
 from vicinal.node.protocol.block import BlockMessages
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping
-
     from vicinal.node.consensus._tree_aggregation import AggregationReply, Packed, TreeAggregation
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId

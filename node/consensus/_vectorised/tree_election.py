@@ -8,6 +8,7 @@ afterwards, bit for bit.
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,8 +20,6 @@ from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.segments import Segments
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.node.protocol.block import ExternalMessages
     from vicinal.node.protocol.numbers import Indices, Vector
     from vicinal.node.protocol.segments import IncomingEdges

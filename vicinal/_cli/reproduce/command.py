@@ -7,6 +7,7 @@ from __future__ import annotations
 import json
 import time
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
@@ -23,7 +24,6 @@ from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from rich.console import Console

@@ -10,6 +10,7 @@ import json
 import math
 import sys
 from collections import deque
+from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
@@ -29,7 +30,6 @@ from vicinal.runner._show.outcome_text import replace_control_characters
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Sequence
 
     from vicinal._standing.member.decision import Decision
 

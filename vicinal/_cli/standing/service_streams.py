@@ -6,12 +6,10 @@ import contextlib
 import io
 import os
 import sys
-from typing import TYPE_CHECKING, TextIO, cast
+from collections.abc import Iterator
+from typing import TextIO, cast
 
 from vicinal._cli.standard_streams import StdoutPipeClosed
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 @contextlib.contextmanager

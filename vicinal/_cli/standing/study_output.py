@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
@@ -9,8 +10,6 @@ from vicinal.runner._show.outcome_text import OutcomeText, replace_control_chara
 from vicinal.runner._show.result_table import align_cells
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal._standing.study.summary import StudySummary
 
 _MAX_MEMBERS, _MAX_OUTCOMES = 40, 6

@@ -6,6 +6,7 @@ import copy
 import hashlib
 import json
 import math
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -22,8 +23,6 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
-
     from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall
     from vicinal.interface.mechanism import Mechanism
     from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say

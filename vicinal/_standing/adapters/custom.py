@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import PRIVATE_KEY_MESSAGE, StandingAdapter, check_input_keys
@@ -9,8 +10,6 @@ from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput

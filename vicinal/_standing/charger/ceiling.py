@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal._standing.charger.profiles import MIN_AMPERES, limits_between
 from vicinal._standing.charger.record import UNKNOWN_AMPERES
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal._standing.charger.profiles import Periods, Wiring
     from vicinal._standing.charger.record import ChargerRecord
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import logging
 import math
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.charger.profiles import MIN_AMPERES
@@ -21,8 +22,6 @@ from vicinal._standing.files.usual_request import USUAL_REQUEST_KEY
 from vicinal._standing.member.inputs import InputUpdate
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal._standing.adapters.base import StandingAdapter
     from vicinal._standing.charger.ceiling import CurrentCeiling
     from vicinal._standing.charger.profiles import Wiring

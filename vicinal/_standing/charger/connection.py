@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from ocpp.exceptions import OCPPError, UnknownCallErrorCodeError
@@ -14,8 +15,6 @@ from ocpp.v16 import ChargePoint, call, call_result
 from vicinal._standing.charger.profiles import format_timestamp
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from websockets.asyncio.server import ServerConnection
 
 # The libraries log every message and every fault of the peer. That reaches only programs that ask for it.

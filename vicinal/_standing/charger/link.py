@@ -7,6 +7,7 @@ import contextlib
 import logging
 import math
 import time
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -21,8 +22,6 @@ from vicinal._standing.member.limits import count_future_steps
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from websockets.asyncio.server import Server, ServerConnection
 
     from vicinal._standing.adapters.base import StandingAdapter

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal._standing.member.inputs import InputUpdate
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.adapters.base import StandingAdapter
     from vicinal._standing.charger.record import ChargerRecord
     from vicinal._standing.charger.register import RegisterChange, RegisterCheck

@@ -15,6 +15,7 @@ from __future__ import annotations
 import logging
 import math
 import re
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -29,8 +30,6 @@ from vicinal._standing.member.mechanism_interface import InputError
 from vicinal.runner._record.files import write_file_atomically
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.adapters.base import StandingAdapter
     from vicinal._standing.charger.session import ChargerSession
     from vicinal._standing.charger.settings import ChargerSettings

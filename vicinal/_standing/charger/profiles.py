@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 # (Unix time, amperes from then on) in order of time. The first current also applies before its time.
 Periods = tuple[tuple[int, float], ...]

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal._standing.charger.record import ChargerRecord
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
 
 REGISTER = "Energy.Active.Import.Register"
 POWER = "Power.Active.Import"

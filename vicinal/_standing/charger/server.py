@@ -6,6 +6,7 @@ import base64
 import contextlib
 import hmac
 import re
+from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 from urllib.parse import unquote
@@ -17,8 +18,6 @@ from vicinal._standing.charger.connection import LIBRARY_LOG
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
     from websockets.asyncio.server import Server, ServerConnection
     from websockets.http11 import Request, Response
 

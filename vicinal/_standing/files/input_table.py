@@ -7,6 +7,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -46,7 +47,6 @@ from vicinal.topologies._tables.units import check_price_headings
 from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
     from datetime import tzinfo
 
     from vicinal._standing.adapters.base import StandingAdapter

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import is_masked, masking_conflict
@@ -9,8 +10,6 @@ from vicinal.interface.errors import did_you_mean, format_key_path, format_name_
 from vicinal.node._privacy.requirement import describe_missing_cryptography
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.topologies.model import Scenario
 
 _EXPECTED_KEY = "the 64 hexadecimal digits that vicinal network key prints for this member"

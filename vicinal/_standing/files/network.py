@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import copy
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -42,8 +43,6 @@ from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import Scenario, fill_default_plugins
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     import networkx as nx
 
     from vicinal._standing.member.mechanism_interface import Vector

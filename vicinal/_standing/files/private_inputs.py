@@ -11,7 +11,7 @@ import dataclasses
 import datetime
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -38,8 +38,6 @@ from vicinal.topologies._user_code.user_objects import utility_class_and_argumen
 from vicinal.topologies._validation_errors import translate_validation_errors
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal._standing.adapters.base import StandingAdapter
     from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector
 

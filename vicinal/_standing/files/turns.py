@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 from collections import defaultdict
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal._standing.adapters.base import check_input_keys
@@ -12,8 +13,6 @@ from vicinal._standing.member.holding import Turn
 from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal._standing.member.mechanism_interface import Vector
 

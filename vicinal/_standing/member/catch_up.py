@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal._standing.member.message_formats import MAX_QUERIES
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal._standing.member.decision import Decision
     from vicinal._standing.member.ledger import Ledger
     from vicinal._standing.member.message_formats import VoteOutcome

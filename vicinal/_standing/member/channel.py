@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from vicinal._standing.member import message_formats
@@ -18,8 +19,6 @@ from vicinal.node.protocol import AgentConfig
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal._standing.member.decision_protocol import DecisionProtocol
     from vicinal._standing.member.encrypted_links import EncryptedLinks

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.config import NetworkConfig
 
 # Timers for the end of an interval fire this many seconds late, so that rounding cannot make them early.

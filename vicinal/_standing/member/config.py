@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
@@ -12,8 +13,6 @@ from typing import TYPE_CHECKING, Any
 from vicinal._standing.member.holding import Holding
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.holding import Turn
     from vicinal._standing.member.mechanism_interface import Vector
 

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from typing import Any, Literal
 
 # The start of ``reason`` if the roll call found more fallback shares than capacity. Ledgers store this text.
 EXCESS_REASON = "the members' network files disagree about fallback shares: "

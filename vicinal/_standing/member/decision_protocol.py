@@ -13,6 +13,7 @@ from __future__ import annotations
 import enum
 import json
 from collections import deque
+from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -29,8 +30,6 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal._standing.member.decision import Decision
     from vicinal._standing.member.mechanism_interface import MechanismRun, Proposal, Vector

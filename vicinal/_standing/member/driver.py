@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.node._driver.agent import AgentDriver
@@ -9,8 +10,6 @@ from vicinal.node._driver.round_synchroniser import RoundSynchroniser
 from vicinal.node.protocol import Say
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.decision_protocol import DecisionProtocol
     from vicinal.broker.codec import Message
     from vicinal.node._driver.agent import Publish

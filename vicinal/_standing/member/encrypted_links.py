@@ -17,6 +17,7 @@ apart; network files refuse equivalent keys instead.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from cryptography.exceptions import InvalidTag
@@ -28,8 +29,6 @@ from vicinal.broker import topics
 from vicinal.broker.codec import SIZE_LIMIT
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal.node._privacy.keys import SecretKey
 

@@ -6,6 +6,7 @@ import json
 import math
 import os
 import sqlite3
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
@@ -13,8 +14,6 @@ from typing import TYPE_CHECKING, Any, Self
 from vicinal._standing.member.decision import Decision
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal._standing.member.config import NetworkConfig
 
 FORMAT = 1

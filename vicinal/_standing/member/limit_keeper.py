@@ -4,6 +4,7 @@ usage limits that its device follows.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -19,8 +20,6 @@ from vicinal._standing.member.share_history import ShareHistory
 from vicinal._standing.member.state import DurableState
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal._standing.member.decision import Decision
     from vicinal._standing.member.inputs import InputUpdate

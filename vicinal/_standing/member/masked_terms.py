@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from vicinal.node._privacy.keyring import MASKED_SUMS, Keyring
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal.node._privacy.keys import SecretKey
     from vicinal.node.consensus._tree_aggregation import MaskedTree

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections import deque
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -30,8 +31,6 @@ from vicinal._standing.member.share_history import explain_missing_share
 from vicinal.node.protocol._user_code import format_user_error_location
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal._standing.member.config import NetworkConfig
     from vicinal._standing.member.holding import Holding
     from vicinal._standing.member.ledger import Ledger

@@ -61,6 +61,7 @@ VERDICT is JSON text.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -69,8 +70,6 @@ from vicinal.broker.codec import Malformed
 from vicinal.node.protocol import shapes
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal._standing.member.decision import Decision
 
 WIRE_VERSION = 2

@@ -5,6 +5,7 @@ The order of these steps guarantees that the members' total use never exceeds th
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from vicinal._standing.member import message_formats
 from vicinal._standing.member.decision_protocol import VetoReason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.channel import DecisionChannel
     from vicinal._standing.member.clock import IntervalClock
     from vicinal._standing.member.config import NetworkConfig

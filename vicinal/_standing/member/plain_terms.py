@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Iterable, Sequence
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING
@@ -18,8 +19,6 @@ from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Sequence
-
     from vicinal.node.consensus.spanning_tree import ConvergecastResult, ExactPartialSums
     from vicinal.node.protocol import Heard
 

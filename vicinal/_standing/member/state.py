@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +13,6 @@ from vicinal._standing.member.limits import UsageLimits
 from vicinal._standing.member.share_history import ShareHistory
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.ledger import Ledger
     from vicinal._standing.member.mechanism_interface import Vector
 

@@ -15,6 +15,7 @@ import operator
 import secrets
 import time
 import tomllib
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -38,7 +39,6 @@ from vicinal.topologies._privacy_checks import describe_masked_exposure
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterable
 
     from vicinal._standing.files.network import NetworkFile
     from vicinal._standing.member.config import NetworkConfig

@@ -14,6 +14,7 @@ import json
 import logging
 import os
 import tempfile
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -30,8 +31,6 @@ from vicinal.topologies._authoring.toml_format import format_entry, format_key
 from vicinal.topologies.scenario import read_scenario_file
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal._standing.files.network import NetworkFile
     from vicinal._standing.member.config import NetworkConfig
     from vicinal.broker.embedded import Server

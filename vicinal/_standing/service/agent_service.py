@@ -9,6 +9,7 @@ import contextlib
 import logging
 import math
 import time
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC
 from functools import partial
@@ -29,7 +30,6 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
     from pathlib import Path
 
     from vicinal._standing.charger.link import ChargerLink

@@ -8,6 +8,7 @@ import logging
 import os
 import time
 from collections import deque
+from collections.abc import AsyncIterator, Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,8 +24,6 @@ from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Mapping
-
     from vicinal._standing.files.network import NetworkFile
     from vicinal._standing.member.decision import Decision
     from vicinal._standing.member.inputs import InputUpdate

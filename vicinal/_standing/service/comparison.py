@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import statistics
 from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from vicinal._standing.member.decision import EXCESS_REASON
 from vicinal._standing.member.roster import find_members, hash_name
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal._standing.member.decision import Decision
 
 # The relative error allowed when a sum is recomputed in a different order.

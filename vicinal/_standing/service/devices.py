@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal._standing.service.owner_messages import parse_acknowledgement
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.schedule import Schedule
 
 

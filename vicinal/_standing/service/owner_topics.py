@@ -5,14 +5,13 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal._standing.service import owner_messages
 from vicinal.broker.transport import Will
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal._standing.member.decision import Decision
     from vicinal._standing.member.schedule import Schedule
     from vicinal._standing.topics import MemberTopics

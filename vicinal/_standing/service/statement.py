@@ -8,6 +8,7 @@ import itertools
 import math
 import os.path
 from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -17,7 +18,6 @@ from vicinal._standing.service.state_folder import LEDGER_FILE
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
     from pathlib import Path
 
     from vicinal._standing.member.decision import Decision

@@ -5,6 +5,7 @@ from __future__ import annotations
 import bisect
 import json
 import operator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Annotated, Literal, NotRequired, TextIO
 
 from pydantic import AwareDatetime, ConfigDict, Field, TypeAdapter, ValidationError, with_config
@@ -17,7 +18,6 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies._files.text_decoding import decode_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
     from datetime import datetime
     from pathlib import Path
 

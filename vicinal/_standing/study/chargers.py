@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 import math
 from bisect import bisect_right
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from vicinal._standing.adapters.base import ChargingRequest, reaches_min_power
 from vicinal._standing.member.inputs import InputUpdate
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal._standing.study.simulation import StudyResult
 
 _NO_CAR = ChargingRequest(energy=0.0)

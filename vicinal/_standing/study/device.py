@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal._standing.member.schedule import Schedule
     from vicinal.broker.virtual import VirtualNetwork

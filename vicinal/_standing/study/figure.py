@@ -5,6 +5,7 @@ members share resources, and the mechanism's outcomes otherwise.
 from __future__ import annotations
 
 import importlib
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -13,7 +14,6 @@ from vicinal._standing.service.outcomes import PAYMENT, PRICE
 from vicinal.runner._show.figures import canvas
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
     from matplotlib.axes import Axes

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 from collections import Counter, defaultdict
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -14,8 +15,6 @@ from vicinal._standing.service.statement import LedgerStatement, open_ledgers
 from vicinal._standing.study.chargers import ChargingRecord, simulate_charger
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from numpy.typing import NDArray
 
     from vicinal._standing.member.decision import Decision

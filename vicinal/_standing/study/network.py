@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 import random
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
@@ -17,7 +18,6 @@ from vicinal._standing.study.device import VirtualDevice
 from vicinal.broker.virtual import VirtualNetwork
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
     from vicinal._standing.member.config import NetworkConfig

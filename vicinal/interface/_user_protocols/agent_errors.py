@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -10,8 +11,6 @@ import numpy as np
 from vicinal.interface._convergence_rate import fit_convergence_rate, fit_growth_rate
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from numpy.typing import NDArray
 
 _Float = TypeVar("_Float", np.float32, np.float64)

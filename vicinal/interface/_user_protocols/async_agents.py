@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
@@ -42,8 +43,6 @@ from vicinal.node.protocol._notice import Notice, is_advisory
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
     from vicinal.interface.game import FinishedRun, Game, Results, Rules
     from vicinal.node._async.history import Operation

@@ -6,6 +6,7 @@ import copy
 import inspect
 import json
 import sys
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, is_dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -29,8 +30,6 @@ from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.node.protocol import AgentConfig, Protocol
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 import functools
 import inspect
 import re
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -51,8 +52,6 @@ from vicinal.node.protocol._world import WORLD, WORLD_PREFIX, find_world
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     import networkx as nx
 
     from vicinal.interface.checks import Check

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import Field
@@ -19,8 +20,6 @@ from vicinal.node.protocol._native_data import restore_types
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import Game, Results
 
 FUNCTION_NAME = r"^[\w.]+:\w+$"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -14,8 +15,6 @@ from vicinal.node.protocol._long_estimate import ESTIMATE, ESTIMATE_ERROR
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from numpy.typing import NDArray
 
     from vicinal.interface._record import Record

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 from vicinal.node.protocol._notice import Notice
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 # Lists of this many numbers cost about a second in a run.
 NOTICE_ABOVE_NUMBERS = 100_000

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import functools
 import math
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -18,9 +19,6 @@ from vicinal.node.protocol._long_estimate import (
 )
 from vicinal.node.protocol._measurement_names import INITIAL_PREFIX as INITIAL_PREFIX
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 TOO_LONG = f"entries, more than {MAX_RECORDED_ENTRIES:,}"
 # The most measurements that a report names as not finite. A function may make up a name in every round.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,6 @@ from vicinal.node.protocol._native import Nodes, pack_body, unpack_body
 from vicinal.node.protocol.protocol import read_takes
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol import AgentConfig
     from vicinal.node.protocol.protocol import Accepts
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, PydanticUserError, TypeAdapter, ValidationError
@@ -21,7 +22,6 @@ from vicinal.interface.section import Section
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
     from pathlib import Path
 
     import networkx as nx

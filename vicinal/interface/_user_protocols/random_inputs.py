@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import numpy as np
 
 from vicinal.interface.errors import format_for_error, invalid
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 # The form of each distribution's argument, for error messages.
 _DISTRIBUTIONS = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -12,8 +13,6 @@ from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from numpy.typing import NDArray
 
     from vicinal.interface._user_protocols.agent_errors import AgentErrors

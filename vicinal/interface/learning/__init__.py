@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import copy
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from vicinal.interface.learning.dynamics import OWN, Cournot, Exponential, Fictitious, KPeriod, Learning
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.protocol.imports import import_object
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 __all__ = ["OWN", "Cournot", "Exponential", "Fictitious", "KPeriod", "Learning", "build"]
 

@@ -16,6 +16,7 @@ All agents start from the same opening message m_0.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
@@ -23,8 +24,6 @@ import numpy as np
 from vicinal.interface.contract import OWN
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix
 

@@ -4,7 +4,8 @@ the agent deviates.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from vicinal.interface.strategies.bundled import (
     Constant,
@@ -17,9 +18,6 @@ from vicinal.interface.strategies.bundled import (
 )
 from vicinal.interface.strategies.strategy import Lie, Strategy, StrategyContext
 from vicinal.node.protocol.imports import import_object
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 __all__ = ["STRATEGIES", "Lie", "Strategy", "StrategyContext", "build", "strategy_class"]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal.interface.strategies import build
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol import AgentConfig, Protocol
 

@@ -4,6 +4,7 @@ one decision after another.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
@@ -11,8 +12,6 @@ from vicinal._standing.adapters.custom import CustomAdapter
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
 

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import statistics
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Mapping
 
 from vicinal.interface.errors import format_name_list, invalid
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
 
 # The largest budget may be this many times the smallest. No bid is below ``MIN_BID`` times the mean budget,
 # so a poorer agent could not pace its spending.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -19,8 +20,6 @@ from vicinal.node.consensus._gossip.accuracy import MAX_RECORDED_COORDINATES, eu
 from vicinal.node.consensus._primitives.catalogue import EXACT_ALGORITHMS, FINITE_ALGORITHMS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.footprint import Footprint, ProblemSize
     from vicinal.interface.game import Amounts, FinishedRun, Game, Rules, Workload

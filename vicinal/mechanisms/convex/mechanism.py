@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -17,8 +18,6 @@ from vicinal.mechanisms.convex._experiments.deviations import ClearingDeviations
 from vicinal.mechanisms.convex._scenario.sections import ClearingSection
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     import networkx as nx
 
     from vicinal.interface._chart import PeriodChart

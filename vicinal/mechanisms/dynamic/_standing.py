@@ -4,6 +4,7 @@ game.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import (
@@ -15,8 +16,6 @@ from vicinal._standing.adapters.base import (
 from vicinal.interface.errors import invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
 

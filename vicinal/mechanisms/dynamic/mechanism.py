@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import time
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -28,8 +29,6 @@ from vicinal.mechanisms.dynamic._protocol.schema import dynamic_rules
 from vicinal.mechanisms.dynamic._scenario.sections import DynamicMechanismSection, off_path_update_rule
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     import networkx as nx
 
     from vicinal.interface.checks import Check

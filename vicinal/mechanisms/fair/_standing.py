@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import StandingAdapter, read_choice_index
 from vicinal._standing.adapters.custom import CustomAdapter
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
 

@@ -6,6 +6,7 @@ import functools
 import itertools
 import json
 import math
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, cast
 
@@ -38,8 +39,6 @@ from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping, Sequence
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.node.protocol import Heard, Routes

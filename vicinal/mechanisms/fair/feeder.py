@@ -14,16 +14,14 @@ import itertools
 import math
 import re
 import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import networkx as nx
 
 from vicinal.broker._system.installation import install_extra_command
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
 
 
 @dataclass(frozen=True, slots=True)

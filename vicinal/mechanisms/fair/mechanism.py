@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -15,8 +16,6 @@ from vicinal.mechanisms.fair._protocol import unique_taxes
 from vicinal.mechanisms.fair._scenario import environment, sections
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     import networkx as nx
 
     from vicinal.interface.checks import Check

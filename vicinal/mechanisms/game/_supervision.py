@@ -5,6 +5,7 @@ agent's crash-recovery snapshots.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Generator
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -14,8 +15,6 @@ from vicinal.node.consensus.extremes import maximum
 from vicinal.node.protocol import together
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Heard, Protocol, Say

@@ -4,12 +4,11 @@ public rules.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.numbers import Matrix
 

@@ -5,7 +5,7 @@ the agents agree to stop.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -17,8 +17,6 @@ from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.numbers import Matrix
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.interface.contract import Contract, Outcome, View
     from vicinal.interface.learning import Learning
 

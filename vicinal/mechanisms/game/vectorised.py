@@ -7,6 +7,7 @@ supported.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -24,8 +25,6 @@ from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.protocol import pair_validator
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from numpy.typing import NDArray
 
     from vicinal.mechanisms.game.play import ConvergenceTest

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -45,8 +46,6 @@ from vicinal.topologies._user_code import loading
 from vicinal.topologies._utility_sampling import build_utility_specs
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal._standing.member.mechanism_interface import DecisionContext, OutcomeVerdict, RollCall, Vector
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput, Rules

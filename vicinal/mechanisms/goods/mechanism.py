@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Generator, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -16,8 +17,6 @@ from vicinal.mechanisms.goods._scenario import sections, solver_settings
 from vicinal.mechanisms.goods._scenario.environment import PrivateGoodsEnvironment, PublicGoodsEnvironment
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.footprint import Footprint, ProblemSize
     from vicinal.interface.game import Amounts, FinishedRun, Game, Precheck, Rules, Workload

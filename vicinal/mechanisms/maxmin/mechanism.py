@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
@@ -20,8 +21,6 @@ from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironmen
 from vicinal.mechanisms.trading.mechanism import bandwidth_quantity, check_stopping
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.footprint import Footprint, ProblemSize
     from vicinal.interface.game import FinishedRun, Game, Rules, Workload

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal._standing.adapters.base import PRIVATE_KEY_MESSAGE, StandingAdapter, check_input_keys
@@ -27,8 +28,6 @@ from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall, Vector
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -19,8 +20,6 @@ from vicinal.mechanisms.proportional._scenario.templates import GOSSIP_TEMPLATE,
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     import networkx as nx
 
     from vicinal.interface.checks import Check

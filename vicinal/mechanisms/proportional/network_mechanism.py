@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -20,8 +21,6 @@ from vicinal.mechanisms.proportional.mechanism import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.footprint import Footprint, ProblemSize
     from vicinal.interface.game import Amounts, FinishedRun, Game, Precheck, Rules, Workload

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, ClassVar, Literal
 
 from pydantic import Field, model_validator
@@ -21,8 +22,6 @@ from vicinal.topologies._sections.derived_settings import omit_absent_from_dumps
 from vicinal.topologies._sections.value_types import conflicting_key_error
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     import networkx as nx
 
     from vicinal.interface.footprint import Footprint, ProblemSize

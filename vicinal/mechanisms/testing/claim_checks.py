@@ -6,6 +6,7 @@ import contextlib
 import copy
 import itertools
 import tempfile
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -20,7 +21,6 @@ from vicinal.mechanisms.testing.pareto_search import PARETO_EFFICIENCY, check_pa
 from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
     from pathlib import Path
 
     from vicinal.mechanisms.testing.scenario_variants import Sections

@@ -4,6 +4,7 @@ allocation, tax and best response.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from vicinal.mechanisms.testing.instance import Instance
 from vicinal.mechanisms.testing.report import Finding, Report, finding_name_from_label
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
     from vicinal.mechanisms.testing.contraction import Contraction
     from vicinal.mechanisms.testing.instance import Build, Draw, InNeighbourMap, Profile
     from vicinal.mechanisms.testing.problems import Problem

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -12,8 +13,6 @@ from vicinal.mechanisms.testing.instance import flatten_profile, unflatten_profi
 from vicinal.mechanisms.testing.report import Finding, WorstCase
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.mechanisms.testing.contraction import Contraction
     from vicinal.mechanisms.testing.instance import Instance, Profile
     from vicinal.node.protocol.agent_config import AgentId

@@ -6,6 +6,7 @@ received messages, and old messages are eventually forgotten.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,6 @@ from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 from vicinal.node.utilities import Quadratic
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
     from vicinal.interface.contract import Contract
     from vicinal.interface.learning import Learning
     from vicinal.mechanisms.testing.instance import Build, InNeighbourMap

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from vicinal.mechanisms.testing.instance import TrackedMessages, are_bit_identic
 from vicinal.mechanisms.testing.report import Finding, WorstCase
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.mechanisms.testing.instance import Instance, Profile
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -11,8 +12,6 @@ from vicinal.interface._comparison import relative_error
 from vicinal.mechanisms.testing.report import Finding, WorstCase
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import Amounts, Game
 

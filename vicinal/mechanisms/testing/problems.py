@@ -7,13 +7,12 @@ distance from the optimum.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility

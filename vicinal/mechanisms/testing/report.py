@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._evidence import NOT_CHECKED
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
 
 # Maps a check's name to a more descriptive label for printing. The names themselves cannot change, because
 # users' programs read them from ``Finding.law``.

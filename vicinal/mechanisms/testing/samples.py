@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -11,8 +12,6 @@ from vicinal.node.protocol import AgentId, Routes, lockstep
 from vicinal.node.utilities import LogCosh, Quadratic, QuadraticForm
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from vicinal.mechanisms.testing.instance import InNeighbourMap
 
 

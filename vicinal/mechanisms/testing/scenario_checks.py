@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from vicinal.mechanisms.testing._misreports import check_no_lie_pays
 from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.runner._judge.result import Result
     from vicinal.topologies import LoadedScenario
 

@@ -7,6 +7,7 @@ numbers of rounds are compared.
 from __future__ import annotations
 
 import tempfile
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -17,8 +18,6 @@ from vicinal.interface._comparison import relative_difference
 from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.runner._judge.result import Result
     from vicinal.topologies._sections.overrides import Overrides
 

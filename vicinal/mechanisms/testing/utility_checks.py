@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, cast
@@ -14,8 +15,6 @@ from vicinal.node.utilities import UtilityError
 from vicinal.node.utilities.custom import Custom
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
     from vicinal.node.utilities.custom import UserUtility

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -13,8 +14,6 @@ from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol.block import step_protocols_in_turn
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.node.protocol import Accepts, AgentConfig, AgentId
 
 VALIDATOR_CHECK_NAME = "checks of words answer"

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -18,8 +19,6 @@ from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironmen
 from vicinal.mechanisms.trading._scenario.sections import TradingPostSection
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     import networkx as nx
 
     from vicinal.interface.checks import Check

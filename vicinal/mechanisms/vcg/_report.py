@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from vicinal.interface.checks import TAXES, measured, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.errors import Invalid
     from vicinal.runner._judge.result import Result

@@ -4,6 +4,7 @@ in which a member's endowment is its fallback share.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal._standing.member.mechanism_interface import AggregationTerms, Mecha
 from vicinal.mechanisms.vcg._protocol.settlement import FAILED_ELSEWHERE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from vicinal._standing.member.mechanism_interface import Proposal, RollCall
     from vicinal.mechanisms.vcg._protocol.settlement import VcgPayment
     from vicinal.node.protocol import AgentConfig, Heard, Say

@@ -11,6 +11,7 @@ import functools
 import os
 import subprocess
 import sys
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -28,8 +29,6 @@ from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from vicinal.node._async.conditions import Condition
     from vicinal.runner._explore.exploration_summary import Exploration
     from vicinal.runner._explore.setup import Setup

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._user_protocols.answer_check import CONVERGENCE_MEASURES
@@ -11,8 +12,6 @@ from vicinal.runner._record.directory import is_written_before, read_meta
 from vicinal.runner._record.timeline import read_virtual_start
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.runner._judge.recorded_run import RecordedRun
 
 # Earlier versions counted in other ways, or read the seconds of several components on one clock.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -10,7 +11,6 @@ from vicinal.runner._check.run_checks import CheckReport
 from vicinal.runner._record.directory import read_json_object, read_meta
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
     from vicinal.runner._record.series import Series

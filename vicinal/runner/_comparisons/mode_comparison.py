@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import tempfile
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from pathlib import Path
@@ -15,8 +16,6 @@ from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api import from_python
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.runner._judge.result import Result
     from vicinal.runner._request.keywords import AllModesKeywords
 

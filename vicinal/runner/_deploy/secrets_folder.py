@@ -6,14 +6,11 @@ import logging
 import os
 import shutil
 import tempfile
+from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from vicinal.broker._system.portability import O_BINARY, change_owner, is_posix
 from vicinal.runner._deploy.project_writer import foreign_file_error, list_files
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
 
 SECRETS_FOLDER = "secrets"
 # The names of the generated files, one in each line. Copies of the user's modules can have any name.

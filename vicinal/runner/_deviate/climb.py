@@ -19,14 +19,13 @@ from __future__ import annotations
 import json
 import logging
 import math
+from collections.abc import Generator, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from vicinal.interface._input_changes import collect_numbers, format_values, list_changes
 from vicinal.runner._deviate.cpu_limit import CutOff
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Iterator
-
     from vicinal.runner._deviate.input_trials import InputTrials
     from vicinal.runner._judge.result import Result
     from vicinal.topologies import LoadedScenario

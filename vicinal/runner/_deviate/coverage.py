@@ -6,6 +6,7 @@ A *gap* is a reason why a better report may exist, and is shown after "not check
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface._input_changes import collect_numbers, format_values
@@ -17,8 +18,6 @@ from vicinal.runner._deviate.input_schema import MAX_COMBINATIONS
 from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
     from vicinal.runner._deviate.climb import Climb
     from vicinal.runner._deviate.declared_domain import InputPart
     from vicinal.runner._deviate.domain_search import DomainSearch

@@ -8,15 +8,13 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.interface._input_domain import are_numbered_rankings, has_foreign_sign
 from vicinal.interface._input_reshaping import reshape_input
 from vicinal.runner._deviate.input_schema import MAX_COMBINATIONS, InputSchema
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 Place = tuple[str | int, ...]
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 import functools
 import itertools
 import math
+from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deviate.declared_domain import with_values
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator, Sequence
-
     from vicinal.runner._deviate.climb import Climb
     from vicinal.runner._deviate.declared_domain import InputPart, Place
     from vicinal.runner._deviate.input_trials import InputTrials

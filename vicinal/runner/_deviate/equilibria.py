@@ -6,6 +6,7 @@ import logging
 import math
 import numbers
 import random
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
@@ -26,7 +27,6 @@ from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     import os
-    from collections.abc import Callable, Iterable, Sequence
 
     from vicinal.runner._judge.result import Result
     from vicinal.runner._request.keywords import GameKeywords

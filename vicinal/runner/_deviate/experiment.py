@@ -7,6 +7,7 @@ from __future__ import annotations
 import functools
 import itertools
 import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from vicinal.runner._deviate.trial import ExperimentSetup, TrialResult, hash_sen
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.node.protocol import AgentConfig
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._deviate.experiment import abbreviate_agent_ids
 from vicinal.runner._show.figures.canvas import WIDTH, FigureStyle, figure_saved_on_exit
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from matplotlib.axes import Axes

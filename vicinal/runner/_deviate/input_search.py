@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import math
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Unpack
@@ -20,8 +21,6 @@ from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api.from_python import DATA_ARGUMENTS, scenario_from_arguments
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from vicinal.runner._judge.result import Result
     from vicinal.runner._request.keywords import GameKeywords
 

@@ -6,12 +6,9 @@ import inspect
 import itertools
 import signal
 import traceback
-from typing import TYPE_CHECKING
+from types import FrameType
 
 from vicinal.runner.errors import Interrupted
-
-if TYPE_CHECKING:
-    from types import FrameType
 
 
 def is_interrupt(error: BaseException) -> bool:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deviate.best_replies import measure_tolerated_gain
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.runner._deviate.best_replies import PlaySettings
     from vicinal.runner._deviate.input_trials import InputTrials
     from vicinal.runner._judge.result import Result

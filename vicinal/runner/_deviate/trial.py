@@ -7,6 +7,7 @@ from __future__ import annotations
 import hashlib
 import math
 from collections import deque
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,8 +24,6 @@ from vicinal.runner._threads.blocking import run_blocking
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.interface.deviations import DeviationModel
     from vicinal.node.protocol import AgentConfig, Protocol, Say
     from vicinal.node.protocol.numbers import Vector

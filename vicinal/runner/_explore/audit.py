@@ -10,7 +10,8 @@ import random
 import socket
 import sys
 import time
-from types import ModuleType
+from collections.abc import Callable
+from types import FrameType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._async import condition_checker
@@ -24,9 +25,6 @@ from vicinal.runner._explore.loop import OutsideSimulation
 from vicinal.runner._explore.running_thread import RUNNING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import FrameType
-
     from vicinal.runner._explore.loop import VirtualLoop
     from vicinal.runner._explore.setup import Setup
 

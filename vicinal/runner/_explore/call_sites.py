@@ -7,14 +7,12 @@ an agent's own calls from those of ``logging`` and the like.
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Collection, Iterator
+from types import FrameType
+from typing import NamedTuple
 
 from vicinal.node._async.package_frames import format_package_location
 from vicinal.node.protocol._user_code import format_location, is_user_file
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
-    from types import FrameType
 
 
 class SourceLine(NamedTuple):

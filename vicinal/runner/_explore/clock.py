@@ -5,12 +5,10 @@ from __future__ import annotations
 import heapq
 import itertools
 import sys
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 from vicinal.runner._explore.errors import is_verdict
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 __tracebackhide__ = is_verdict
 

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._explore.trace import DELIVERED
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.runner._explore.trace import TraceEvent
 
 # Mermaid reads these words as keywords at the start of a line or a name, in any case.

@@ -8,6 +8,7 @@ import inspect
 import itertools
 import math
 import time
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Unpack
 
@@ -33,8 +34,6 @@ from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner._user_code.agent_traceback import with_short_traceback
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Hashable, Iterable, Mapping
-
     from vicinal.node._async.agent_function import Agent
     from vicinal.node._async.conditions import Condition
     from vicinal.node.protocol._evidence import Evidence

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 PERMANENT_CRASH = "permanent crash"  # its key in ``Exploration.faults``
 _FEW_RUNS = 100  # the summary of a shorter search advises a larger budget

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import sys
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from vicinal.runner._explore.strikes import StruckWorld
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.runner._explore.errors import Failure
     from vicinal.runner._explore.search_options import SearchOptions
     from vicinal.runner._explore.setup import Setup

@@ -8,13 +8,13 @@ the order of the draws, changes what every seed finds.
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker._faults.virtual_links import REORDER_DELAY
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Collection, Sequence
 
 Table = dict[str, object]
 Link = tuple[str, str]

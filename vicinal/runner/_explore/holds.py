@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import bisect
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -10,8 +11,6 @@ from vicinal.broker import codec
 from vicinal.node.protocol._native import unpack_keys
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
     from vicinal.topologies.faults import HoldEvent
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import zlib
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Protocol
 
 from vicinal.node._async.limits import MAX_BYTES_PER_INSTANT, MAX_MESSAGES_PER_INSTANT
@@ -17,7 +18,6 @@ from vicinal.runner._explore.loop import Spinning, VirtualLoop
 if TYPE_CHECKING:
     import asyncio
     import contextlib
-    from collections.abc import Mapping
 
     from vicinal.broker import codec
     from vicinal.node._async.conditions import Snapshot

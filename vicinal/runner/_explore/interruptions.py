@@ -9,6 +9,8 @@ from __future__ import annotations
 import contextlib
 import signal
 import threading
+from collections.abc import Callable, Iterator
+from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.runner._explore.errors import is_verdict
@@ -16,9 +18,6 @@ from vicinal.runner._explore.loop import VirtualLoop
 from vicinal.runner._explore.running_thread import RUNNING, find_running_loop
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from types import FrameType
-
     from vicinal.runner._explore.clock import VirtualClock
 
 __tracebackhide__ = is_verdict

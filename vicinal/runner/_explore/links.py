@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker.virtual import DEFAULT_DELAY
@@ -10,8 +11,6 @@ from vicinal.runner._virtual.link_faults import build_delivery_model, build_link
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.broker._faults.virtual_links import LinkOutage
     from vicinal.topologies.faults import AnyEvent, FaultsSection
 

@@ -12,6 +12,7 @@ import itertools
 import math
 import sys
 from collections import Counter, deque
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.node._async.asyncio_internals import (
@@ -29,8 +30,6 @@ from vicinal.runner._explore.errors import is_verdict
 from vicinal.runner._explore.spins import is_asyncio_helper, name_callback
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator
-
     from vicinal.runner._explore.clock import ScheduledEvent, VirtualClock
 
     # The loop implements only what coroutines need, with lighter handles than asyncio's.

@@ -13,6 +13,7 @@ None is critical, but a change to any of them, or to the order of the draws, cha
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -24,7 +25,6 @@ from vicinal.topologies.faults import FaultsSection, schedule
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Callable, Collection
 
     from vicinal.runner._explore.fault_tables import Link, Table
     from vicinal.runner._explore.setup import Setup

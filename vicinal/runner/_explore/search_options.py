@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -14,8 +14,6 @@ from vicinal.runner._explore.setup import find_agent_id, require_whole_number
 from vicinal.runner._explore.sometimes import name_conditions
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from vicinal.node._async.conditions import Condition
     from vicinal.runner._explore.setup import Setup
 

@@ -8,6 +8,7 @@ import itertools
 import logging
 import math
 import time
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -19,8 +20,6 @@ from vicinal.runner._scripts.main_guard import is_script_unguarded
 from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes, report_progress
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator
-
     from vicinal.runner._explore.exploration_summary import Exploration
     from vicinal.runner._explore.explorer import SeedOutcome
     from vicinal.runner._explore.search_options import SearchOptions

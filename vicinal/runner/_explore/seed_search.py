@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from vicinal.runner._explore.shrinking import shrink_failure
 from vicinal.runner._explore.watchdog import StepTooLong
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.runner._explore.setup import Setup
     from vicinal.runner._explore.trace import TraceEvent
     from vicinal.topologies.faults import FaultsSection

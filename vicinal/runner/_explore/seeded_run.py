@@ -7,6 +7,7 @@ import functools
 import json
 import math
 import random
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, assert_never
 
@@ -45,8 +46,6 @@ from vicinal.topologies._sections.fault_effects import OutageEvent
 from vicinal.topologies.faults import schedule
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from vicinal.node._async.conditions import Condition
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._explore.interception.segments import Segment

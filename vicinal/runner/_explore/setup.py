@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -21,8 +22,6 @@ from vicinal.topologies.faults import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
-
     from vicinal.node._async.agent_function import Agent
     from vicinal.node._async.conditions import Condition
     from vicinal.node.protocol._native import Nodes

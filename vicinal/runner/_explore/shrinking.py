@@ -10,8 +10,9 @@ from __future__ import annotations
 import contextlib
 import math
 import random
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
 from vicinal.runner._explore.disturbances import list_disturbances
@@ -19,9 +20,6 @@ from vicinal.runner._explore.errors import Failure
 from vicinal.runner._explore.links import INSTANT
 from vicinal.runner._explore.seeded_run import World
 from vicinal.topologies.faults import FaultsSection
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 Event = dict[str, Any]
 Rates = dict[str, Any]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -9,8 +10,6 @@ from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.conditions import evaluate_condition, explain_result
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from vicinal.node._async.conditions import Condition, Snapshot
 
 

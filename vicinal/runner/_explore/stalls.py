@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Collection, Hashable
 from typing import TYPE_CHECKING
 
 from vicinal.runner._explore.call_sites import SourceLine, list_suspended_lines
@@ -18,7 +19,6 @@ from vicinal.topologies.faults import PauseEvent
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Collection, Hashable
 
     from vicinal.runner._explore.loop import VirtualLoop
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import re
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.broker import codec
@@ -15,8 +16,6 @@ from vicinal.runner._explore.holds import list_words
 from vicinal.runner._explore.interception.segments import read_segment
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Hashable, Iterable, Mapping
-
     from vicinal.runner._explore.incarnation import Incarnation
 
 _SCALARS = frozenset({int, float, str, bool, type(None)})

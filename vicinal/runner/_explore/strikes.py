@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.node._async.linearizability import list_history_checks
@@ -21,7 +22,6 @@ from vicinal.topologies.faults import CrashEvent, LinkCutEvent, PartitionEvent, 
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Collection, Mapping
 
     from vicinal.node._async.conditions import Condition
     from vicinal.runner._explore.holds import Trap

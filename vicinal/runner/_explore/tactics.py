@@ -7,6 +7,7 @@ The numbers are plain choices, checked on ``benchmarks/etcd_bugs.py``; none is c
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from vicinal.runner._explore.fault_tables import draw_log_uniform, draw_long_outage
@@ -22,7 +23,6 @@ from vicinal.topologies.faults import (
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Collection, Sequence
 
     from vicinal.runner._explore.step_kinds import StepKind
     from vicinal.topologies.faults import AnyEvent

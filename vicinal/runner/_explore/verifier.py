@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
@@ -32,8 +33,6 @@ from vicinal.runner._explore.setup import notice_once
 from vicinal.runner._explore.watchdog import StepTooLong
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.node._async.conditions import Condition, Snapshot
     from vicinal.node.protocol._evidence import Evidence
     from vicinal.node.protocol.agent_config import AgentId

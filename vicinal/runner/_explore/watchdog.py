@@ -5,17 +5,14 @@ from __future__ import annotations
 import contextlib
 import signal
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+from types import FrameType
 
 from vicinal.node._async.limits import MAX_STEP_CPU_SECONDS
 from vicinal.node._async.step_timer import postpone_if_warning
 from vicinal.runner._explore.call_sites import is_called_through, locate_agent_code
 from vicinal.runner._explore.loop import Spinning, VirtualLoop
 from vicinal.runner._explore.running_thread import RUNNING, find_running_loop
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from types import FrameType
 
 TICKS = 10  # the number of times that the watchdog must see the same step
 _DEBUGGERS = ("bdb", "_pydevd_bundle")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -12,8 +13,6 @@ from vicinal.topologies._connectivity import is_strongly_connected
 from vicinal.topologies._graphs.diameter import measure_diameter
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.game import Results
     from vicinal.interface.mechanism import Mechanism
     from vicinal.runner._judge.components import Reports

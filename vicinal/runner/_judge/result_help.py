@@ -8,12 +8,11 @@ from __future__ import annotations
 import inspect
 import re
 import textwrap
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.interface.mechanism import Mechanism
     from vicinal.runner._judge.result import Result
 

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -18,8 +19,6 @@ from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_bundled
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from vicinal.interface.checks import Check
     from vicinal.runner._judge.result import Result
 

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker import access
 from vicinal.node.protocol._async_rules import has_async_agents
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.broker.transport import Address
     from vicinal.node.protocol.agent_config import AgentConfig
     from vicinal.runner._launch.hosts.host_groups import HostGroupPlan

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.runner._launch.launchers import open_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.broker.mqtt import ClientLibrary
     from vicinal.broker.transport import Address
 

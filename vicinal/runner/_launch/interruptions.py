@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import secrets
 import time
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.mqtt import make_transport
@@ -18,8 +19,6 @@ from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, describe_time
 from vicinal.topologies.faults import BrokerRestartEvent, PauseEvent, schedule
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.broker.mqtt import ClientLibrary
     from vicinal.broker.transport import Address
     from vicinal.node._process.report_types import Outages

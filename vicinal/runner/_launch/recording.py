@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.runner._launch.hosts.host_processes import ControlMessage, HostProcesses
     from vicinal.runner._record.acknowledgements import TelemetryAcknowledgement
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import time
 from collections import Counter
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
@@ -39,8 +40,6 @@ from vicinal.runner._user_code.agent_traceback import attach_traceback
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
     from vicinal.node.protocol.agent_config import AgentConfig
 
 

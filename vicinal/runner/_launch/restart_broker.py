@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from vicinal.broker.transport import BrokerError
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
     from vicinal.broker.embedded import EmbeddedBroker
     from vicinal.runner._record.events import RunEventLog
 

@@ -11,6 +11,7 @@ import importlib
 import os
 import subprocess
 import sys
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._script_objects import SCRIPT_PREFIX
@@ -20,8 +21,6 @@ from vicinal.runner._user_code.user_state import list_scenario_agent_code
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from vicinal.node.protocol._script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 

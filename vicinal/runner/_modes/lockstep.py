@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 import time
 from collections import Counter
+from collections.abc import Callable, Mapping
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
@@ -32,7 +33,6 @@ from vicinal.runner._virtual.garbage import collect_garbage_as_usual
 from vicinal.runner.errors import Interrupted, RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
     from pathlib import Path
 
     from vicinal.interface._record import Record

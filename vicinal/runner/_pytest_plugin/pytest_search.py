@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 import math
 import secrets
+from collections.abc import Generator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
@@ -16,9 +17,6 @@ from vicinal.runner._explore.search_defaults import (
     THOROUGH_OPTIONS,
     SearchDefaults,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 _RANDOM_SEEDS = 10**9  # so many that two nights share no seed
 _WORKER_KEY = "vicinal_seed"

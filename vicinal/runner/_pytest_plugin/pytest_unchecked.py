@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Any
+from collections.abc import Generator
+from typing import Any
 
 import pytest
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 MARKER = "vicinal_unchecked"
 # The prefix of `vicinal.node.protocol._evidence`. Importing that would slow the start of every pytest run.

@@ -8,11 +8,10 @@ agent retransmits all unacknowledged rows, so the batch is accepted once the gap
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from vicinal.runner._record.batch import TelemetryBatch
 
 # The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of recorded rounds received). The

@@ -12,12 +12,12 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._record.timeline import read_virtual_start
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
     from pathlib import Path
 
     from vicinal.topologies.faults import AnyEvent

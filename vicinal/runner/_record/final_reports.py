@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import json
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._record.files import encode_json_fast, replace_atomically
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
 REPORTS_FILE = "accounts.jsonl"

@@ -5,13 +5,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_name_list
 from vicinal.runner._record.directory import read_json_object
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
 _SUMMARY_KEYS = ("python", "numpy", "platform", "steady_clock")

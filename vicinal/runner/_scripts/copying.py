@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import logging
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from numbers import Number
 from types import BuiltinMethodType, FunctionType, MethodType, ModuleType
@@ -21,8 +22,6 @@ from vicinal.node.protocol.imports import import_object
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
     from vicinal.node.protocol._script_copy import ScriptCopy
 
 # Values of these types hold nothing of any agent, or no more than a single number.

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Mapping
+from types import ModuleType
+from typing import Any
 
 from vicinal.runner._request.notices import log_notice
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from types import ModuleType
 
 _MAX_EXACT_INTEGER = 2**53  # float64 holds every integer up to this one
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -10,8 +11,6 @@ import numpy as np
 from vicinal.topologies._graphs.layout import circular_layout, stress_layout
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from numpy.typing import NDArray
 
     NodePositions = NDArray[np.float64]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from html import escape
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from vicinal.runner._show.outcome_text import format_declared_table, format_outc
 from vicinal.runner._show.result_table import MAX_LISTED_AGENTS, result_sections
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.runner._judge.result import Result
 
 _SIGNS = {None: "", True: "✓", False: "✗"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from vicinal.runner._show.declared_tables import list_table_names
 from vicinal.runner._show.outcome_text import estimate_rounding_error, get_outcome_table
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     from vicinal.interface.legend import Quantity
     from vicinal.runner._judge.result import Result
 

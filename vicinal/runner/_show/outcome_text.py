@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.outcome import NamedColumn
 from vicinal.runner._judge.outcome_table import tabulate_quantities
@@ -15,9 +16,6 @@ from vicinal.runner._judge.units import Units, add_unit
 from vicinal.runner._show.declared_tables import format_table, list_table_names
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-    from typing import Any
-
     from vicinal.interface.outcome import OutcomeTable
     from vicinal.runner._judge.result import Result
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Container, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from vicinal.interface import checks
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator
-
     from vicinal.interface.checks import Check
     from vicinal.runner._judge.result import Result
 

@@ -7,6 +7,8 @@ import re
 import threading
 import time
 from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from rich.live import Live
@@ -14,9 +16,6 @@ from rich.table import Table
 from rich.text import Text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping
-    from types import TracebackType
-
     from rich.console import Console
 
 T = TypeVar("T")

@@ -10,12 +10,10 @@ import itertools
 import math
 import sys
 import time
+from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
-    from typing import Any
-
     Watch = Callable[[str, dict[str, Any]], None]
 
 _REDRAW_SECONDS = 0.2

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
@@ -35,8 +36,6 @@ from vicinal.runner._show.plain_checks import list_plain_checks
 from vicinal.runner._show.round_counts import describe_play_rounds
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from rich.console import Console
 
     from vicinal.interface.checks import Check

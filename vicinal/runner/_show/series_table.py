@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from rich.table import Table
@@ -11,8 +12,6 @@ from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._show.result_table import format_duration
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.runner._judge.result import Result
 
 

@@ -5,6 +5,7 @@ compared with the messages of a fault-free run.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -12,8 +13,6 @@ import numpy as np
 from vicinal.runner._simulate.invariant_checker import InvariantChecker
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._simulate.cases import SimulationCase

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import random
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
@@ -29,8 +30,6 @@ from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._graphs.generators import numbered_agent_ids
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from vicinal.interface.game import Workload
     from vicinal.node.protocol import Say
     from vicinal.topologies import LoadedScenario

@@ -9,6 +9,7 @@ from __future__ import annotations
 import abc
 import hashlib
 import struct
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.node._driver.states import GONE, JOINING, LINGERING
@@ -18,8 +19,6 @@ from vicinal.runner._simulate.scenario_verdict import find_failed_conditions
 from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.runner._simulate.cases import SimulationCase

@@ -6,6 +6,7 @@ agents of a connected component.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +20,6 @@ from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.runner._simulate.cases import SimulationCase

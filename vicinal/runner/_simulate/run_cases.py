@@ -6,6 +6,7 @@ import gc
 import time
 import traceback
 from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
@@ -28,8 +29,6 @@ from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
     from vicinal.runner._simulate.instances import ReferenceRun
     from vicinal.topologies import LoadedScenario
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._user_protocols.answer_check import EXPECTED_CHECK, describe_wrong_value
@@ -14,8 +15,6 @@ from vicinal.runner._modes.unrecorded_run import run_unrecorded
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.runner._judge.result import Result
     from vicinal.runner._judge.simulated_run import MeasurementRounds

@@ -7,13 +7,10 @@ import os
 import random
 import shutil
 import tempfile
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from vicinal.node._driver.store import DiskStore, MemoryStore, Store, StoredState
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 # The kinds of storage that keep all of an agent's saved state across a crash. The other kinds lose some
 # state, and the agent must detect the loss.

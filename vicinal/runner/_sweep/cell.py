@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
@@ -31,8 +32,6 @@ from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.topologies._files.snapshot import InputChanged, InputSnapshot, use_snapshot
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.runner._judge.result import Result
     from vicinal.runner._sweep.grid import SweepCell
     from vicinal.topologies import LoadedScenario

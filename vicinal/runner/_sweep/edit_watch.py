@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_name_list
@@ -10,7 +11,6 @@ from vicinal.runner._sweep.unlisted_files import may_list_folders
 from vicinal.topologies._files.snapshot import InputChanged, name_in_folder
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
     from pathlib import Path
 
     from vicinal.runner._sweep.cell import MetricsRow

@@ -14,6 +14,7 @@ import json
 import os
 import re
 import tomllib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, TypedDict
 
@@ -58,7 +59,6 @@ from vicinal.topologies._sections.key_paths import has_index_or_quotes
 from vicinal.topologies._sections.overrides import key_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import itertools
 import json
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from vicinal.topologies._validation_errors import fields_by_key, list_settable_k
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-
     from vicinal.topologies import LoadedScenario
 
 # The maximum number of runs in a sweep. A larger request is probably a typing error.

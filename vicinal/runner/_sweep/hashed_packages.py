@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from vicinal.node.protocol._compiled_packages import is_in_compiled_package
 from vicinal.runner._sweep.finished_cells import list_all_modules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.runner._sweep.finished_cells import SweepIdentity
 
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_name_list
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.runner._judge.result import Result
     from vicinal.runner._sweep.grid import Grid, SweepCell
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Generator, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes
 from vicinal.runner.errors import Interrupted
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Sequence
-
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
     from vicinal.runner._sweep.grid import SweepCell
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Mapping, Sequence
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._sweep.options import CURVE_COLUMNS
 from vicinal.runner.errors import UserError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
 
 # The most recorded names that a row keeps. Each adds up to ten columns and 100 kB.
 MAX_RECORDED_NAMES = 16

@@ -5,6 +5,7 @@ settings.
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +32,6 @@ from vicinal.topologies import ScenarioError
 from vicinal.topologies._sections.overrides import apply_overrides, key_of, parse_toml_value
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.runner._sweep.cell import SweepPlan

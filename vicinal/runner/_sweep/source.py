@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import multiprocessing
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,8 +19,6 @@ from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.scenario import resolve_scenario
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node._arrays.array_file import ArrayFile
     from vicinal.topologies import LoadedScenario
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import astuple, dataclass
 from typing import TYPE_CHECKING, Any, TypedDict
 
@@ -13,8 +14,6 @@ from vicinal.runner._sweep.options import EXPECTED_COLUMN, SAMPLE_COLUMN
 from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol.numbers import Vector
 
 CONFIDENCE_LEVEL = 0.95

@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from vicinal.topologies._files.snapshot import name_in_folder
 from vicinal.topologies._user_code.bundle import find_named_files
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies._files.snapshot import InputSnapshot
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import importlib
 import threading
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -17,8 +18,6 @@ from vicinal.runner._user_code.user_state import digest_agent_variables, list_sc
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from vicinal.node._shared_state.comparison import VariableDigests
     from vicinal.node.protocol._script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario

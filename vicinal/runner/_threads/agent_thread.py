@@ -11,9 +11,10 @@ import gc
 import math
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from vicinal.runner._threads.caller import bind_to_caller
 from vicinal.runner._threads.deadline import (
@@ -26,9 +27,6 @@ from vicinal.runner._threads.deadline import (
 )
 from vicinal.runner._threads.stacks import find_running_step, interrupt_step
 from vicinal.runner.errors import Interrupted
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 T = TypeVar("T")
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from vicinal.broker._system.portability import allow_busy_wakeup_socket, hide_reset_tracebacks, is_posix
 from vicinal.runner._threads.caller import bind_to_caller, is_debugged_or_profiled
 from vicinal.runner._threads.deadline import GRACE_SECONDS, STEP_DEADLINE, StepDeadline
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
 
 T = TypeVar("T")
 # On Windows, an interrupt does not end a wait for a thread, so wake up this often.

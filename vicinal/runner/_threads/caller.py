@@ -6,14 +6,12 @@ import contextlib
 import contextvars
 import sys
 import threading
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar
 
 from vicinal.node.protocol._user_traceback import find_debugger_quit
 from vicinal.node.protocol.imports import BLOCKED_IMPORTS
 from vicinal.runner._threads.stacks import list_unfinished_imports
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 T = TypeVar("T")
 

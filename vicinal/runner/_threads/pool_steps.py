@@ -7,14 +7,12 @@ import logging
 import math
 import threading
 import time
+from collections.abc import Collection
 from concurrent import futures
 from multiprocessing.context import SpawnContext, SpawnProcess
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.runner._threads.deadline import GRACE_SECONDS, HINT_SECONDS, POLL_SECONDS, UNWIND_SECONDS
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
 
 _NOTHING, _NAME, _INTERRUPT = range(3)
 # How often a worker looks for a request.

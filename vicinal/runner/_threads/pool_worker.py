@@ -8,6 +8,7 @@ import os
 import pickle
 import signal
 import threading
+from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent import futures
 from concurrent.futures.process import BrokenProcessPool
 from multiprocessing.connection import wait
@@ -23,7 +24,6 @@ from vicinal.runner._threads.pool_steps import REQUEST_POLL_SECONDS, StepRequest
 from vicinal.runner.errors import Interrupted, RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Iterator
     from multiprocessing.queues import Queue
     from multiprocessing.synchronize import Event
 

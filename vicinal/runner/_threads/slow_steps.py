@@ -10,16 +10,13 @@ import sys
 import threading
 import time
 import traceback
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
+from types import CodeType, FrameType
 
 from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol._user_code import is_vicinal_file
 from vicinal.runner._request.notices import WARN_AT_ONCE
 from vicinal.runner._threads.stacks import find_step_below
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from types import CodeType, FrameType
 
 # The limit of a scenario that sets none, as in processes.
 _DEFAULT_SECONDS = 60.0

@@ -7,16 +7,13 @@ import inspect
 import logging
 import sys
 import traceback
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from types import CodeType, FrameType
 
 from vicinal.node._async.node import Node
 from vicinal.node.protocol import AgentConfig
 from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from types import CodeType, FrameType
 
 _MAX_NAMED_LINES = 8
 _CAN_SUSPEND = inspect.CO_GENERATOR | inspect.CO_COROUTINE

@@ -6,13 +6,11 @@ import functools
 import inspect
 import linecache
 import re
-from typing import TYPE_CHECKING, ParamSpec, TypeVar
+from collections.abc import Callable, Mapping
+from typing import ParamSpec, TypeVar
 
 from vicinal.node.protocol._user_code import find_cell_label
 from vicinal.node.protocol._user_traceback import format_user_traceback, shorten_traceback
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 _Arguments = ParamSpec("_Arguments")
 _Returned = TypeVar("_Returned")

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from vicinal.topologies._user_code.bundle import collect_user_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.node.protocol._script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 

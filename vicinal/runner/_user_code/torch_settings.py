@@ -6,14 +6,11 @@ PyTorch is never imported for this.
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from vicinal.broker._system.blas_threads import count_torch_threads_under_limit
 from vicinal.node.protocol._notice import Notice
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
 
 _DEFAULT_TYPE = "torch.float32"
 _TYPE_SETTERS = ("set_default_dtype", "set_default_tensor_type")

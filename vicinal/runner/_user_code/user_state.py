@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._user_code.torch_settings import watch_torch_settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.node._shared_state.comparison import VariableDigests
     from vicinal.node.protocol._script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import gc
 import threading
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 # The number of new objects that starts a collection. With Python's default, collections take a third of the
 # time of a large run, which creates many long-lived objects and almost no reference cycles.

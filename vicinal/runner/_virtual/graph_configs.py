@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -17,8 +17,6 @@ from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._python_api.from_python import to_simple_graph
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable
-
     from vicinal.node.protocol import AgentConfig, AgentId
 
 

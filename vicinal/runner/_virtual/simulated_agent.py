@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
@@ -14,8 +15,6 @@ from vicinal.node._process.dispatcher import Dispatcher
 from vicinal.node.protocol._wire_format import wire_format_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.broker.virtual import VirtualClient
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.store import Store

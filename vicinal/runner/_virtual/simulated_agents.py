@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import time
 from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, assert_never
 
@@ -33,8 +34,6 @@ from vicinal.topologies.faults import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from vicinal.broker.virtual import Fate
     from vicinal.node._driver.store import Store
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId

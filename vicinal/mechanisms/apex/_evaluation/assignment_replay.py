@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -30,8 +31,6 @@ from vicinal.mechanisms.apex._protocol.regularised import (
 from vicinal.mechanisms.apex._protocol.token_scaling import budget_share
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexRules
     from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
     from vicinal.mechanisms.apex._protocol.voting_lottery import GainCertificate

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revisio
 from vicinal.runner._judge.outcome_table import UNMATCHED
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.interface.game import Game
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._components import label_first_component
@@ -12,8 +13,6 @@ from vicinal.mechanisms.apex._scenario.preference_files import ranking_to_scores
 from vicinal.mechanisms.apex._scenario.stated_ranks import NO_ITEM, rank_scores
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
 

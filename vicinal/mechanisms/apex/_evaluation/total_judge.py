@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -28,8 +29,6 @@ from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignmen
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import Aggregate

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -29,8 +30,6 @@ from vicinal.mechanisms.apex._protocol.voting import (
 from vicinal.mechanisms.apex._protocol.voting_lottery import GainCertificate, VotingMenu
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexRules
     from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Matrix, Vector

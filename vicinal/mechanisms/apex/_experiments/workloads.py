@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface.game import Workload
@@ -11,7 +12,6 @@ from vicinal.runner._judge.simulated_run import find_failed_checks
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Callable, Iterator, Mapping
 
     import networkx as nx
 

@@ -4,6 +4,7 @@ certificate: a bound on what it could have gained by deviating.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -11,8 +12,6 @@ from vicinal.node.consensus.spanning_tree import ConvergecastResult, tree_sum
 from vicinal.node.protocol.errors import ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, Alarm, WaveTotals
     from vicinal.mechanisms.apex._protocol.schema import ApexRules
     from vicinal.node.protocol import Heard, Say

@@ -5,6 +5,7 @@ one bid per round.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -20,8 +21,6 @@ from vicinal.mechanisms.apex._protocol.regularised import (
 from vicinal.node.protocol.shapes import ID, integer, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
     from vicinal.mechanisms.apex._protocol.bidding import TokenBudget
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow

@@ -7,6 +7,7 @@ from __future__ import annotations
 import json
 import math
 import random
+from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.apex._protocol.agent import ApexResult, count_bidding_rounds, run_apex_agent
@@ -32,8 +33,6 @@ from vicinal.mechanisms.apex._protocol.token_scaling import (
 from vicinal.node.protocol.block import vectorised
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.apex._protocol.agent import ApexSnapshot
     from vicinal.mechanisms.apex._protocol.market import AgentPreferences, AssignmentMarket
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, Alarm, WaveTotals

@@ -7,6 +7,7 @@ only element-wise operations and sums within one voter's data, and no matrix pro
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -15,8 +16,6 @@ from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.voting_lottery import MIN_SEARCHED_BID, GainCertificate, VotingMenu
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from numpy.typing import NDArray
 
     from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters

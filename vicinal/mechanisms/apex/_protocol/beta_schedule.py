@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from vicinal.mechanisms.apex._protocol.agent import count_bidding_rounds
 from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.mechanisms.apex._protocol.schema import ApexRules
     from vicinal.node.protocol.numbers import Vector
 

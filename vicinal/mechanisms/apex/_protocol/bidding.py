@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.node.protocol.imports import import_object
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 MIN_BID = 1e-3
 # The length of the warm-up, during which an agent waits to learn each round's charge before it bids again.

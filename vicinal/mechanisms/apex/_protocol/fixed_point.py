@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import hashlib
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from vicinal.mechanisms.apex._protocol.shared_results import reuse_last_result
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 # The fixed-point scale: this integer stands for one token, and for the utility of an agent's favourite
 # outcome. A bid times a utility is therefore in units of 1 / UNIT^2.

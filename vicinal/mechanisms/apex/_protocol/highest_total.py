@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import random
 import re
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import TYPE_CHECKING
@@ -35,8 +36,6 @@ from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.node.protocol.shapes import ID, integer, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.market import AssignmentMarket
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import Aggregate, Alarm
     from vicinal.mechanisms.apex._protocol.schema import ApexInput

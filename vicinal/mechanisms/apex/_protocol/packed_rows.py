@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Sequence
+from typing import Any
 
 from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 
 class PackedRows(Sequence[FixedPointRow]):

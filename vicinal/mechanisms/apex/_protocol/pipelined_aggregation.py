@@ -8,6 +8,7 @@ graph, so the outcome is the same on every graph.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
@@ -18,8 +19,6 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import COUNT, ID, integer, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol.agent_config import AgentId
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
@@ -16,8 +17,6 @@ from vicinal.mechanisms.apex._protocol.regularised_solver import (
 from vicinal.mechanisms.apex._protocol.voting_lottery import CHARGE_TOLERANCE, SmoothVotingMenu
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
     from vicinal.mechanisms.apex._protocol.market import AssignmentMarket
     from vicinal.node.protocol.numbers import Matrix, Vector

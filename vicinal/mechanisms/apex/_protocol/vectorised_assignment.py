@@ -6,6 +6,7 @@ rule and token budget, and all share one history of the rounds.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -19,8 +20,6 @@ from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol.block import has_only_rules, step_protocols_in_turn
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.apex._protocol.agent import ApexResult
     from vicinal.mechanisms.apex._protocol.assignment_protocol import Exchanged
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow

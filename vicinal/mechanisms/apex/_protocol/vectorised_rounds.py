@@ -7,6 +7,7 @@ the message that carries it.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from vicinal.node.protocol import Say
 from vicinal.node.protocol.block import BlockMessages, MemberMessages
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.apex._protocol.agent import ApexResult
     from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow

@@ -6,6 +6,7 @@ Messages, measurements and results are bit-identical to those of ``voting``.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -29,8 +30,6 @@ from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol.block import has_only_rules, step_protocols_in_turn
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.apex._protocol.agent import ApexResult
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import WaveTotals

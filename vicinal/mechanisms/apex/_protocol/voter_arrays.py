@@ -7,6 +7,7 @@ Exponentials, logarithms, powers and sums go through ``math``, because NumPy's m
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Sequence
 from itertools import repeat
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.voting import create_token_budget
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.node.protocol.numbers import Matrix, Vector

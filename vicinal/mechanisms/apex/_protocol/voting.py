@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 import math
+from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -37,8 +38,6 @@ from vicinal.mechanisms.apex._protocol.token_scaling import (
 from vicinal.node.protocol.block import vectorised
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.agent import ApexSnapshot
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, WaveTotals

@@ -8,6 +8,7 @@ agent computes its charge from the sum and its own contribution.
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
@@ -16,8 +17,6 @@ import numpy as np
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.node.protocol.numbers import Matrix, Vector
 

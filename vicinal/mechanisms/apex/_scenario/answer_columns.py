@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 from vicinal.interface.errors import format_for_error
 from vicinal.mechanisms.apex._scenario import cell_words
@@ -15,9 +15,6 @@ from vicinal.mechanisms.apex._scenario.form_export import (
     table_error,
 )
 from vicinal.topologies._files.table_loading import normalise_name
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 _ADDRESS_HEADER = re.compile(r"mail|messagerie|courriel|correo|e-?post|user ?name|nutzername", re.I)
 _FOREIGN_NAME_HEADER = re.compile(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import difflib
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
@@ -19,9 +19,6 @@ from vicinal.topologies._files.table_loading import (
     normalise_name,
     split_header_and_rows,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 _OPTION = "--capacity"
 _COUNT = re.compile(r"(\d{1,9})(?:[.,]00?)?")

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
 from vicinal.topologies._files.table_loading import normalise_name
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
 
 _ORDINALS = ("first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth")
 _ORDINAL = rf"({'|'.join(_ORDINALS)}|\d\d?)(?:st|nd|rd|th|\.)?"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -22,8 +23,6 @@ from vicinal.mechanisms.apex._scenario.score_columns import holds_numbers
 from vicinal.mechanisms.apex._scenario.score_table import is_score
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.interface.errors import Invalid
     from vicinal.mechanisms.apex._scenario.form_export import Responses
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions

@@ -6,6 +6,7 @@ arguments, append notices to ``notes``, and return the scenario's sections.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -20,7 +21,6 @@ from vicinal.topologies._files.table_loading import index_by_normalised_name, no
 
 if TYPE_CHECKING:
     from argparse import Namespace
-    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from vicinal.mechanisms.apex._scenario.preferences import Preferences
 

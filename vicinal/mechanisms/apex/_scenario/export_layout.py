@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise, takewhile, zip_longest
 from typing import TYPE_CHECKING
@@ -14,8 +15,6 @@ from vicinal.topologies._files.graph_data import UnreadableFile
 from vicinal.topologies._files.table_loading import find_header_row
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from vicinal.topologies._files.cells import Rows
 
 

@@ -6,6 +6,7 @@ side -> indices of its partners.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -16,8 +17,6 @@ from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignmen
 from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_results
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     import networkx as nx
 
     from vicinal.interface.game import FinishedRun

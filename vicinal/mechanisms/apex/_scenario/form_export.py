@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -19,8 +20,6 @@ from vicinal.topologies._files.table_loading import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.topologies._files.cells import Rows
 
 _MENTIONS_NAME = re.compile(r"name|\bnom|naam|navn|handle|login", re.I)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.apex._scenario.form_export import is_name_header
@@ -15,8 +16,6 @@ from vicinal.topologies._files.table_loading import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions
     from vicinal.topologies._files.cells import Rows
 

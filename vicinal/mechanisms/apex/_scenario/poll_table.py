@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -16,8 +16,6 @@ from vicinal.mechanisms.apex._scenario.score_columns import holds_numbers
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
     from vicinal.interface.errors import Invalid
     from vicinal.mechanisms.apex._scenario.form_export import Responses
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions

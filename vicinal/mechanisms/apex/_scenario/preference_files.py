@@ -6,6 +6,7 @@ Rankings are ordinal, so ``environment.ranks`` specifies how to convert them to 
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -19,7 +20,6 @@ from vicinal.topologies._files.table_loading import index_by_normalised_name, lo
 from vicinal.topologies._files.text_decoding import TextDecodingError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions

@@ -5,6 +5,7 @@ scores, ranks, or lists of choices from an online form.
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -21,7 +22,6 @@ from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
     from argparse import Namespace
-    from collections.abc import Sequence
     from pathlib import Path
 
     from vicinal.mechanisms.apex._scenario.capacities import Capacities

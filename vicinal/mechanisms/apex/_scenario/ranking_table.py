@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -28,8 +29,6 @@ from vicinal.mechanisms.apex._scenario.score_columns import holds_numbers
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.apex._scenario.preference_files import RankOrder
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions
     from vicinal.topologies._files.cells import Rows

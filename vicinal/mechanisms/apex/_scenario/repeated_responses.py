@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error
@@ -13,8 +14,6 @@ from vicinal.mechanisms.apex._scenario.form_export import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.apex._scenario.form_export import Responses
     from vicinal.topologies._files.cells import Rows
 

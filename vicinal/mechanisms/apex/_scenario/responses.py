@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -31,8 +31,6 @@ from vicinal.topologies._files.table_loading import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions
     from vicinal.topologies._files.cells import Rows
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
@@ -21,8 +22,6 @@ from vicinal.topologies._files.table_loading import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.apex._scenario.form_export import Responses
 
 SELECT_COLUMNS_HINT = "environment.columns = [...] to name the columns that hold scores"

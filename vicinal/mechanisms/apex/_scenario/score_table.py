@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -37,8 +38,6 @@ from vicinal.topologies._files.table_loading import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.apex._scenario.form_export import Responses
     from vicinal.topologies._files.cells import Rows
 

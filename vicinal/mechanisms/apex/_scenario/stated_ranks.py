@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
 
 # The item that stands for getting no item.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import math
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from vicinal.topologies._files.number_formats import parse_number, possible_deci
 from vicinal.topologies._files.table_loading import SUMMARY_LABEL_PATTERN
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from vicinal.mechanisms.apex._scenario.form_export import Responses
     from vicinal.topologies._files.cells import Rows
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.errors import Invalid
     from vicinal.topologies._files.cells import Rows
 

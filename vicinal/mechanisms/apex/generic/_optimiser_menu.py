@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import statistics
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Generic, TypeVar
@@ -14,8 +15,6 @@ from vicinal.mechanisms.apex.generic.problem import ApexObjective, ApexProblem
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.node.protocol.numbers import Vector
 
 T = TypeVar("T")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
@@ -38,8 +39,6 @@ from vicinal.node.consensus.sealed import derive_secret
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping, Sequence
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game, Rules
     from vicinal.interface.legend import Quantity

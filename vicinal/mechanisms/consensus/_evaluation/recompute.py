@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
@@ -15,8 +16,6 @@ from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus.trimmed import drop_extreme_values
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.consensus._protocol.schema import ConsensusInput, ConsensusRules

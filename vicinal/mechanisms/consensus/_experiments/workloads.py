@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -28,7 +29,6 @@ from vicinal.runner._judge.simulated_run import graph_diameter
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Iterator, Mapping
 
     import networkx as nx
 

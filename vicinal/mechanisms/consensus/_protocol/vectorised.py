@@ -8,6 +8,7 @@ trimmed averaging run each agent's own protocol.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -40,8 +41,6 @@ from vicinal.node.protocol.protocol import pair_validator
 from vicinal.node.protocol.segments import IncomingEdges
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
     from vicinal.node.protocol.numbers import Vector

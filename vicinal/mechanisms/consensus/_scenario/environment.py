@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 import numpy as np
@@ -35,7 +36,6 @@ from vicinal.topologies._sections.utility_families import QuadraticFamily
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import (
@@ -14,8 +15,6 @@ from vicinal.interface.errors import format_for_error
 from vicinal.mechanisms.consensus._protocol.schema import typed_inputs
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 

@@ -6,6 +6,7 @@ a fixed graph.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -16,8 +17,6 @@ from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS
 from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.consensus._protocol.schema import ConsensusRules
 
 

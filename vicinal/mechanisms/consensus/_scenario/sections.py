@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import numpy as np
@@ -19,8 +20,6 @@ from vicinal.topologies._sections.value_types import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     _PrimitiveName = str
 else:
     _PrimitiveName = Literal[tuple(PRIMITIVES)]

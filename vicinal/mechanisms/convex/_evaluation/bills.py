@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -14,8 +15,6 @@ from vicinal.mechanisms.convex._protocol.device_programs import list_devices, sp
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -10,8 +11,6 @@ from vicinal.interface._input_changes import list_changes, vary_numbers
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput
 
 # The first quadratic cost that a vehicle without one claims. At full power, it adds this fraction of the

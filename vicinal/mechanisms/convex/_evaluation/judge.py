@@ -5,6 +5,7 @@ optimum need not be unique.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -30,8 +31,6 @@ from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_resul
 from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO, UNDECIDED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game, Results
     from vicinal.mechanisms.convex._protocol.schema import ClearingResultData

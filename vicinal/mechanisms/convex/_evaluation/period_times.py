@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.topologies._tables.time_zones import read_zone
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 def period_start_times(rules: Mapping[str, Any]) -> list[datetime] | None:

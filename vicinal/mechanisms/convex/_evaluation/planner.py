@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -30,8 +31,6 @@ from vicinal.mechanisms.convex._protocol.price_search import (
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.convex._protocol.schema import ClearingResultData
 

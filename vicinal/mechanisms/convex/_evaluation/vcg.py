@@ -5,6 +5,7 @@ taxes.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -20,8 +21,6 @@ from vicinal.mechanisms.vcg._plugin import VcgMechanism
 from vicinal.mechanisms.vcg._report import Stakes
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.convex._protocol.schema import ClearingResultData
     from vicinal.topologies.model import Scenario

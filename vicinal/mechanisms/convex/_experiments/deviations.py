@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
@@ -10,8 +11,6 @@ from vicinal.mechanisms.convex._protocol.schema import typed_results
 from vicinal.mechanisms.convex._protocol.strategies import OverstateCosts, claimed_cost_factor
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy

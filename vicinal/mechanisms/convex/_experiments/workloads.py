@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.game import Workload
@@ -10,7 +11,6 @@ from vicinal.runner._judge.simulated_run import find_failed_checks
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Iterator, Mapping
 
     import networkx as nx
 

@@ -7,8 +7,9 @@ branch only on numbers that came down the tree, so they stay in step on differen
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -28,9 +29,6 @@ from vicinal.mechanisms.convex._protocol.price_search import (
     solve_linear_or_nan,
 )
 from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 _MAX_STEPS = 3000
 _ANDERSON_MEMORY = 10

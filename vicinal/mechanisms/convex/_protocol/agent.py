@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import sys
 import threading
+from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -41,8 +42,6 @@ from vicinal.node.protocol.block import vectorised
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator
-
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.convex._protocol.convex_program import Array
     from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState, Search

@@ -8,6 +8,7 @@ constraint that rules overfilling out.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from vicinal.mechanisms.convex._protocol.device_programs import build_part_progr
 from vicinal.node.consensus._tree_aggregation import TreeAggregation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState, PriceSearchTask, Search
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, DeviceData
 

@@ -4,16 +4,14 @@ were solved before.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 import clarabel
 import numpy as np
 from scipy import sparse
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 class ClarabelResult(NamedTuple):

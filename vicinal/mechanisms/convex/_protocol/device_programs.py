@@ -4,6 +4,7 @@ keyword parameters are the keys of that device in a scenario.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ import numpy as np
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, broadcast_to_vector
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, DeviceData
 
 Profile = float | list[float]

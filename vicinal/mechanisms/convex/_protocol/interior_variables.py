@@ -5,16 +5,14 @@ Each inequality has a slack s and a multiplier m. A ``target`` is the desired ch
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
 from vicinal.mechanisms.convex._protocol.price_search import solve_linear_or_nan
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 RIDGE = 1e-11  # This diagonal term keeps the Newton systems nonsingular when constraints are redundant.
 # Larger Newton systems, such as a battery's, are factorised sparsely. Smaller ones are faster if dense.

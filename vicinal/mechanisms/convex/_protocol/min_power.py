@@ -9,6 +9,7 @@ household that rounding moves to a more expensive period is compensated through 
 from __future__ import annotations
 
 import zlib
+from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -27,8 +28,6 @@ from vicinal.mechanisms.convex._protocol.rounding import (
 from vicinal.node.consensus._tree_aggregation import TreeAggregation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
-
     from vicinal.mechanisms.convex._protocol.price_search import (
         PriceSearchState,
         PriceSearchTask,

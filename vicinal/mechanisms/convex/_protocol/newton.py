@@ -7,8 +7,9 @@ root clears their sum; they correct that prediction; and they agree on a step le
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -28,9 +29,6 @@ from vicinal.mechanisms.convex._protocol.price_search import (
     solve_linear_or_nan,
 )
 from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
 
 _MAX_STEPS = 80
 # The target for the relative duality gap. It also serves as the tolerance when an infeasible problem is

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +19,6 @@ from vicinal.node._privacy.keyring import MASKED_SUMS
 from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingRules
 
 # The largest constraint violation that the "newton" search accepts, relative to the constraint's size.

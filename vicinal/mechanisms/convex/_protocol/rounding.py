@@ -12,6 +12,7 @@ their minimum. What is left goes to the admitted cars, in proportion to their un
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ import numpy as np
 from vicinal.node.consensus._tree_aggregation import TreeAggregation
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.convex._protocol.convex_program import Array
     from vicinal.node.consensus._tree_aggregation import AggregationReply
 

@@ -6,10 +6,8 @@ without copying or validating them.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from typing import NotRequired, TypedDict, cast
 
 
 class ClearingStopping(TypedDict):

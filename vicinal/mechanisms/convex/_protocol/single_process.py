@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.convex._protocol.agent import (
@@ -17,8 +18,6 @@ from vicinal.node.protocol.block import step_protocols_in_turn
 from vicinal.node.protocol.errors import ProtocolMisaligned
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.consensus._tree_aggregation import AggregationReply
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -23,8 +24,6 @@ from vicinal.node.consensus._tree_aggregation import aggregate_over_tree
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.mechanisms.convex._protocol.convex_program import Array
     from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState, SharedLimits
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import MaskingSupport, masking_conflict, require_maskable_length
 from vicinal.node._privacy.keyring import MIN_PARTICIPANTS
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 

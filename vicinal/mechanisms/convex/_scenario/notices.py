@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -12,8 +13,6 @@ from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_
 from vicinal.mechanisms.convex._protocol.device_programs import bound_temperatures, list_devices
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput
 
 _NOTICEABLE_DEGREES = 1e-9

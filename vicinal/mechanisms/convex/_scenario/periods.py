@@ -6,6 +6,7 @@ import itertools
 import math
 import statistics
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
@@ -22,7 +23,6 @@ from vicinal.topologies._tables.table_times import (
 from vicinal.topologies._tables.time_series import TimeSeries, format_time
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from datetime import tzinfo
 
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.interface.errors import format_key_path, invalid
@@ -29,7 +30,6 @@ from vicinal.topologies._tables.time_series import FIRST_DATED_TIME, TimeSeries,
 from vicinal.topologies._tables.time_zones import read_zone
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
     from pathlib import Path
 
     from vicinal.topologies._tables.series_columns import Quantity

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import inspect
 import math
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
 
 import numpy as np
 
@@ -12,9 +13,6 @@ from vicinal.interface.errors import Invalid, format_for_error, format_name_list
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
 
 NOT_CONVEX_HINT = "otherwise the problem is not convex, and equilibrium prices need not exist"
 _BOUND_TOLERANCE = 1e-12

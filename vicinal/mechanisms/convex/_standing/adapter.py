@@ -5,6 +5,7 @@ plans several periods ahead (the horizon), but only its first period takes effec
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC
 from typing import TYPE_CHECKING, Any
@@ -34,7 +35,6 @@ from vicinal.topologies._tables.time_series import TimeSeries, format_time, utc_
 from vicinal.topologies._tables.time_zones import read_zone
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
     from datetime import tzinfo
 
     from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector

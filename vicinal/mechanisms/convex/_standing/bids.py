@@ -5,6 +5,7 @@ decision.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -29,8 +30,6 @@ from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
 from vicinal.node.consensus.spanning_tree import convergecast
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall
     from vicinal.interface.game import PrivateInput, Rules
     from vicinal.interface.mechanism import Mechanism

@@ -5,6 +5,7 @@ energy, and each gets either 0 or at least its minimum power.
 from __future__ import annotations
 
 import zlib
+from collections.abc import Generator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -24,8 +25,6 @@ from vicinal.node.consensus._tree_aggregation import aggregate_over_tree
 from vicinal.node.consensus.spanning_tree import convergecast
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall
     from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.convex._protocol.convex_program import Array

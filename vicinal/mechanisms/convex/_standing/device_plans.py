@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from vicinal.interface.errors import invalid
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.mechanisms.convex._standing.horizon import Horizon
 

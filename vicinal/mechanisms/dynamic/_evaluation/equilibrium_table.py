@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import split_player_arrays
 from vicinal.mechanisms.dynamic._protocol.typed_game import CONTRIBUTION
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, History, PublicBeliefs
     from vicinal.mechanisms.dynamic._protocol.schema import GameDescription
 

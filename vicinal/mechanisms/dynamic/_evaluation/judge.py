@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, cast
 
 import numpy as np
@@ -21,8 +22,6 @@ from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_
 from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import ColumnLayout
@@ -9,8 +10,6 @@ from vicinal.mechanisms.dynamic._evaluation.equilibrium_table import CONTRIBUTIO
 from vicinal.mechanisms.dynamic._protocol.schema import dynamic_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.interface.game import Game
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.dynamic._protocol import sampling
@@ -10,8 +11,6 @@ from vicinal.mechanisms.dynamic._protocol.requirements import select_players
 from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.game import Amounts, Game
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameInput
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -15,8 +16,6 @@ from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_
 from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.dynamic._protocol.schema import PlayHistory
 

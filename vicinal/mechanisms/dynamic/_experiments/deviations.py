@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.deviations import DeviationModel
@@ -9,8 +10,6 @@ from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_
 from vicinal.mechanisms.dynamic._protocol.strategies import STRATEGIES
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results, Rules
     from vicinal.interface.strategies import Strategy

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable, Generator, Mapping
 from dataclasses import astuple, dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -33,8 +34,6 @@ from vicinal.node.protocol import Say
 from vicinal.node.protocol.shapes import TEXT, exactly, row, text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
     from vicinal.node.protocol import Heard

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from vicinal.mechanisms.dynamic._protocol.stage_equilibrium import (
 from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame, regret_by_type
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 

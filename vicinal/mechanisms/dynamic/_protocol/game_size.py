@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal.mechanisms.dynamic._protocol.histories.path_following import MAX_HI
 from vicinal.mechanisms.dynamic._protocol.policy import MAX_TABLE_BYTES
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.policy import SolverSettings
 
 # The maximum number of supports in a game. A support says which actions each type plays. The solver on the

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
@@ -18,8 +19,6 @@ from vicinal.mechanisms.dynamic._protocol.stage_equilibrium import StrategyLayou
 from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame

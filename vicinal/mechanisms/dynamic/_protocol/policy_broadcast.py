@@ -4,6 +4,7 @@ verify them.
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -17,8 +18,6 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import many, real, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, ExtraGridPoints
     from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
     from vicinal.node.protocol.agent_config import AgentId

@@ -8,6 +8,7 @@ the reachable beliefs finds the best of all its strategies.
 from __future__ import annotations
 
 import itertools
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from vicinal.mechanisms.dynamic._protocol import beliefs as public
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import split_player_arrays
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, History, PublicBeliefs
 

@@ -4,14 +4,13 @@ use this module.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
 from vicinal.node.protocol.errors import ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, PolicyVerification
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
     from vicinal.node.protocol.agent_config import AgentId

@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import json
 import threading
+from collections.abc import Generator, Sequence
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -33,8 +34,6 @@ from vicinal.mechanisms.dynamic._protocol.policy import (
 from vicinal.mechanisms.dynamic._protocol.requirements import NoEquilibrium
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame

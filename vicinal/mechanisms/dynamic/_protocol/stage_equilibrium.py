@@ -7,6 +7,7 @@ The search is vectorised over beliefs and support patterns. Its results are only
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING
 
@@ -23,8 +24,6 @@ from vicinal.mechanisms.dynamic._protocol.trembles import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame
     from vicinal.mechanisms.dynamic._protocol.supports import AllowedSupports, Index, SupportPatterns
 

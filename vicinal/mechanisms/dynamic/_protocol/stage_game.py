@@ -6,6 +6,7 @@ The belief update depends on the candidate prescription, so the stage game has n
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from vicinal.mechanisms.dynamic._protocol.beliefs import (
 from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array, multiply_in_order, sum_in_order
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 

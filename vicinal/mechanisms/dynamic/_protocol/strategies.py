@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.strategies.strategy import Strategy
 from vicinal.mechanisms.dynamic._protocol.agent import DynamicGameResult, play
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.agent_config import AgentConfig

@@ -8,6 +8,7 @@ types' trembles into a belief, so the policy tables carry these beliefs and ever
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -16,8 +17,6 @@ from vicinal.mechanisms.dynamic._protocol.beliefs import TREMBLE_PROBABILITY
 from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
 
 # When a player takes an unexpected action, the others attribute it mainly to one of that player's types.

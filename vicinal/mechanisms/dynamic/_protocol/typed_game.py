@@ -8,14 +8,13 @@ from __future__ import annotations
 import functools
 import itertools
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules, GameDescription
     from vicinal.node.protocol.agent_config import AgentId

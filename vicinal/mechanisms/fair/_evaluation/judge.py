@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -37,8 +38,6 @@ from vicinal.mechanisms.fair._protocol.strategies import reported_type_index, re
 from vicinal.mechanisms.fair._scenario.environment import count_agents_by_type
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.interface.strategies.strategy import Strategy

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
@@ -18,8 +19,6 @@ from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, 
 from vicinal.mechanisms.fair._scenario.environment import count_agents_by_type
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable

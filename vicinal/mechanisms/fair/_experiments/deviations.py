@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.deviations import DeviationModel
@@ -9,8 +10,6 @@ from vicinal.mechanisms.fair._protocol.schema import fair_results
 from vicinal.mechanisms.fair._protocol.strategies import STRATEGIES
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy

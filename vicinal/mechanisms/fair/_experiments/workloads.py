@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface.game import Workload
@@ -12,7 +13,6 @@ from vicinal.node.consensus.sealed import derive_secret
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Mapping
 
     import networkx as nx
 

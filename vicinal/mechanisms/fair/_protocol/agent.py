@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Generator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -29,8 +30,6 @@ from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.node.protocol.shapes import optional, reals
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.fair._protocol.outcome_rules import SharingRule, TaxTableSolver
     from vicinal.mechanisms.fair._protocol.reports import ReportedTypes

@@ -9,13 +9,10 @@ from __future__ import annotations
 
 import functools
 import math
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair._protocol.valuations import QUADRATIC_VALUATIONS, value
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 # The tolerance of the search for the market-clearing price. Shares need an accuracy of only 1e-9, but the
 # extra iterations are cheap.

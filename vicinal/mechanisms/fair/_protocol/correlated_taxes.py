@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.beliefs import (
@@ -23,9 +23,6 @@ from vicinal.mechanisms.fair._protocol.interim import (
     interim_expectation,
     truthful_advantages,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 TaxTable = tuple[float, ...]
 # The tolerance for the taxes summing to zero, relative to the largest tax allowed.

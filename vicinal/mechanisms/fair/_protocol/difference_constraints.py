@@ -6,10 +6,7 @@ With z_k as the tax of type k, the constraints are z_k - z_j <= bounds[k][j].
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from collections.abc import Sequence
 
 
 def largest_common_slack(bounds: Sequence[Sequence[float]]) -> float:

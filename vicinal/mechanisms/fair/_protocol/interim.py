@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.beliefs import (
@@ -17,9 +17,6 @@ from vicinal.mechanisms.fair._protocol.beliefs import (
     others_count_distribution,
     type_count_distribution,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 def counts_with_agent(counts: Counts, kind: int) -> Counts:

@@ -6,6 +6,7 @@ results, and the runner uses them to evaluate misreports.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
@@ -17,8 +18,6 @@ from vicinal.mechanisms.fair._protocol.posted_price import profit_maximising_pri
 from vicinal.node.protocol.errors import ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable
     from vicinal.mechanisms.fair._protocol.schema import FairSharingRules
 

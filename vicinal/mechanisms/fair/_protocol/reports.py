@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import integer, real, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.node.consensus.sealed import RevealedValues
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes

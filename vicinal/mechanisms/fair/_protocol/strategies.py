@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 from vicinal.interface.strategies.bundled import Scale, Shift
 from vicinal.interface.strategies.strategy import Strategy
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 
 class MisreportType(Strategy):

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior
 
 

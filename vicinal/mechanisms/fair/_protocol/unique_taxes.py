@@ -12,14 +12,13 @@ from __future__ import annotations
 import functools
 import itertools
 import math
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.valuations import QUADRATIC_VALUATIONS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior
     from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable
 

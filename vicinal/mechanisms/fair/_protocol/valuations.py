@@ -11,11 +11,8 @@ whose rounding IEEE 754 fixes.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 VALUATION_NAMES = ("grid", "linear", "corn")
 

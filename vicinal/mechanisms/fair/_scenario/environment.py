@@ -5,6 +5,7 @@ list.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
@@ -19,7 +20,6 @@ from vicinal.mechanisms.fair._scenario.sections import TypesSection
 from vicinal.node.consensus.sealed import derive_secret
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._utility_parameters import infer_utility_family
@@ -9,8 +10,6 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.errors import invalid
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.topologies._tables.named_values import NamedValues
 
 _EXPECTED_UTILITIES = (

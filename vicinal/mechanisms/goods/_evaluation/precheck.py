@@ -4,6 +4,7 @@ agents will agree on, and whether convergence is proved.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from vicinal.node.protocol import AgentId, Routes, lockstep
 from vicinal.node.utilities import Quadratic, QuadraticForm, build
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.goods._protocol.parameters import ContractionCertificate
     from vicinal.node.protocol.numbers import Matrix

@@ -7,6 +7,7 @@ utilities.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from vicinal.mechanisms.goods._evaluation.optimum import Optimum, correctly_roun
 from vicinal.node.utilities.batch import join_quadratics
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.numbers import Matrix, Vector
 

@@ -6,6 +6,7 @@ vectorised run. So it is done only for an outcome that is not the equilibrium's 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -16,8 +17,6 @@ from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally, 
 from vicinal.node._privacy.keyring import MASKED_SUMS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun
     from vicinal.node.protocol.numbers import Vector

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -13,8 +14,6 @@ from vicinal.mechanisms.goods._protocol.price_search.network_sums import sum_pai
 from vicinal.mechanisms.goods._protocol.scales import share_bounds
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._protocol.scales import ProblemScales
     from vicinal.mechanisms.goods._protocol.schema import StoredAllocationResult

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.deviations import DeviationModel
@@ -9,8 +10,6 @@ from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._protocol.schema import goods_results
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy

@@ -5,6 +5,7 @@ the network, agrees on parameters with the others, and plays until all stop.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator
 from dataclasses import astuple, dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -42,8 +43,6 @@ from vicinal.node.protocol.block import vectorised
 from vicinal.node.protocol.errors import ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.game.play import Answering
     from vicinal.node.utilities import Utility

@@ -5,8 +5,9 @@ accuracy guarantee is the same as with synchronous rounds.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._stalls import AsynchronousStallDetector
@@ -18,10 +19,6 @@ from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.free_run import AsynchronousPlan, run_asynchronously
 from vicinal.node.protocol.in_rounds import throughout
 from vicinal.node.protocol.numbers import Matrix
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
 
 Snapshot = tuple[Matrix, Matrix, float, bool, int]
 

@@ -15,6 +15,7 @@ centrally before a run.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -27,8 +28,6 @@ from vicinal.mechanisms.goods._protocol.private_contraction import (
 from vicinal.node.consensus.extremes import maximum, minimum
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._protocol.private_contraction import ContractionFormulas
     from vicinal.node.consensus.extremes import Numbers

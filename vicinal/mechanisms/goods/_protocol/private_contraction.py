@@ -28,13 +28,12 @@ delta > N a_high / 2, as before, and a_high < (N-1) a_low.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.routes import Routes
 

@@ -13,6 +13,7 @@ At the Nash equilibrium p_i = lambda* and x_i = x_i*, and the taxes sum to zero.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -20,8 +21,6 @@ import numpy as np
 from vicinal.mechanisms.goods._protocol.proxies import Proxies, ProxyView
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol import AgentId, Routes
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility

@@ -21,6 +21,7 @@ With derived units, the penalty is weighted by the typical price over the typica
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -29,8 +30,6 @@ import numpy as np
 from vicinal.interface.contract import OWN, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from numpy.typing import NDArray
 
     from vicinal.node.protocol import AgentId, Routes

@@ -24,6 +24,7 @@ At the Nash equilibrium x_i = x* and p_i = mu_i* = grad v_i(x*), and the taxes s
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -31,8 +32,6 @@ import numpy as np
 from vicinal.mechanisms.goods._protocol.proxies import Proxies, ProxyView
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol import AgentId, Routes
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility

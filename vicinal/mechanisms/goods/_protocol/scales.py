@@ -7,6 +7,7 @@ network, so agreeing on them takes no extra round.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Generator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +19,6 @@ from vicinal.node.utilities import BoundedUtility, build
 from vicinal.node.utilities.batch import join_quadratics
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Generator, Mapping
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.consensus.extremes import Numbers
     from vicinal.node.protocol import Heard, Protocol

@@ -5,10 +5,8 @@ The type of the public rules is ``GoodsRules``, which the shared best-response l
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from typing import NotRequired, TypedDict, cast
 
 
 class GoodsInput(TypedDict):

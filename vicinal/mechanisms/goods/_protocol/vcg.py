@@ -5,6 +5,7 @@ a market's outcome.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -27,8 +28,6 @@ from vicinal.node.utilities import BoundedUtility, UtilityError
 from vicinal.node.utilities.quadratic import Quadratic
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.mechanisms.game.outcome import AllocationResult
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Say
     from vicinal.node.protocol.block import Block

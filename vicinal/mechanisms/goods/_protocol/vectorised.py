@@ -7,6 +7,7 @@ still run as one protocol per agent.
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, cast
 
 import numpy as np
@@ -23,8 +24,6 @@ from vicinal.node.protocol.segments import IncomingEdges
 from vicinal.node.utilities.batch import UtilityBatch
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.goods._protocol.proxies import Proxies
     from vicinal.node.protocol import Accepts, AgentConfig, AgentId, Routes
     from vicinal.node.protocol.block import Block

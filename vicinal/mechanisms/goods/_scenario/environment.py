@@ -4,6 +4,7 @@ allocation.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
@@ -14,7 +15,6 @@ from vicinal.mechanisms.goods._scenario import sections, share_bounds, solver_se
 from vicinal.topologies._utility_sampling import build_utility_specs, explicit_utilities_section
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -20,8 +21,6 @@ from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally
 from vicinal.mechanisms.goods._scenario.solver_settings import list_settings_blocking_search
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, Problem, format_name_list
@@ -10,8 +11,6 @@ from vicinal.interface.suggestions import did_you_mean
 from vicinal.node.utilities import build
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.mechanisms.goods._scenario.sections import PrivateGoodsSection
     from vicinal.topologies._sections.value_types import PerGood

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import is_masked, masking_conflict
@@ -11,8 +12,6 @@ from vicinal.node.utilities import build
 from vicinal.topologies._utility_sampling import THESIS_ETA
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 

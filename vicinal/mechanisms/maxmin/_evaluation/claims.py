@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.maxmin._protocol.allocation_rules import (
@@ -13,8 +14,6 @@ from vicinal.mechanisms.trading._evaluation.dominant_shares import allocate_domi
 from vicinal.mechanisms.trading._evaluation.optimum import link_capacities
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.maxmin._protocol.schema import MaxminResultData
 

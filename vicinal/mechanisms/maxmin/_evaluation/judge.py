@@ -5,6 +5,7 @@ its needs.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from vicinal.interface._comparison import relative_error
@@ -17,8 +18,6 @@ from vicinal.mechanisms.trading._evaluation.judge import INFINITE_GAIN
 from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironment
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.maxmin._evaluation.claims import Reports
     from vicinal.runner._judge.result import Result

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._result_fields import ExpectedField
@@ -10,8 +11,6 @@ from vicinal.mechanisms.maxmin._protocol.schema import typed_inputs, typed_resul
 from vicinal.mechanisms.trading._evaluation import optimum
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.runner._judge.recorded_run import RecordedRun
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.deviations import DeviationModel
@@ -10,8 +11,6 @@ from vicinal.mechanisms.maxmin._protocol.schema import typed_input, typed_result
 from vicinal.mechanisms.trading._protocol.strategies import MisreportNeeds, claimed_links
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy

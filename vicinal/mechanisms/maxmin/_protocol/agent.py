@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
+from collections.abc import Collection, Generator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,6 @@ from vicinal.node.protocol.block import vectorised
 from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Generator, Mapping
-
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.agent_config import AgentConfig
 

@@ -6,10 +6,7 @@ Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 6. A 
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping
 
 LinkSet = frozenset[str]
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.maxmin._protocol.schema import typed_input
@@ -16,8 +17,6 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, optional, real, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentConfig
 
 # Marks a link that can no longer limit anyone's share, because all its users' shares are final.

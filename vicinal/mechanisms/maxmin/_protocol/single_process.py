@@ -5,6 +5,7 @@ Discovery by each agent takes time quadratic in the number of agents, and most o
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.maxmin._protocol.agent import run_after_discovery
@@ -14,8 +15,6 @@ from vicinal.node.protocol.block import step_protocols_in_turn
 from vicinal.node.protocol.segments import IncomingEdges
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
 

@@ -5,6 +5,7 @@ guarantees therefore do not apply.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_name_list
@@ -12,8 +13,6 @@ from vicinal.mechanisms.network._evaluation import outcome_measures
 from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
 

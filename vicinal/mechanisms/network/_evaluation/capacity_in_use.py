@@ -6,6 +6,7 @@ its share. The loads are therefore checked whenever any agent's amount changes.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from vicinal.mechanisms.network._evaluation import outcome_measures
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node.protocol import AgentConfig, AgentId, Protocol

@@ -4,6 +4,7 @@ can be compared.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from vicinal.mechanisms.network._protocol.contracts.contract import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quotes, Table
     from vicinal.mechanisms.network._protocol.prices.fallback import PriceRuleFallback
     from vicinal.mechanisms.network._protocol.prices.price_taker import GapContribution, PriceTaker

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import inspect
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.goods._evaluation.checking.convex_planner import (
@@ -15,8 +16,6 @@ from vicinal.mechanisms.goods._evaluation.checking.convex_planner import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
     from vicinal.mechanisms.network._protocol.schema import ValuationParameters
 

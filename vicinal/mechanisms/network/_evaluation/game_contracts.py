@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
@@ -9,8 +10,6 @@ from vicinal.mechanisms.network._protocol.agent.restriction import restrict_priv
 from vicinal.mechanisms.network._protocol.schema import network_inputs, network_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
 

@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -47,8 +48,6 @@ from vicinal.mechanisms.network._protocol.contracts.valuations import demand_at_
 from vicinal.mechanisms.network._protocol.prices import best_response
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Mapping
-
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import (
         AllocationAndTax,

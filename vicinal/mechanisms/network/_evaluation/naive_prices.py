@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import itertools
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
@@ -19,8 +20,6 @@ from vicinal.mechanisms.network._protocol.strategies import ReportedValuation
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.game import Game
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint

@@ -9,6 +9,7 @@ path by Newton's method with a line search, which converges for every strictly c
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, cast
 
@@ -21,8 +22,6 @@ from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastCo
 from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
     from vicinal.node.protocol.agent_config import AgentId

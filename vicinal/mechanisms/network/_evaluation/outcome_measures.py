@@ -6,6 +6,7 @@ These functions need the contracts of all agents, so agents themselves cannot us
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -18,8 +19,6 @@ from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContra
 from vicinal.mechanisms.network._protocol.prices import best_response
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import (
         AllocationAndTax,

@@ -7,6 +7,7 @@ deviating from the optimum, or lose by participating.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -23,8 +24,6 @@ from vicinal.mechanisms.network._evaluation.weight_limits import find_excessive_
 from vicinal.mechanisms.network._protocol.schema import network_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._evaluation.weight_limits import ExcessiveWeights

@@ -7,13 +7,12 @@ is nearly flat, very different shares can differ in value by less than that erro
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.prices.price_taker import GapContribution
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
     from vicinal.node.protocol.agent_config import AgentId

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._comparison import relative_difference
@@ -26,8 +27,6 @@ from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDy
 from vicinal.mechanisms.network._protocol.schema import network_results, network_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Tables
     from vicinal.mechanisms.network._protocol.schema import NetworkRules, RecordedNetworkResult

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, cast
 
 import numpy as np
@@ -36,8 +37,6 @@ from vicinal.mechanisms.network._protocol.schema import NetworkRules, network_re
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Tables
     from vicinal.runner._judge.recorded_run import RecordedRun

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ import numpy as np
 from vicinal.mechanisms.network._protocol.contracts.valuations import QuadraticValuation, ZeroValuation
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from numpy.typing import NDArray
 
     from vicinal.mechanisms.network._evaluation.welfare_program import WelfareProgram

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -22,8 +23,6 @@ from vicinal.mechanisms.network._evaluation.incentives import NEGLIGIBLE_GAIN
 from vicinal.mechanisms.network._protocol.prices.price_taker import RELATIVE_ROUNDING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.runner._judge.result import Result
 
 # A duality gap counts as rounding error if it is below this * welfare * the number of agents.

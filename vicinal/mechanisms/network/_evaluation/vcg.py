@@ -5,6 +5,7 @@ taxes.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -22,8 +23,6 @@ from vicinal.mechanisms.vcg._plugin import VcgMechanism
 from vicinal.mechanisms.vcg._report import Stakes, unsupported_mechanism
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.interface.game import FinishedRun, Game, PrivateInput
     from vicinal.topologies.model import Scenario
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 import copy
 import math
 import sys
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -30,8 +31,6 @@ from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastCo
 from vicinal.mechanisms.network._protocol.prices import best_response
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from vicinal.mechanisms.network._evaluation.incentives import AgentIncentives
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract

@@ -4,6 +4,7 @@ messages from an honest run.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -19,8 +20,6 @@ from vicinal.mechanisms.network._protocol.schema import network_results
 from vicinal.mechanisms.network._protocol.strategies import ReportedValuation, count_quoted_prices
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results, Rules
     from vicinal.interface.strategies import Strategy

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -28,7 +29,6 @@ from vicinal.runner._judge.simulated_run import MeasurementRounds, find_tax_sum_
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Iterator, Mapping, Sequence
 
     from vicinal.mechanisms.network._protocol.agent.protocol import NetworkAgentResult
     from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract

@@ -5,11 +5,10 @@ The runner passes this data as plain dicts. The functions at the end neither cop
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.game import Game, Results
     from vicinal.node.protocol.agent_config import AgentConfig
 

@@ -5,6 +5,7 @@ agent would send.
 from __future__ import annotations
 
 import copy
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContra
 from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.interface.strategies.strategy import Lie, Strategy
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quote, Quotes, Tables
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation

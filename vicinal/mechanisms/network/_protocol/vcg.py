@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from vicinal.mechanisms.vcg._protocol.economies import (
 from vicinal.mechanisms.vcg._protocol.settlement import NoTax, replace_tax, settle_taxes
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
     from vicinal.mechanisms.network._protocol.schema import NetworkInput, ValuationParameters
     from vicinal.node.consensus.spanning_tree import ConvergecastResult

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from vicinal.interface.environment import Environment
@@ -16,7 +17,6 @@ from vicinal.mechanisms.network._scenario import rules as scenario
 from vicinal.mechanisms.network._scenario.sections import VALUATION_FORMULAS, LinkEnvironmentSection
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx

@@ -4,6 +4,7 @@ and a form of the scenario that lists every link and utility explicitly.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.interface.errors import format_for_error, invalid
@@ -22,7 +23,6 @@ from vicinal.topologies._sections.utility_families import QuadraticFamily
 from vicinal.topologies.model import SharedLinkTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
     import networkx as nx

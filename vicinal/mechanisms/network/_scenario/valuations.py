@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, cast
 
@@ -13,8 +14,6 @@ from vicinal.mechanisms.network._protocol.contracts.valuations import VALUATION_
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.schema import ValuationParameters
     from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection
 

@@ -4,6 +4,7 @@ repeatedly. The agents' routes and groups are public, and their utilities are pr
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal._standing.adapters.base import StandingAdapter
@@ -14,8 +15,6 @@ from vicinal.mechanisms.network._standing.pooled_links import LinksBid
 from vicinal.mechanisms.vcg._standing import VcgBid
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector
     from vicinal.interface.game import PrivateInput
     from vicinal.mechanisms.network._protocol.schema import NetworkInput, NetworkRules

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -44,8 +45,6 @@ from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import shapes
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal._standing.adapters.base import StandingAdapter
     from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall, Vector
     from vicinal.mechanisms.network._protocol.schema import ResolvedLink, ValuationParameters

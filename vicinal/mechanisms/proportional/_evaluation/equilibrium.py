@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from vicinal.mechanisms.proportional._protocol.roots import bracket_root
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from vicinal.interface.game import Game
     from vicinal.mechanisms.proportional._protocol.market import MarketPlayer
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
@@ -12,8 +13,6 @@ from vicinal.mechanisms._components import merge_dicts, omit_none
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from vicinal.interface.game import Game
     from vicinal.runner._judge.result import Result
 

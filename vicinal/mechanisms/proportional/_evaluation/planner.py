@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._comparison import relative_error
@@ -20,8 +21,6 @@ from vicinal.mechanisms.proportional._protocol.routing import edge_loads, optima
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.interface.game import Game
 
 # The solvers stop when excess demand is at most this fraction of the smallest capacity, or after _MAX_STEPS.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
@@ -17,8 +18,6 @@ from vicinal.mechanisms.proportional._protocol.schema import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game, Results
     from vicinal.runner._judge.recorded_run import RecordedRun

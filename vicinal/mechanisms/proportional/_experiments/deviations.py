@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.deviations import DeviationModel
@@ -14,8 +15,6 @@ from vicinal.mechanisms.proportional._protocol.schema import market_inputs, mark
 from vicinal.mechanisms.proportional._protocol.strategies import DeviatingResponses
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
@@ -17,7 +18,6 @@ from vicinal.topologies._graphs.generators import numbered_agent_ids
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Sequence
 
     from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.proportional._protocol.schema import MarketInput

@@ -8,6 +8,7 @@ agents decide together when to stop, using the ``counters`` protocol.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -29,8 +30,6 @@ from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.node.protocol.shapes import COUNT, POSITIVE, TEXT, optional, real, row, text
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-
     from vicinal.mechanisms.proportional._protocol.bidding import ResponsesFactory
     from vicinal.node.protocol import Protocol
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -10,8 +10,6 @@ from vicinal.mechanisms.proportional._protocol.curves import build_curve
 from vicinal.mechanisms.proportional._protocol.market import Consumer, MarketParameters, Supplier
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.proportional._protocol.market import MarketPlayer
     from vicinal.mechanisms.proportional._protocol.schema import MarketInput, MarketRules
     from vicinal.node.protocol.agent_config import AgentId

@@ -5,6 +5,7 @@ The resource agent, which collects the bids, does this. In a market without one,
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._protocol.bidding import PRICE_ROUNDING
@@ -12,8 +13,6 @@ from vicinal.mechanisms.proportional._protocol.price_posting import FalsePositio
 from vicinal.mechanisms.proportional._protocol.price_search import ClearingPriceSearch, PeakErrorStallDetector
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.proportional._protocol.bidding import MarketReply
     from vicinal.mechanisms.proportional._protocol.schema import MarketRules
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import math
 from collections import deque
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._protocol.routing import edge_loads, optimal_route_flows
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.proportional._protocol.curves import ValueCurve
     from vicinal.mechanisms.proportional._protocol.routing import MarginalCosts, Route
 

@@ -7,6 +7,7 @@ sum of bids is computed either by gossip averaging or exactly, over a spanning t
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.proportional._protocol.agent import MarketResult, check_enough_players
@@ -31,8 +32,6 @@ from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.errors import ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.mechanisms.proportional._protocol.bidding import ResponsesFactory
     from vicinal.node.protocol import Protocol
     from vicinal.node.protocol.agent_config import AgentConfig

@@ -9,7 +9,7 @@ nothing.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Generator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -41,8 +41,6 @@ from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say, together
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Generator, Mapping
-
     from vicinal.node.protocol import Protocol
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
 
 # The iteration limit. Bisection from 1 needs about 60 steps to reach double precision, and 1,100 to reach the
 # smallest double.

@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping, Sequence
 
 from vicinal.mechanisms.proportional._protocol.roots import find_decreasing_root
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 Route = tuple[str, ...]  # names of edges
 MarginalCosts = Mapping[str, Callable[[float], float]]

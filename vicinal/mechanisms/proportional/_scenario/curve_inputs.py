@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.interface.errors import Invalid, Problem, format_for_error
@@ -14,8 +15,6 @@ from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     import numpy as np
 
     from vicinal.mechanisms.proportional._protocol.curves import ValueCurve

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 import numpy as np
@@ -28,7 +29,6 @@ from vicinal.mechanisms.proportional._scenario.sections import MarketSection
 from vicinal.topologies.model import SharedLinkTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx

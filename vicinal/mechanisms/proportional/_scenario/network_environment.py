@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 import networkx as nx
@@ -28,7 +29,6 @@ from vicinal.mechanisms.proportional._scenario.sections import NetworkMarketSect
 from vicinal.topologies.model import SharedLinkTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.interface.game import Amounts, Game, PrivateInput

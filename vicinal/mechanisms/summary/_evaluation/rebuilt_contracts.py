@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -15,8 +16,6 @@ from vicinal.mechanisms.summary._protocol.contracts import EchoContract
 from vicinal.node.protocol import AgentConfig, lockstep
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.goods._evaluation.optimum import Optimum
     from vicinal.mechanisms.summary._protocol.tree_position import TreePosition
     from vicinal.node.utilities import Utility

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -18,7 +19,6 @@ from vicinal.runner._judge.simulated_run import graph_from_configs
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Iterator, Mapping
 
     from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.game.outcome import AllocationResult

@@ -6,6 +6,7 @@ Agents do not discover the whole network, so their memory and work per round do 
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypedDict
@@ -52,8 +53,6 @@ from vicinal.node.protocol.free_run import AsynchronousPlan, run_asynchronously
 from vicinal.node.protocol.in_rounds import throughout
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.game.play import Answering
     from vicinal.mechanisms.goods._protocol.price_search import participant
     from vicinal.mechanisms.summary._protocol.contracts import SummaryContract

@@ -31,6 +31,7 @@ from __future__ import annotations
 
 import math
 from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Self, cast
 
@@ -40,8 +41,6 @@ from vicinal.interface.contract import OWN, Outcome
 from vicinal.node.utilities import BoundedUtility
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.mechanisms.summary._protocol.tree_position import TreePosition
     from vicinal.mechanisms.summary._protocol.weights import SummaryParameters
     from vicinal.node.protocol.agent_config import AgentId

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -10,8 +11,6 @@ from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
 _Ids = tuple[AgentId, ...]

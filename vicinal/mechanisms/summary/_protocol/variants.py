@@ -5,14 +5,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.goods._protocol.private_contraction import CONTRACTION_MARGIN
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.agent_config import AgentId
 

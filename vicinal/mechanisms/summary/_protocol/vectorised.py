@@ -6,6 +6,7 @@ tree is built by one protocol per agent, unless ``start_whole_network`` applies.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.game._schema import goods_rules
@@ -28,8 +29,6 @@ from vicinal.node.protocol.block import has_only_rules, step_protocols_in_turn
 from vicinal.node.utilities.batch import UtilityBatch
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
 

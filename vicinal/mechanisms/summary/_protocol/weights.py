@@ -58,6 +58,7 @@ rate depends on that agent's distance from its bounds and is not reported.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -72,8 +73,6 @@ from vicinal.mechanisms.summary._protocol.variants import (
 from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.summary._protocol.variants import VariantParameters
     from vicinal.node.protocol.agent_config import AgentId

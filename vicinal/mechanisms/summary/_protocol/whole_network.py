@@ -8,6 +8,7 @@ are bit-identical to those of the per-agent protocol ``run_summary_agent``.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -36,8 +37,6 @@ from vicinal.node.protocol.segments import IncomingEdges
 from vicinal.node.utilities.batch import UtilityBatch, join_quadratics
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
     from vicinal.node.protocol.numbers import Matrix, Vector

@@ -4,15 +4,12 @@ or dominance.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import AMOUNT_UNITS, MONEY_UNITS, CaseSampler
 from vicinal.mechanisms.testing.unit_invariance import Case
 from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 
 # The allowed error in the probabilities of a random assignment. It is large because the mechanism only
 # approximates them, by averaging over finitely many auctions.

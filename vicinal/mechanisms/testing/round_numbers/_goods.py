@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import itertools
 import math
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import CaseSampler, bisect_decreasing
 from vicinal.mechanisms.testing.unit_invariance import Case
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 
 def _build_quadratic_utilities(

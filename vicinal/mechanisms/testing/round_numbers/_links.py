@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import AMOUNT_UNITS, CaseSampler, bisect_decreasing
 from vicinal.mechanisms.testing.unit_invariance import Case
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 
 def _draw_capacities_and_routes(sampler: CaseSampler) -> tuple[dict[str, float], dict[str, list[str]]]:

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import itertools
 import random
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
+from typing import Any
 
 SHAPES = ("random", "corner", "ties", "zeros", "two agents")
 MONEY_UNITS = ((1.0, 1e9), (1.0, 1e-6))

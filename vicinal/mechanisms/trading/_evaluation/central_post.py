@@ -8,6 +8,7 @@ more than the supply. Bids are represented by their costs, as in ``bids``.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -23,8 +24,6 @@ from vicinal.mechanisms.trading._protocol.bids import (
 from vicinal.mechanisms.trading._protocol.price_rules import FREE_CAPACITY_MARGIN
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.trading._protocol.bids import BestBids
 
 BidProfile = dict[str, BidCosts]

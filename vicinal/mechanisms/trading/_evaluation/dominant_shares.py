@@ -5,10 +5,7 @@ An agent's dominant share is the largest fraction of any one supply that it uses
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
 
 
 def dominant_share_per_job(supplies: Mapping[str, float], demand: Mapping[str, float]) -> float:

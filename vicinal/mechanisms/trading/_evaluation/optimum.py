@@ -10,6 +10,7 @@ The solver is an interior-point Newton method and is independent of the agents' 
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -21,8 +22,6 @@ from vicinal.mechanisms.trading._evaluation.dominant_shares import (
 from vicinal.mechanisms.trading._protocol.schema import trading_inputs
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from numpy.typing import NDArray
 
     from vicinal.interface.game import Amounts, Game, PrivateInput

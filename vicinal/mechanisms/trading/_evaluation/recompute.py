@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from vicinal.mechanisms.trading._protocol.bids import max_attainable_bandwidth, 
 from vicinal.mechanisms.trading._protocol.schema import trading_inputs, trading_results, trading_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game, Results
     from vicinal.runner._judge.recorded_run import RecordedRun

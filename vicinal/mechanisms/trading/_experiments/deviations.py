@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.deviations import DeviationModel
@@ -11,8 +12,6 @@ from vicinal.mechanisms.trading._protocol.schema import trading_inputs, trading_
 from vicinal.mechanisms.trading._protocol.strategies import MisreportNeeds, claimed_links
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy

@@ -4,13 +4,13 @@ links managed by itself and its neighbours.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface.game import Workload
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Mapping
 
     import networkx as nx
 

@@ -8,6 +8,7 @@ Each bidder knows the links that it needs and their holders.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -21,8 +22,6 @@ from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.block import vectorised
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.agent_config import AgentConfig
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +19,6 @@ from vicinal.node.protocol.in_rounds import throughout
 from vicinal.node.protocol.routes import Routes
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.node.protocol.agent_config import AgentConfig
 
 

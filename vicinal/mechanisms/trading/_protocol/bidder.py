@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.mechanisms.trading._protocol.bids import (
@@ -21,8 +22,6 @@ from vicinal.mechanisms.trading._protocol.strategies import claimed_links
 from vicinal.node.protocol.shapes import AMOUNT, FLAG, POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.agent_config import AgentConfig
 

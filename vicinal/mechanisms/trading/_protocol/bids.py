@@ -8,11 +8,9 @@ underflow near rho = 1. A cost of ``None`` is the special bid beta, which reques
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+from typing import NamedTuple
 
 Link = str
 BidCosts = dict[Link, float | None]

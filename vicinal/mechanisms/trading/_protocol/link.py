@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.trading._protocol.bids import pooled_bid_cost, saturating_power
@@ -23,8 +24,6 @@ from vicinal.mechanisms.trading._protocol.schema import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.trading._protocol.price_rules import LinkPriceRule
     from vicinal.node.protocol.agent_config import AgentConfig
 

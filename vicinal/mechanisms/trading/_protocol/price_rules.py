@@ -12,13 +12,11 @@ Here P_i is the sum of q_j over agent i's links, and -phi'(P) = P^(-1/power).
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from vicinal.mechanisms.trading._protocol.bids import saturating_power
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 # A link's price is set to 0 if the unused fraction of its capacity exceeds this value, and every bidder's
 # spending on it is negligible.

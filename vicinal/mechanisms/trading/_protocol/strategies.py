@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, cast
 
 from vicinal.interface.strategies import Strategy
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.trading._protocol.schema import BandwidthInput
 
     pass

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, cast
 
 import networkx as nx
@@ -25,7 +26,6 @@ from vicinal.topologies._sections.value_types import ID_RULE, AgentId, Number, c
 from vicinal.topologies.model import SharedLinkTopology
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.interface.footprint import ProblemSize

@@ -5,6 +5,7 @@ This suits links and devices, whose prices depend on each other. It costs N more
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -16,8 +17,6 @@ from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.node.consensus._tree_aggregation import Array
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Accepts, AgentId, Protocol

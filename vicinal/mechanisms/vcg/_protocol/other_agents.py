@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from functools import reduce
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.node.consensus._tree_aggregation import Array
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId, Heard

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass, fields, make_dataclass, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -12,8 +13,6 @@ from vicinal.interface._payment_rules import VCG_RULES
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Say
 

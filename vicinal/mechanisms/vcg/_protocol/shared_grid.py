@@ -6,6 +6,7 @@ and the size of a message does not grow with the number of agents.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from vicinal.mechanisms.vcg._protocol.other_agents import combine_others
 from vicinal.mechanisms.vcg._protocol.settlement import NoTax
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
-
     from vicinal.node.consensus._tree_aggregation import Array
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Heard, Say

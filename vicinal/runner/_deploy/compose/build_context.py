@@ -10,11 +10,11 @@ import os
 import re
 import shutil
 import sys
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose.installed_wheel import pack_installed_vicinal
 from vicinal.runner._deploy.project_writer import (
@@ -24,9 +24,6 @@ from vicinal.runner._deploy.project_writer import (
     read_variable,
     sets_variable,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 CONTEXT_FOLDER = "build-context"  # play.sh knows this name too
 DOCKERFILE = "Dockerfile"

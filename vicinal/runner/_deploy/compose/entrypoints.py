@@ -12,8 +12,8 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose import self_contained as layout
 from vicinal.runner._deploy.compose.memory_limits import OOM_KILL_TEST
@@ -29,9 +29,6 @@ from vicinal.runner._deploy.secrets_folder import write_private_files
 from vicinal.runner._judge import precheck
 from vicinal.runner._record import directory
 from vicinal.runner.errors import UserError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 _RUNS_PATH = Path("/runs")
 # This timeout must be shorter than the time that Docker gives a container to stop before killing it.

@@ -7,6 +7,7 @@ to the Docker engine.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from vicinal.topologies._sections.fault_effects import Effect, has_effect
 from vicinal.topologies.faults import schedule
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.topologies import LoadedScenario
 
 # The recorder's port for the proxy that drops or delays the agents' messages.

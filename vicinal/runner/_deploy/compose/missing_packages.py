@@ -6,12 +6,9 @@ Without this check, the user would learn of them only after the images are built
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Mapping
 from importlib import metadata
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
 
 _AGENT_REQUIREMENTS = Path(__file__).with_name("image") / "requirements-agent.txt"
 _PACKAGE_NAME = re.compile(r"[A-Za-z0-9][\w.-]*")

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import codecs
 import re
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
     from pathlib import Path
 
 _COMMENT = re.compile(r"(^|\s)#.*")

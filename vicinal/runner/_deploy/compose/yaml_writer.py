@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from vicinal.broker._system.installation import install_extra_command
 from vicinal.runner.errors import UserError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 class AnchoredMapping(dict[str, Any]):

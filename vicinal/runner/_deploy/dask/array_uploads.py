@@ -6,13 +6,12 @@ The scheduler holds a copy for each worker. Only an upload after a restart count
 from __future__ import annotations
 
 import uuid
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.runner._record.stored_arrays import explain_array_errors
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from distributed import Future
 
     from vicinal.node._arrays.array_file import ArrayFile

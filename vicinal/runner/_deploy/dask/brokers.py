@@ -7,6 +7,7 @@ import ipaddress
 import secrets
 import tempfile
 import time
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,7 +24,6 @@ from vicinal.runner._deploy.dask.worker_tasks import CA_FILE
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from contextlib import AsyncExitStack
 
     from distributed import Future

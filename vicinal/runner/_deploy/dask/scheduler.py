@@ -6,7 +6,9 @@ import asyncio
 import importlib.metadata
 import logging
 import warnings
+from collections.abc import Callable, Sequence
 from importlib.metadata import version
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import urlsplit
 
@@ -15,9 +17,6 @@ from vicinal.node._build import build_id
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from types import TracebackType
-
     from distributed import Future
 
 SCHEMES = {"dask": "tcp", "dask+tls": "tls"}

@@ -20,6 +20,7 @@ import tempfile
 import time
 import zlib
 from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -32,8 +33,6 @@ from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.runner._launch.launchers import open_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
     from distributed import Worker
 
     from vicinal.broker.access import Grant

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose.memory_limits import OOM_KILL_TEST
@@ -29,8 +30,6 @@ from vicinal.runner._deploy.kubernetes.pods import (
 from vicinal.runner._launch.hosts.restart_agents import MAX_RESTARTS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.runner._deploy.compose.plan import DeploymentPlan
 
 AGENTS = "agents"

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import Any
 
 from vicinal.runner._deploy.compose.plan import SECRETS_PATH, secret_name_for_file
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 KubernetesObject = dict[str, Any]
 

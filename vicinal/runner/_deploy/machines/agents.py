@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
@@ -18,7 +19,6 @@ from vicinal.runner._deploy.secrets_folder import SECRETS_FOLDER
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from vicinal.node._process.start_message import StartMessage

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
+from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
@@ -19,8 +20,6 @@ from vicinal.runner._deploy.machines.folders import OUTDATED_FOLDER
 from vicinal.runner._deploy.machines.messages import Greeting, Receipt
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from vicinal.node._process.host import Host
     from vicinal.node._process.start_message import StartMessage
     from vicinal.runner._deploy.machines.folders import Turn

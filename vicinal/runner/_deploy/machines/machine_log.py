@@ -8,15 +8,12 @@ import os
 import platform
 import secrets
 import time
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.runner._record.files import read_json, write_file_durably
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 # A larger difference between the system's clock and the monotonic one means that the former was set.
 _CLOCK_STEP_SECONDS = 0.1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -37,8 +38,6 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code.bundle import digest_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence
-
     from vicinal.broker.transport import Address
     from vicinal.topologies import LoadedScenario
 

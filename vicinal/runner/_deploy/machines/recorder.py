@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -31,7 +32,6 @@ from vicinal.runner._request.notices import NoticeCollector
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from vicinal.runner._judge.result import Result

@@ -5,13 +5,12 @@ from __future__ import annotations
 import functools
 import ipaddress
 import socket
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._native import Nodes
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.node.protocol.agent_config import AgentConfig
 
 Address = tuple[str, int]

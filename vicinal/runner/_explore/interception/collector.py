@@ -5,13 +5,12 @@ from __future__ import annotations
 import contextlib
 import gc
 import threading
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from vicinal.runner._explore.errors import is_verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.runner._explore.seeded_run import World
 
 __tracebackhide__ = is_verdict

@@ -7,6 +7,7 @@ An audit hook could not be removed again, and would slow down all code.
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable, Iterator
 from ssl import SSLContext, SSLObject, SSLSocket
 from threading import Condition, Thread
 from typing import TYPE_CHECKING, Any
@@ -15,8 +16,6 @@ from vicinal.runner._explore.interception.callers import find_calling_agent, fin
 from vicinal.runner._explore.interception.threads import guard_thread_start
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.runner._explore.interception.socket_loop import SocketLoop
 
 _SOCKET = socket.socket

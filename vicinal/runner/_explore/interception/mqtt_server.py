@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import socket
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, cast
 
 from vicinal.broker._faults.packets import MalformedPacketStream, PacketSplitter
@@ -19,8 +20,6 @@ from vicinal.runner._explore.mqtt.topic_filters import require_topic
 from vicinal.runner._explore.mqtt.wire import MAX_BODY_BYTES, Kind, Malformed, Reason, encode_packet
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.node._async.node import Node
 
 _CONNECT_SECONDS = 60  # how long a connection may wait with its CONNECT; a plain choice

@@ -8,13 +8,13 @@ program's thread, they answer and wait.
 from __future__ import annotations
 
 import select
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._explore.running_thread import RUNNING
 
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable, Iterable
 
     from vicinal.runner._explore.interception.socket_loop import SocketLoop
     from vicinal.runner._explore.programs.threads import ProgramThread

@@ -11,11 +11,11 @@ import selectors
 import ssl
 import weakref
 from asyncio import selector_events, sslproto
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable
     from contextvars import Context
 
     _SelectorLoop = object

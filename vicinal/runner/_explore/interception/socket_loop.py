@@ -7,6 +7,7 @@ import functools
 import socket
 import ssl
 from asyncio.selector_events import BaseSelectorEventLoop
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.node._async.asyncio_internals import get_running_loop_or_none
@@ -20,7 +21,6 @@ from vicinal.runner._explore.setup import notice_once
 from vicinal.runner._explore.spins import name_callback
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
     from contextvars import Context
 
     from vicinal.node._async.port import Port

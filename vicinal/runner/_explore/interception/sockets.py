@@ -11,6 +11,7 @@ import os
 import select
 import socket
 from collections import deque
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NoReturn
 
 from vicinal.node._async.port import MAX_INBOX_MESSAGES
@@ -18,8 +19,6 @@ from vicinal.runner._explore.interception.tcp_state import WINDOW_BYTES
 from vicinal.runner._explore.running_thread import RUNNING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from vicinal.runner._explore.interception.addresses import Address
     from vicinal.runner._explore.interception.socket_table import SocketTable
     from vicinal.runner._explore.interception.tcp import TcpEnd

@@ -14,6 +14,7 @@ import select
 import sys
 import threading
 import time
+from collections.abc import Callable, Iterator
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -27,8 +28,6 @@ from vicinal.runner._explore.interception.polling import WatchedPoll, watch_sele
 from vicinal.runner._explore.running_thread import RUNNING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.runner._explore.interception.socket_loop import SocketLoop
 
 __tracebackhide__ = is_verdict

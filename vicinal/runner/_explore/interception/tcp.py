@@ -8,6 +8,7 @@ direction is cut.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from vicinal.runner._explore.interception.tcp_state import TcpState
 from vicinal.runner._explore.running_thread import find_running_loop
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.runner._explore.clock import ScheduledEvent
     from vicinal.runner._explore.interception.addresses import Address
     from vicinal.runner._explore.interception.segments import Segment

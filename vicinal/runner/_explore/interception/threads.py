@@ -9,13 +9,13 @@ from __future__ import annotations
 import _socket
 import inspect
 import sys
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.runner._explore.interception.addresses import LOOK_UPS
 from vicinal.runner._explore.interception.callers import assign_this_thread, find_responsible_agent
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from threading import Thread
 
     from vicinal.runner._explore.interception.socket_loop import SocketLoop

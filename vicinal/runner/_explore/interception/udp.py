@@ -11,11 +11,10 @@ import contextvars
 import errno
 import itertools
 import socket
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.broker import codec
     from vicinal.node._async.port import Port
     from vicinal.runner._explore.interception.addresses import Address, Resolver

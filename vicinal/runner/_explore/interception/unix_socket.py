@@ -5,13 +5,12 @@ from __future__ import annotations
 import errno
 import os
 import socket
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.runner._explore.interception.sockets import SimulatedSocket
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from vicinal.runner._explore.interception.sockets import Buffer
 
 

@@ -6,6 +6,7 @@ import itertools
 import math
 import re
 from collections import Counter
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, assert_never
 
 from vicinal.runner._explore.mqtt.packets import (
@@ -24,8 +25,6 @@ from vicinal.runner._explore.mqtt.topic_filters import is_shared, matches
 from vicinal.runner._explore.mqtt.wire import Kind, Malformed, Property, Reason, encode_property
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.runner._explore.mqtt.connection import Connection
     from vicinal.runner._explore.mqtt.packets import Packet, Subscription
 

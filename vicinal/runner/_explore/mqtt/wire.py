@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import enum
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
 
 MAX_BODY_BYTES = 268_435_455  # the most that a packet's header can state
 _MAX_LENGTH_BYTES = 4

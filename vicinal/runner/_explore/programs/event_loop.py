@@ -7,6 +7,7 @@ import signal
 import sys
 import weakref
 from asyncio.selector_events import BaseSelectorEventLoop
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -20,7 +21,6 @@ from vicinal.runner._explore.loop import CallbackHandle, Spinning, VirtualLoop
 from vicinal.runner._explore.running_thread import RUNNING
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
     from contextvars import Context
 
     from vicinal.runner._explore.programs.program import Program

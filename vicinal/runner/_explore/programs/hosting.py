@@ -8,6 +8,7 @@ import signal
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from vicinal.node._async.limits import MAX_STEP_CPU_SECONDS
@@ -18,8 +19,6 @@ from vicinal.runner._explore.running_thread import RUNNING
 from vicinal.runner._explore.watchdog import TICKS, is_watching
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.runner._explore.incarnation import Surroundings
 
 _IDLE_SHARE = 0.01  # a process that uses less of a core is taken to wait; a plain choice

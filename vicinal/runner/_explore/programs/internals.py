@@ -17,6 +17,7 @@ import selectors
 import sys
 import threading
 import weakref
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._explore.interception.sockets import SimulatedSocket
@@ -24,8 +25,6 @@ from vicinal.runner._explore.programs.threads import Lock
 from vicinal.runner._explore.running_thread import RUNNING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.runner._explore.programs.threads import ProgramThread
 
 Variable = tuple[object, str, object]  # an owner, the name of its attribute, and a value

@@ -10,14 +10,12 @@ import logging
 import sys
 import weakref
 from collections import deque
+from collections.abc import Collection, Iterable
 from types import FrameType, FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.node.protocol._user_code import is_user_file
 from vicinal.runner._explore.interception.callers import REAL_PACKAGES
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
 
 _MAX_OBJECTS = 20_000  # for each library and failed run, of which shrinking makes many; a plain choice
 _DEAD_ENDS = (ModuleType, FrameType, logging.Logger)  # these lead to everything

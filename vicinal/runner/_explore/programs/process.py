@@ -12,6 +12,7 @@ import pkgutil
 import runpy
 import sys
 import threading
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
@@ -23,8 +24,6 @@ from vicinal.runner._explore.programs.leftovers import StartMark, name_package, 
 from vicinal.runner._explore.programs.streams import STANDARD_STREAMS, BorrowedStream
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
-
     from vicinal.runner._explore.programs.file_locks import FileLock
 
 _compile = functools.lru_cache(compile)  # a search starts a program hundreds of times

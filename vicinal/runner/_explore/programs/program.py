@@ -8,6 +8,7 @@ import functools
 import signal
 import threading
 import weakref
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NoReturn
 
 from vicinal.node._async.agent_function import describe_exception
@@ -29,8 +30,6 @@ with restore_real_clocks():
     import time_machine
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from vicinal.runner._explore.interception.socket_loop import SocketLoop
     from vicinal.runner._explore.programs.process import Command
 

@@ -26,6 +26,7 @@ import time
 import uuid
 import weakref
 import zlib
+from collections.abc import Callable, Iterator
 from types import BuiltinFunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -41,8 +42,6 @@ if sys.platform != "win32":
     from vicinal.runner._explore.programs.file_locks import lock_file
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.runner._explore.programs.threads import ProgramThread
 
 _POPEN = subprocess.Popen

@@ -5,16 +5,13 @@ from __future__ import annotations
 import asyncio
 import math
 import os
+from collections.abc import Callable, Collection, Sequence
 from importlib.util import find_spec
-from typing import TYPE_CHECKING
 
 from vicinal.broker._system.installation import install_extra_command
 from vicinal.runner._explore.errors import MissingExtra
 from vicinal.runner._explore.interception.socket_loop import SocketLoop
 from vicinal.runner._explore.running_thread import RAN_PROGRAM, RUNNING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
 
 if find_spec("greenlet") is not None and find_spec("time_machine") is not None:
     from vicinal.runner._explore.programs.process import Command

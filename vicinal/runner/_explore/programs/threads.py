@@ -10,6 +10,7 @@ from __future__ import annotations
 import _thread
 import itertools
 import math
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NoReturn
 
 import greenlet
@@ -21,7 +22,6 @@ from vicinal.runner._explore.interception.socket_loop import SocketLoop
 from vicinal.runner._explore.running_thread import RUNNING, find_running_loop
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
     from threading import Thread
 
     from vicinal.runner._explore.interception.sockets import SimulatedSocket

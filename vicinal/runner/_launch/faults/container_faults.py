@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -20,8 +21,6 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies.faults import max_stall_seconds, schedule
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.broker.transport import Address
     from vicinal.runner._record.events import RunEventLog
     from vicinal.topologies import LoadedScenario

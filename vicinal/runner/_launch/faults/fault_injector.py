@@ -15,6 +15,7 @@ import math
 import shutil
 import signal
 import time
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, assert_never
 
 from vicinal.broker._faults.proxy import FaultInjectingProxy
@@ -40,7 +41,6 @@ from vicinal.topologies.faults import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Mapping, Sequence
     from contextlib import AsyncExitStack
     from pathlib import Path
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -17,8 +18,6 @@ from vicinal.node.protocol._notice import Notice
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterator
-
     from vicinal.runner._record.events import RunEventLog
 
 # The shell loop that runs Mosquitto. {} stands for the configuration file. The loop repeats only after exit

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import math
+from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.runner._launch.faults.link_cuts import CutsWatcher
 

@@ -5,13 +5,13 @@ in the run directory, and the runner polls that file.
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.runner._record.files import replace_atomically
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from vicinal.runner._record.events import RunEventLog

@@ -5,6 +5,7 @@ agents and the broker applies these decisions on each link.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker import access, topics
@@ -14,7 +15,6 @@ from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Callable, Iterable, Sequence
 
     from vicinal.broker._faults.packets import ClientIdentity
     from vicinal.broker._faults.virtual_links import LinkOutage

@@ -10,13 +10,12 @@ import asyncio
 import contextlib
 import itertools
 import json
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
-
     from vicinal.runner._record.events import RunEventLog
 
 ControlConnection = tuple[asyncio.StreamReader, asyncio.StreamWriter]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.node._process.async_agents.history_log import read_history_logs, read_shared_clock
@@ -11,7 +12,6 @@ from vicinal.runner._record.history_file import HISTORY_FILE, write_history
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
     from pathlib import Path
 
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._system import children
@@ -19,7 +20,6 @@ from vicinal.runner._launch.launchers.spawn_launcher import SpawnLauncher
 
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable, Sequence
 
 # Seconds to wait for the agent processes to exit after their control sockets are closed. Their parent, the
 # launcher's server, kills any that remain before this time is up.

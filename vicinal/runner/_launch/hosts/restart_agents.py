@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
     from vicinal.runner._launch.hosts.host_processes import ControlMessage, HostProcesses
 
 # Give up on an agent process after this many restarts, since more are unlikely to help.

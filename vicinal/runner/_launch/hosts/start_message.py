@@ -5,12 +5,11 @@ run and how to reach the broker. It is passed over a socket or in a file.
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 
 Credentials = dict[str, str | None]  # user, password, client_id

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from vicinal.runner._launch.launchers import fork_server, launcher
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 
 class ForkLauncher:

@@ -14,13 +14,10 @@ import socket
 import subprocess
 import sys
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, Sequence
 
 from vicinal.runner._launch.launchers import launcher
 from vicinal.runner._launch.launchers.platform_support import require_fork_support
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
 
 # The maximum number of file descriptors in one message to the fork server. It matches the number that the
 # server reads at once.

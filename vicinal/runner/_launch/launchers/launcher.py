@@ -15,6 +15,7 @@ import asyncio
 import json
 import os
 import sys
+from collections.abc import AsyncIterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
@@ -22,7 +23,6 @@ from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
 if TYPE_CHECKING:
     import socket
     import subprocess
-    from collections.abc import AsyncIterator, Sequence
 
 _LINE_LIMIT = sys.maxsize  # a result may have any size
 _POLL_SECONDS = 0.005

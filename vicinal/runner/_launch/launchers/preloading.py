@@ -9,14 +9,12 @@ from __future__ import annotations
 import ast
 import inspect
 import sys
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from vicinal.interface.registry import protocol_path
 from vicinal.node.protocol._user_code import is_bundled, is_user_file
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
 
 # The libraries that are known to survive a fork. They seed no generator but NumPy's global one, which each
 # process seeds again. Do not add PyTorch or JAX untested: they have threads and generators of their own.

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from vicinal.broker._system.thread_limit import THREAD_LIMIT_ADVICE, count_missing_threads
 from vicinal.node.protocol._notice import Notice
 from vicinal.runner._launch.launchers.platform_support import uses_fork
 from vicinal.runner.errors import UserError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 # The embedded broker's guard has four threads, and nats-server fails to start with four.
 _LEAST_FOR_BROKER = 9

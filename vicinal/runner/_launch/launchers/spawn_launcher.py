@@ -5,16 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import secrets
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from vicinal.broker._system import children
 from vicinal.node._process.spawn_server import spawn_process
 from vicinal.runner._launch.launchers import launcher
 from vicinal.runner._launch.launchers.entrance import Entrance
 from vicinal.runner.errors import UserError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 
 class SpawnLauncher:

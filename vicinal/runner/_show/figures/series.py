@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
@@ -19,8 +20,6 @@ from vicinal.runner._show.figures.thinning import Thinning, find_gaps, has_more_
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from vicinal.interface._record import Record
     from vicinal.interface.legend import Quantity
     from vicinal.runner._show.figures.plotted_run import PlottedRun

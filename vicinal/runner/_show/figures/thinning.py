@@ -6,6 +6,7 @@ has beats that the cycle lacks.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from vicinal.interface._record import Record, concatenate_records, select_rows
 from vicinal.runner._show.figures.plotted_run import ForwardFilledRecord
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.interface._record import Integers, Vector
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
-
     from vicinal.runner._show.page.frames import FrameBuffer
     from vicinal.runner._show.page.run_follower import RunFollower
 

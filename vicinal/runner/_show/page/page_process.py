@@ -14,6 +14,7 @@ import signal
 import sys
 import time
 from pathlib import Path
+from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from vicinal.broker._system import children
@@ -30,7 +31,6 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import socket
-    from types import TracebackType
 
 # Seconds between two checks of whether the run has started, or the subprocess has exited.
 POLL_SECONDS = 0.05

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import platform
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -21,7 +22,6 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
     from vicinal.interface.legend import Legend, Quantity

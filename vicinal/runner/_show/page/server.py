@@ -11,6 +11,7 @@ import contextlib
 import json
 import re
 import socket
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from importlib import resources
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
@@ -21,8 +22,6 @@ from vicinal.runner._show.page.gallery import RunGallery, convergence_curve
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, MutableMapping
-
     from starlette.requests import Request
     from starlette.responses import Response
     from starlette.types import Message, Receive, Scope, Send

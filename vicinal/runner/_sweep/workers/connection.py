@@ -13,6 +13,7 @@ import pickle
 import threading
 import uuid
 import warnings
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from contextlib import AsyncExitStack, contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -25,8 +26,6 @@ from vicinal.runner._sweep.workers import tasks
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterator
-
     from distributed import Future
 
     from vicinal.runner._sweep.worker_code import WorkerCode

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter, deque
+from collections.abc import Callable, Iterable, Iterator
 from concurrent import futures
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies._files.snapshot import InputChanged
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
     from vicinal.runner._sweep.grid import SweepCell
     from vicinal.runner._sweep.workers.connection import WorkerConnection

@@ -7,6 +7,7 @@ the user's files. Graphs and tables are then part of the scenario, wherever thei
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -14,7 +15,6 @@ from vicinal.runner._sweep.cell import label_notices, list_input_notices, run_ce
 from vicinal.runner._sweep.grid import SweepCell
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,8 +28,6 @@ from vicinal.runner._deploy.dask.worker_tasks import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from distributed import Worker
 
     from vicinal.runner._sweep.cell import MetricsRow

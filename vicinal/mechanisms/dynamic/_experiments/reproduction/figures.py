@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -9,7 +10,6 @@ import numpy as np
 from vicinal.runner._show.figures.canvas import figure_saved_on_exit
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
     from vicinal.mechanisms.dynamic._experiments.reproduction.solved_games import SolvedGame

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
@@ -12,8 +13,6 @@ from vicinal.mechanisms.dynamic._protocol.histories.newton import SmoothedGame
 from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, PolicyVerification
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.policy import (

@@ -14,6 +14,7 @@ from __future__ import annotations
 import functools
 import itertools
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -22,8 +23,6 @@ import numpy as np
 from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array, sum_in_order
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import random
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from vicinal.mechanisms.dynamic._protocol.beliefs import IMPOSSIBLE_PROBABILITY
 from vicinal.mechanisms.dynamic._protocol.histories.newton import NewtonStep, SmoothedGame
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 

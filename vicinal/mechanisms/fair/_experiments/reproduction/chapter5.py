@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair._experiments.reproduction import data_points, figures
@@ -13,7 +14,6 @@ from vicinal.runner._show.figures.canvas import PlotUnavailable
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from vicinal.interface.reproduction import Claim, ReproduceOptions

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.reproduction import Claim
@@ -27,8 +28,6 @@ from vicinal.mechanisms.fair._protocol.dominant_taxes import find_untruthful_cas
 from vicinal.mechanisms.fair._protocol.outcome_rules import clarke_outcome, posted_price_outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.mechanisms.fair._experiments.reproduction.data_points import (
         FairnessPoint,
         IncentiveMarginPoint,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +19,6 @@ from vicinal.runner.errors import RunFailed
 from vicinal.topologies._graphs.generators import numbered_agent_ids
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.mechanisms.fair._protocol.schema import FairSharingRules
 
 # The parameters of two examples in Sinha's thesis: the households of sections 5.2.1 and 5.7, and the linear

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair._evaluation.inequality import gini_index, sample_standard_deviation
@@ -17,7 +18,6 @@ from vicinal.runner._show.figures.canvas import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
     from matplotlib.axes import Axes

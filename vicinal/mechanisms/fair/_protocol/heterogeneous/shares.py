@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+from collections.abc import Callable, Sequence
 
 # Valuations are not evaluated below this share, because their slope may be infinite at 0.
 MIN_EVALUATED_SHARE = 1e-40

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol.numbers import Vector
 
 # Values and probabilities count as equal if they differ by at most this fraction of the largest one.

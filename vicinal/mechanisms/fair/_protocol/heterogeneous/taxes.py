@@ -7,6 +7,7 @@ true type, and ``beliefs[i]`` is its prior over the profiles.
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -15,8 +16,6 @@ from vicinal.mechanisms.fair._protocol.correlated_taxes import SUFFICIENT_MARGIN
 from vicinal.mechanisms.fair._protocol.tax_program import TaxProgram
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol.numbers import Vector
 
 

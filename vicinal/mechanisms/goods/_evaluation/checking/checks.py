@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -41,8 +42,6 @@ from vicinal.node.utilities import Utility, UtilityError
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from vicinal.mechanisms.goods._evaluation.optimum import Optimum
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.runner._judge.recorded_run import RecordedRun

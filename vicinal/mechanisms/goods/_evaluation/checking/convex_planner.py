@@ -8,6 +8,7 @@ conditions.
 from __future__ import annotations
 
 import warnings
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -17,8 +18,6 @@ from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.numbers import Vector
 

@@ -8,6 +8,7 @@ climbs from the best candidate by parabolic line searches along coordinates and 
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ import numpy as np
 from vicinal.node.utilities import BoundedUtility, UtilityError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from vicinal.interface.contract import Contract, Outcome, View
     from vicinal.node.protocol.numbers import Matrix
 

@@ -7,6 +7,7 @@ conditions is near the optimum. The bounds need neither the optimum nor a solver
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -14,8 +15,6 @@ import numpy as np
 from vicinal.node.utilities import BoundedUtility
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 

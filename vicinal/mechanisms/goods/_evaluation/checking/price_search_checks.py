@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import copy
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -29,8 +30,6 @@ from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import BoundedUtility, build
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.interface.contract import Contract
     from vicinal.interface.game import Game, Results
     from vicinal.mechanisms.goods._protocol.price_search.participant import SearchParticipant

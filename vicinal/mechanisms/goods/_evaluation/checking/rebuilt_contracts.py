@@ -8,6 +8,7 @@ data from the recorded run.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 from typing import Protocol as Interface
@@ -24,8 +25,6 @@ from vicinal.mechanisms.goods._protocol.proxies import equilibrium_message
 from vicinal.node.protocol import AgentConfig, Protocol, lockstep
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.interface.contract import Contract
     from vicinal.interface.game import Game
     from vicinal.mechanisms.goods._evaluation.optimum import Optimum

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
@@ -27,7 +28,6 @@ from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._show.figures.canvas import PlotUnavailable
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from vicinal.interface.reproduction import Claim, ReproduceOptions

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +13,6 @@ from vicinal.mechanisms.goods._experiments.reproduction.cases import DYNAMICS, G
 from vicinal.runner._show.figures.canvas import BLUE, GREEN, ORANGE, figure_saved_on_exit, white_text_outline
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from matplotlib.axes import Axes

@@ -8,6 +8,7 @@ their messages and their ordinary records.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -25,8 +26,6 @@ from vicinal.node.protocol import lockstep
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
     from vicinal.node.protocol import Say
     from vicinal.topologies import LoadedScenario

@@ -6,6 +6,7 @@ recorder collects the rows over the same broker, and the distances are computed 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
@@ -21,7 +22,6 @@ from vicinal.runner._threads.blocking import run_blocking
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
     from pathlib import Path
 
     from vicinal.mechanisms.game.outcome import AllocationResult

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -16,8 +17,6 @@ import numpy as np
 from vicinal.mechanisms.goods._protocol.scales import share_bounds
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._protocol.scales import ProblemScales
     from vicinal.node.protocol.numbers import Matrix, Vector

@@ -6,6 +6,7 @@ computes its equilibrium tax itself.
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -16,8 +17,6 @@ from vicinal.mechanisms.goods._protocol.scales import share_bounds
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.game.outcome import AllocationResult
     from vicinal.node.consensus._tree_aggregation import MaskedTree

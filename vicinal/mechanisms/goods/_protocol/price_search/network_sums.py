@@ -4,6 +4,7 @@ round.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from vicinal.node.protocol import Say
 from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId, Heard, Routes
     from vicinal.node.protocol.numbers import Matrix

@@ -4,6 +4,7 @@ agents the same prices, bit for bit.
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -15,8 +16,6 @@ from vicinal.mechanisms.goods._protocol.scales import ProblemScales, share_bound
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Heard, Say

@@ -6,6 +6,7 @@ the price contribute about equally to a demand, which preserves the digits of bo
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -19,8 +20,6 @@ from vicinal.mechanisms.goods._protocol.proxies import Proxies
 from vicinal.mechanisms.goods._protocol.public_goods import PublicGoods
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from vicinal.interface.contract import Outcome
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._protocol.contract import GoodsContract

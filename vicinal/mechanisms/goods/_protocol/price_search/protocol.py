@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -22,8 +23,6 @@ from vicinal.mechanisms.goods._protocol.scales import allows_price_search, share
 from vicinal.node.protocol import Say
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from vicinal.mechanisms.game.play import Answering
     from vicinal.mechanisms.goods._protocol.price_search.participant import SearchParticipant
     from vicinal.node.protocol import AgentConfig, Heard

@@ -5,13 +5,11 @@ The linear mechanism uses this to flood quotes within groups while it computes s
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Generator
+from typing import Any, TypeVar
 
 from vicinal.mechanisms.network._protocol.agent.quote_flood import is_empty_body
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 _First = TypeVar("_First")
 _Second = TypeVar("_Second")

@@ -11,6 +11,7 @@ example if a link has one user or its members are disconnected. In that case no 
 
 from __future__ import annotations
 
+from collections.abc import Collection, Generator
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_local_problem
@@ -25,8 +26,6 @@ from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.node.protocol.shapes import IDS, text
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Generator
-
     from vicinal.mechanisms.network._protocol.agent.local_problem import LocalProblem
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Routes, Say
 

@@ -8,6 +8,7 @@ agents see subtree sums instead of individual quotes. The number of rounds is tw
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -17,8 +18,6 @@ from vicinal.node.protocol import Accepts, AgentId, Heard, Say
 from vicinal.node.protocol.shapes import TEXT, many, real, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.agent.quote_flood import LinkChannel
 
 # A sum is stored as a tuple of floats that add up to its exact value, so it has no rounding error.

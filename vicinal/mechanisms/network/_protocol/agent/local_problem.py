@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -42,8 +43,6 @@ from vicinal.mechanisms.network._protocol.schema import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from vicinal.node.protocol.agent_config import AgentConfig
 
 MECHANISMS = ("unicast", "multicast", "linear")

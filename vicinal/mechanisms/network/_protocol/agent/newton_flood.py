@@ -5,14 +5,11 @@ Agents flood a summary of each link. In the same rounds, they find the network-w
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Generator, Mapping
+from typing import Any
 
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.shapes import many, reals, row, text
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
-
 
 Numbers = tuple[float, ...]
 PackedSummary = tuple[object, ...]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.agent.completed_step import with_duality_gap
@@ -9,8 +10,6 @@ from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
 from vicinal.mechanisms.network._protocol.prices.constraint_price import EXCESS_DEMAND_NOISE
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.network._protocol.agent.completed_step import CompletedStep
     from vicinal.mechanisms.network._protocol.schema import NetworkRules
 

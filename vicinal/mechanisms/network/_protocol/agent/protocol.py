@@ -15,7 +15,7 @@ feasible demands. The allocations do not change, and the taxes sum to zero up to
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -45,8 +45,6 @@ from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
     from vicinal.mechanisms.network._protocol.agent.local_problem import LocalProblem
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Quotes, Tables
     from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker

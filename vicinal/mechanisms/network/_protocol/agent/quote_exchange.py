@@ -4,6 +4,7 @@ how many rounds such an exchange needs.
 
 from __future__ import annotations
 
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -18,8 +19,6 @@ from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastCo
 from vicinal.node.consensus.extremes import maximum
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
-
     from vicinal.mechanisms.network._protocol.agent.local_problem import LocalProblem
     from vicinal.mechanisms.network._protocol.contracts.contract import Quotes, Tables
     from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker

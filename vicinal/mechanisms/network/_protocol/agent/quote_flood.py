@@ -5,6 +5,7 @@ with a table of everyone's quotes.
 from __future__ import annotations
 
 import math
+from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +13,6 @@ from vicinal.node.protocol import Accepts, AgentId, Heard, Say
 from vicinal.node.protocol.shapes import TEXT, exactly, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Quotes, Tables
 
 

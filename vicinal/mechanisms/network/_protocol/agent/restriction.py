@@ -8,7 +8,8 @@ dropped if that user's other links already keep it below the capacity. The contr
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Collection, Mapping
+from typing import TypeVar
 
 from vicinal.mechanisms.network._protocol.agent.quote_flood import numbers_per_link
 from vicinal.mechanisms.network._protocol.schema import (
@@ -19,9 +20,6 @@ from vicinal.mechanisms.network._protocol.schema import (
     NetworkRules,
     RelayedLink,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
 
 _Value = TypeVar("_Value")
 _Routed = TypeVar("_Routed", LinkParameters, ConstraintParameters, GroupParameters)

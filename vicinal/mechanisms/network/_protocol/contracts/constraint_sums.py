@@ -7,15 +7,13 @@ individual quotes, so their members flood a separate table.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.summed_table import SummedTable
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Table
     from vicinal.mechanisms.network._protocol.contracts.linear_constraints import RowConstraint
     from vicinal.node.protocol.agent_config import AgentId

@@ -19,6 +19,7 @@ The equilibria with infeasible demands, further along the ray from theta, run a 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts import constraint_sums, refunds
@@ -35,8 +36,6 @@ from vicinal.mechanisms.network._protocol.contracts.penalty_scales import Scaled
 from vicinal.mechanisms.network._protocol.contracts.summed_table import table_with_quote
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.linear_constraints import (
         PublicGoodGroup,
         RowConstraint,

@@ -5,12 +5,11 @@ groups of agents that share a public good and so must get equal allocations.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol.agent_config import AgentId
 
 

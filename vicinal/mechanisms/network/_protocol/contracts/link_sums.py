@@ -7,7 +7,7 @@ they give the same bits.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -15,8 +15,6 @@ from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
 from vicinal.mechanisms.network._protocol.contracts.summed_table import SummedTable
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Table
     from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
     from vicinal.node.protocol.agent_config import AgentId

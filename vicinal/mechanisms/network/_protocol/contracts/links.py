@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
@@ -10,8 +11,6 @@ from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
 from vicinal.mechanisms.network._protocol.contracts.penalty_scales import ScaledContract
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quotes
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
     from vicinal.node.protocol.agent_config import AgentId

@@ -23,6 +23,7 @@ has the price 0.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.contract import (
@@ -35,8 +36,6 @@ from vicinal.mechanisms.network._protocol.contracts.contract import (
 from vicinal.mechanisms.network._protocol.contracts.links import LinkContract
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
     from vicinal.node.protocol.agent_config import AgentId

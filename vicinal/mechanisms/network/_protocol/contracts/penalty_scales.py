@@ -7,13 +7,12 @@ counts as p c / M and slack as a fraction of c, and each penalty is multiplied b
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
 
 

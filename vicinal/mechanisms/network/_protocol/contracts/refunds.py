@@ -6,10 +6,7 @@ Each refund depends only on the other agents' quotes, so no agent can influence 
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from collections.abc import Sequence
 
 
 def equilibrium_refund(others: int, prices: float, loads: float, worth: float) -> float:

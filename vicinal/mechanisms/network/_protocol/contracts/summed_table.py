@@ -5,13 +5,11 @@ of many unilateral deviations from the same set of messages.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import starmap
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Table
     from vicinal.node.protocol.agent_config import AgentId
 

@@ -20,6 +20,7 @@ charge. ``penalty_scales`` converts the weights to the units of the problem.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts import link_sums as link_sums
@@ -34,8 +35,6 @@ from vicinal.mechanisms.network._protocol.contracts.link_sums import LinkSums, L
 from vicinal.mechanisms.network._protocol.contracts.links import LinkContract
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
     from vicinal.node.protocol.agent_config import AgentId

@@ -8,10 +8,7 @@ differ in the last bit between machines.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from collections.abc import Sequence
 
 # For up to this many iterations, the solver may set several prices to 0 at once, which is usually enough. It
 # then switches to handling one price per iteration, which is guaranteed to terminate.

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
@@ -41,8 +42,6 @@ from vicinal.mechanisms.network._protocol.prices import (
 from vicinal.mechanisms.network._protocol.prices.price_taker import GapContribution, PriceTaker
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quote, Tables
     from vicinal.mechanisms.network._protocol.contracts.link_sums import LinkTablesOrSums
     from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract

@@ -12,6 +12,7 @@ how far a profile is from an equilibrium, and demonstrates that failure.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -26,8 +27,6 @@ from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContra
 from vicinal.mechanisms.network._protocol.prices.payoff_scan import vectorised_payoff_function
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quotes, Tables
     from vicinal.node.protocol.agent_config import AgentId
 

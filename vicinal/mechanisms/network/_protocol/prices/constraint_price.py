@@ -9,11 +9,8 @@ and no coordinator is needed.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 # After this many rounds without progress, a link's price loses its momentum and its step size is halved.
 STALL_ROUNDS = 50

@@ -15,6 +15,7 @@ Here s_i = 1 + the sum of |A_li| over i's active rows. Every member keeps a repl
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.prices.constraint_price import (
@@ -26,8 +27,6 @@ from vicinal.mechanisms.network._protocol.prices.constraint_price import (
 from vicinal.mechanisms.network._protocol.prices.receiver_prices import extrapolate_one_step
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
 
 OffsetState = tuple[tuple[float, ...], tuple[float, ...], float, float, float, int, tuple[float, ...] | None]

@@ -5,14 +5,13 @@ multicast prices, which ``multicast_model`` defines.
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.prices.active_set import solve_by_cholesky
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node.protocol.agent_config import AgentId
 
 # The solver stops when its relative error reaches this value.

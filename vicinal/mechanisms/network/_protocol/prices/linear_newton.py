@@ -4,6 +4,7 @@ that agents sharing a public good get equal amounts.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.linear import (
@@ -18,8 +19,6 @@ from vicinal.mechanisms.network._protocol.prices import linear_taker
 from vicinal.mechanisms.network._protocol.prices.newton_taker import NewtonTaker, PricedConstraint
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Quotes, Tables
     from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
     from vicinal.node.protocol.agent_config import AgentId

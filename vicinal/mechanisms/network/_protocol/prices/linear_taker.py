@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.constraint_sums import ALONE, RAW, SHARED
@@ -19,8 +20,6 @@ from vicinal.mechanisms.network._protocol.prices.group_price import OffsetPrices
 from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.constraint_sums import ConstraintTablesOrSums
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Tables
     from vicinal.mechanisms.network._protocol.prices.price_taker import PriceReplica

@@ -16,6 +16,7 @@ As in ``active_set``, Python floats are used in a fixed order so that all agents
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -27,8 +28,6 @@ from vicinal.mechanisms.network._protocol.prices.interior_point import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol.agent_config import AgentId
 
 # The iteration limit of the interior-point method, which typically takes about ten steps.

@@ -23,6 +23,7 @@ involves only P and lambda, so mu need not be unique.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -35,8 +36,6 @@ from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 from vicinal.node.protocol.shapes import AMOUNT, POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Tables
     from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract
     from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract, ring_neighbours
@@ -10,8 +11,6 @@ from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 from vicinal.mechanisms.network._protocol.prices.receiver_prices import MulticastLinkPrices
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Quotes, Tables
     from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
     from vicinal.mechanisms.network._protocol.prices.price_taker import PriceReplica

@@ -30,14 +30,12 @@ from __future__ import annotations
 import math
 import sys
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from vicinal.mechanisms.network._protocol.prices.active_set import minimise_quadratic_dual
 from vicinal.node.protocol.shapes import FLAG, REAL, TEXT, many, row
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 LEAST_PART = 0.05
 # A Newton step is accepted if it lowers the dual function by at least this fraction of the predicted

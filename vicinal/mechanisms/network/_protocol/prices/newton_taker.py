@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -17,8 +18,6 @@ from vicinal.mechanisms.network._protocol.prices.newton import LinkNewtonIterati
 from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quote, Quotes, Tables
     from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
     from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics

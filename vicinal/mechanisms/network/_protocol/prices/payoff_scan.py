@@ -8,6 +8,7 @@ contract itself evaluates the final candidate.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -34,8 +35,6 @@ from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContra
 from vicinal.mechanisms.network._protocol.contracts.valuations import LogValuation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Tables
     from vicinal.node.protocol.numbers import Vector
 

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import sys
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -33,8 +34,6 @@ from vicinal.mechanisms.network._protocol.contracts.valuations import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quote, Quotes, Tables
     from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
     from vicinal.mechanisms.network._protocol.prices.constraint_price import ConstraintPrice, PriceDynamics

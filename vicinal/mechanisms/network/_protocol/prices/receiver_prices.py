@@ -5,7 +5,7 @@ group must sum to the same link price.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 from vicinal.mechanisms.network._protocol.prices.constraint_price import (
     EXCESS_DEMAND_NOISE,
@@ -13,9 +13,6 @@ from vicinal.mechanisms.network._protocol.prices.constraint_price import (
     StepSizeSafeguard,
     moves_in_same_direction,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 ReceiverPriceState = tuple[
     tuple[float, ...], tuple[float, ...], float, bool, float, float, int, tuple[float, ...] | None

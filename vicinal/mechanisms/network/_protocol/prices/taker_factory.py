@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
@@ -16,8 +17,6 @@ from vicinal.mechanisms.network._protocol.prices.newton_taker import UnicastNewt
 from vicinal.mechanisms.network._protocol.prices.unicast_taker import UnicastTaker
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
     from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
     from vicinal.node.protocol.agent_config import AgentId

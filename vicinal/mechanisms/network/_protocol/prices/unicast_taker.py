@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.prices.constraint_price import ConstraintPrice, PriceDynamics
 from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Tables
     from vicinal.mechanisms.network._protocol.contracts.link_sums import LinkSums, LinkTablesOrSums
     from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract

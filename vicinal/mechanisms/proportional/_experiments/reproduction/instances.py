@@ -8,15 +8,13 @@ p and the amount s per supplier. The curves are chosen to make these the equilib
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
 from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import worst_case_supply_and_price
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 Own = dict[str, Any]
 RESOURCE_AGENT_ID = "market"

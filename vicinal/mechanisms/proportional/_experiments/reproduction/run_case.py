@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -15,8 +16,6 @@ from vicinal.mechanisms.proportional._protocol.market import Consumer
 from vicinal.node.protocol import lockstep
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketClearing
     from vicinal.mechanisms.proportional._experiments.reproduction.instances import MarketCase
     from vicinal.node.protocol import Say

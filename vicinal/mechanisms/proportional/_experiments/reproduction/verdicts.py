@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.reproduction import Claim, Verdict
@@ -11,8 +12,6 @@ from vicinal.mechanisms.proportional._experiments.reproduction.cases import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from vicinal.mechanisms.proportional._experiments.reproduction.run_case import MarketRun
 
 # The tolerance for the published worst-case welfare ratio with two suppliers, 0.588727.

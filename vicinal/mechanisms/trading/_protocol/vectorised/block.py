@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -28,8 +29,6 @@ from vicinal.node.protocol.protocol import also_accept_none, pair_validator
 from vicinal.node.protocol.segments import IncomingEdges
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, ExternalMessages
 

@@ -5,6 +5,7 @@ converts the arrays to and from messages for agents outside the group.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -23,8 +24,6 @@ from vicinal.mechanisms.trading._protocol.vectorised.links import LinkArrays
 from vicinal.node.protocol.segments import Segments
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.numbers import Flags
 
