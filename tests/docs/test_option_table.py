@@ -48,6 +48,8 @@ def load_as_network(path):
         public = LINKS
     elif name == "proportional":
         public |= MARKET
+    elif name == "proportional-gossip":
+        del public["players"]
     elif name == "proportional-network":
         places = {"source", "sink", "edge"}
         public["players"] = {i: {k: own[k] for k in places & {*own}} for i, own in given["players"].items()}
