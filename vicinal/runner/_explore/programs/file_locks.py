@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
-import fcntl
 import os
 import weakref
 from typing import TYPE_CHECKING, Any
+
+with contextlib.suppress(ImportError):  # Windows has no flock to replace
+    import fcntl
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.programs.threads import ProgramThread

@@ -33,13 +33,9 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from vicinal.runner._explore.call_sites import is_called_through
 from vicinal.runner._explore.interception.sockets import StreamSocket
 from vicinal.runner._explore.programs import internals
+from vicinal.runner._explore.programs.file_locks import lock_file
 from vicinal.runner._explore.programs.threads import Lock
 from vicinal.runner._explore.running_thread import RUNNING
-
-if sys.platform != "win32":
-    import fcntl
-
-    from vicinal.runner._explore.programs.file_locks import lock_file
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.programs.threads import ProgramThread
@@ -225,16 +221,16 @@ def _build_functions() -> Iterator[tuple[object, object]]:
     for real, simulated in always.items():
         if real is not None:
             yield real, _in_program(real, simulated, during_imports=True)
-    if sys.platform != "win32":
+    if hasattr(os, "uname"):  # Windows has neither it nor fcntl
+        import fcntl
+
         yield (
             os.uname,
             _in_program(os.uname, functools.partial(_name_machine, os.uname()), during_imports=True),
         )
         yield fcntl.flock, _in_program(fcntl.flock, lock_file)
-        yield (
-            fcntl.lockf,
-            _in_program(fcntl.lockf, lambda thread, *args: None),
-        )  # it stops only other processes
+        # A lock of lockf stops only other processes.
+        yield fcntl.lockf, _in_program(fcntl.lockf, lambda thread, *args: None)
     yield os.kill, _in_program(os.kill, _kill)
     yield (
         signal.raise_signal,
