@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.node._async.agent_function import function_name
-from vicinal.node._shared_state.contents import is_global_matrix
+from vicinal.node._shared_state.matrices import is_global_matrix
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values, read_cell
 from vicinal.node._shared_state.watch import describe_copied_data
 from vicinal.node.protocol._script_objects import SCRIPT_PREFIX

@@ -221,13 +221,12 @@ def _build_functions() -> Iterator[tuple[object, object]]:
     for real, simulated in always.items():
         if real is not None:
             yield real, _in_program(real, simulated, during_imports=True)
-    if hasattr(os, "uname"):  # Windows has neither it nor fcntl
-        import fcntl
-
+    if hasattr(os, "uname"):
         yield (
             os.uname,
             _in_program(os.uname, functools.partial(_name_machine, os.uname()), during_imports=True),
         )
+    if fcntl := sys.modules.get("fcntl"):  # file_locks has imported it, except on Windows
         yield fcntl.flock, _in_program(fcntl.flock, lock_file)
         # A lock of lockf stops only other processes.
         yield fcntl.lockf, _in_program(fcntl.lockf, lambda thread, *args: None)
