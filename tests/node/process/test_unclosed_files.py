@@ -2,6 +2,7 @@
 
 import bz2
 import csv
+import gc
 import gzip
 import io
 import lzma
@@ -142,7 +143,7 @@ def test_the_streams_of_arrow_are_completed(complete, tmp_path):
     }
     for stream in streams.values():
         stream.write(b"row")
-    complete([streams])
+    complete([streams], *filter(gc.is_tracked, [streams]))  # newer Pythons list every dict
     assert gzip.decompress((tmp_path / "packed").read_bytes()) == b"row"
     assert (tmp_path / "buffered").read_bytes() == b"row"
 

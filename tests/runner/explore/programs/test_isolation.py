@@ -275,7 +275,7 @@ def test_a_failure_names_fresh_if_a_library_holds_objects_of_an_earlier_start(
         "app.py", f"{imports}\nclient = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)\n{line}\ntime.sleep(3)"
     )
     failure = fail("app.py", **{"faults": crash(1), **options})
-    assert ("fresh=['scheduler']" in str(failure)) == ("fresh" in failure.reason) == is_named
+    assert ("fresh=['scheduler']" in str(failure)) == ("fresh=" in failure.reason) == is_named
 
 
 def test_fresh_is_named_for_a_function_too(library):
