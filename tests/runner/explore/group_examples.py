@@ -53,6 +53,18 @@ async def add_up(node):
     return own[-1]
 
 
+async def compare_clock_after_kill(node):
+    """Let agent a kill its host once, and return whether its clock is no earlier after that."""
+    if node.id == "b":
+        return None
+    if "killed at" not in node.store:
+        await asyncio.sleep(0.2)  # a clock that starts again would then be behind
+        node.store["killed at"] = node.time()
+        await asyncio.sleep(0)  # saves the store
+        os.kill(os.getpid(), signal.SIGKILL)
+    return node.time() >= node.store["killed at"]
+
+
 async def echo_within_turns(node):
     """Return whether each of ten echoes takes only a few turns of the event loop, and so no broker."""
     if node.id == "b":

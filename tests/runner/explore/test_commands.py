@@ -264,7 +264,7 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
     [
         ("run --quiet --lockstep", "no rounds"),
         ("sweep --lockstep", "no rounds"),
-        ("run --quiet --workers dask://127.0.0.1:1", "vicinal compose"),
+        ("run --quiet --workers dask://127.0.0.1:1 --set mechanism.intercept=true", "only a simulation"),
         ("deviate --agent a --strategy overstate", "no payoffs"),
         ("simulate --explore --without crashes", "--without: got 'crashes'; expected some of loss"),
         ("simulate --explore --quiet-period 3", "--quiet-period: got 3 s"),

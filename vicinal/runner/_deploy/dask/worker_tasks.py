@@ -87,6 +87,11 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
         stores = _state_directory(run, get_worker())
         if not _is_first_execution(stores):
             return TaskExit(-signal.SIGKILL, "its worker was killed")
+        if "start_hops" in start:  # the agents are async, and nobody could make up for a lost store
+            clock = stores / "clock" / _agents(start)[0]
+            if durable and start["life"] and not clock.exists():
+                return TaskExit(1, _describe_lost_stores(stores))
+            start["began_file"] = str(_ensure_folder(clock) / "seconds")
         open_files.raise_open_file_limit(len(start["agents"]), 1)
         folder = Path(name)
         write_files(folder, files)
@@ -243,6 +248,13 @@ def _state_directory(run: str, worker: Worker) -> Path:
     directories, so that a replacement worker on the same machine finds it.
     """
     return Path(worker.local_directory).parent / f"vicinal-{run}"
+
+
+def _describe_lost_stores(stores: Path) -> str:
+    return (
+        f"the stores of the lost process are not in {stores.parent}; give the workers a shared "
+        "--local-directory, so that async agents can move between machines"
+    )
 
 
 def _ensure_folder(folder: Path, *, new: bool = False) -> Path:

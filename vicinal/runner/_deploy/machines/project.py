@@ -10,8 +10,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import networkx as nx
-
 from vicinal.broker import access
 from vicinal.broker._system.portability import current_owner
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
@@ -33,6 +31,7 @@ from vicinal.runner._deploy.secrets_folder import (
     refuse_foreign_secrets,
     replace_secrets_directory,
 )
+from vicinal.runner._launch.hosts.start_message import bound_diameter
 from vicinal.runner._request.masked_runs import refuse_masked_sums
 from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code.bundle import digest_files
@@ -240,19 +239,12 @@ def _share_out_files(
         }
     }
     code = digest_files(_select(files, *plan.modules))
-    extra = {"start_hops": _bound_diameter(loaded)} if loaded._has_async_agents else {}
+    extra = {"start_hops": bound_diameter(loaded.graph)} if loaded._has_async_agents else {}
     name = folders.name_for_seed(Path(folders.AGENTS_FILE).name, seed)
     for host in plan.seats:
         start = extend(f"{host.service}.json", lab={**lab, "code": code}, **extra)
         shares[host.service] = {name: start} | _select(files, *plan.modules, *host.arrays)
     return shares
-
-
-def _bound_diameter(loaded: LoadedScenario) -> int:
-    """Return a number of hops, along or against the edges, that joins any two connected agents."""
-    graph = loaded.graph.to_undirected(as_view=True)
-    distances = (nx.shortest_path_length(graph, min(group)) for group in nx.connected_components(graph))
-    return 2 * int(max(max(from_one_agent.values()) for from_one_agent in distances))
 
 
 def _mosquitto_conf(address: Address, plan: DeploymentPlan) -> str:
