@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import networkx as nx
 
 from vicinal.broker.topics import LEVEL
-from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_error, invalid
+from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_error, format_got, invalid
 from vicinal.node.protocol._native import key_from_json
 from vicinal.node.protocol._notice import name_of
 from vicinal.topologies._connectivity import HOW_READ, require_connected
@@ -103,7 +103,7 @@ def _read_native_nodes(topology: ExplicitTopology) -> dict[str, Hashable]:
     nodes = {agent: key_from_json(node) for agent, node in topology.native_nodes or ()}
     is_usable = describe_unusable_node(nodes.values()) is None
     if not is_usable or nodes.keys() != set(topology.nodes) or len(set(nodes.values())) < len(nodes):
-        got = f"got {format_for_error(topology.native_nodes)}"
+        got = format_got(topology.native_nodes)
         raise invalid("topology.native_nodes", got, "a different string, number or list for each agent")
     return nodes
 

@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_got, invalid
 from vicinal.interface.plugins import names_async_agents
 from vicinal.topologies.faults import CrashEvent, JoinEvent, LeaveEvent, StateLossEvent
 
@@ -64,7 +64,7 @@ def check_rejoining(scenario: Scenario, *, bundled: bool) -> None:
         reason = 'synchrony.mode = "rounds"'
     else:
         return
-    raise Invalid(Problem("recovery.on_state_loss", 'got "rejoin"', f'"restart", because {reason}'))
+    raise invalid("recovery.on_state_loss", 'got "rejoin"', f'"restart", because {reason}')
 
 
 def _find_membership_problems(
@@ -90,7 +90,7 @@ def _find_membership_problems(
         if isinstance(event, CrashEvent) and event.downtime == math.inf and not continues:
             yield Problem(
                 f"faults.event[{k}].down",
-                f"got {format_for_error(event.down)}",
+                format_got(event.down),
                 'a number of seconds, because recovery.on_down = "wait": the others would wait for ever',
             )
         if isinstance(event, JoinEvent):

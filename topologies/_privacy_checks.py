@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import MaskingSupport, is_masked, masking_conflict
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.plugins import load_mechanism
 from vicinal.node._privacy.keyring import MAX_MASKED_AGENTS, MIN_PARTICIPANTS
 from vicinal.node._privacy.requirement import describe_missing_cryptography
@@ -24,7 +24,7 @@ def load_masking_support(scenario: Scenario) -> MaskingSupport:
     """Return the mechanism's conditions for masked sums, or raise ``Invalid`` if it does not support them."""
     mechanism = load_mechanism(scenario.mechanism.name)
     if mechanism._masking_support is None or is_outdated(mechanism, "_masking_support", PROTOCOL_MEMBERS):
-        raise masking_conflict("mechanism.name", f"got {format_for_error(scenario.mechanism.name)}", _COVERED)
+        raise masking_conflict("mechanism.name", format_got(scenario.mechanism.name), _COVERED)
     support: MaskingSupport = import_object(mechanism._masking_support)()
     return support
 
@@ -39,11 +39,9 @@ def check_masked_settings(scenario: Scenario) -> Scenario:
     support = load_masking_support(scenario)
     if (payments := getattr(scenario.mechanism, "payments", None)) not in (None, "market"):
         reason = "totals with and without an agent would reveal its term"
-        raise masking_conflict("mechanism.payments", f"got {format_for_error(payments)}", '"market"', reason)
+        raise masking_conflict("mechanism.payments", format_got(payments), '"market"', reason)
     if scenario.synchrony.mode != "rounds":
-        raise masking_conflict(
-            "synchrony.mode", f"got {format_for_error(scenario.synchrony.mode)}", '"rounds"'
-        )
+        raise masking_conflict("synchrony.mode", format_got(scenario.synchrony.mode), '"rounds"')
     if scenario.record.every and "every" in scenario.record.model_fields_set:
         reason = "measurements would go through the broker"
         raise masking_conflict("record.every", f"got {scenario.record.every}", "0", reason)

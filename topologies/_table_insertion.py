@@ -13,7 +13,12 @@ from typing import TYPE_CHECKING, Any, get_args, get_origin
 from pydantic import BaseModel
 
 from vicinal.interface._user_protocols.input_types import list_record_fields
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_key_path, format_name_list
+from vicinal.interface.errors import (
+    format_for_error,
+    format_key_path,
+    format_name_list,
+    invalid,
+)
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.table_loading import index_by_normalised_name, normalise_name
@@ -118,7 +123,7 @@ def insert_agent_table(
             "no utilities, "
             f"because environment.kind = {format_for_error(kind.kind)} declares no `agent_table`"
         )
-        raise Invalid(Problem("utilities", "given", expected))
+        raise invalid("utilities", "given", expected)
     if kind.takes_utilities and _is_utilities_section(utilities, nodes):
         data["utilities"] = to_builtin_types(utilities)
         return ParsedAgents()
@@ -267,7 +272,7 @@ def _move_bounds_to_environment(
             if isinstance(row, dict) and key[:-1] in row and "class" not in row
         }
         if bounds and data["environment"].setdefault(key, bounds) is not bounds:
-            raise Invalid(Problem(f"environment.{key}", f"given beside a column {key[:-1]}", "one of them"))
+            raise invalid(f"environment.{key}", f"given beside a column {key[:-1]}", "one of them")
 
 
 def _nested_row(agent: str, row: AgentRow) -> object:
@@ -278,7 +283,7 @@ def _nested_row(agent: str, row: AgentRow) -> object:
         return nest_dotted_columns(row.said) if isinstance(row.said, dict) else row.said
     except ValueError as error:
         got = f"{row.place or agent}: {error} is both a column and a prefix of other columns"
-        raise Invalid(Problem("utilities", got, "one of them")) from None
+        raise invalid("utilities", got, "one of them") from None
 
 
 def _extract_agent_inputs(rows: Mapping[str, AgentRow]) -> dict[str, object]:
@@ -362,13 +367,13 @@ def _index_rows_by_agent(
         if known_id is None and nodes is not None:
             names = sorted(map(str, nodes.values()))
             choices = format_name_list(names) + did_you_mean(str(row.agent), names)
-            raise Invalid(
-                Problem("utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {choices}")
+            raise invalid(
+                "utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {choices}"
             )
         agent = known_id or str(row.agent)
         if agent in rows_by_agent and not several:
             got = f"{place}agent {row.agent!r} already appears in {rows_by_agent[agent][0].place}"
-            raise Invalid(Problem("utilities", got, "one row per agent"))
+            raise invalid("utilities", got, "one row per agent")
         rows_by_agent.setdefault(agent, []).append(row)
     return rows_by_agent
 

@@ -15,6 +15,7 @@ from vicinal.interface.errors import (
     did_you_mean,
     find_agent_entry_problems,
     format_for_error,
+    format_got,
     format_key_path,
     invalid,
 )
@@ -232,7 +233,7 @@ def _build_mixed_utilities(
     problems = []
     for agent, table in section.agents.items():
         if (family_name := table.get("family")) not in known:
-            got = f"got {format_for_error(family_name)}" if "family" in table else "missing"
+            got = format_got(family_name) if "family" in table else "missing"
             expected = f"one of {', '.join(known)}{did_you_mean(str(family_name), known)}"
             problems.append(Problem(format_key_path(("utilities", "agents", agent, "family")), got, expected))
     if problems:

@@ -14,7 +14,7 @@ from vicinal.broker.transport import PERCENT_ENCODING_ADVICE, has_unencoded_logi
 from vicinal.interface import plugins
 from vicinal.interface._hints import suggest_environment, suggest_mechanism, suggest_primitive
 from vicinal.interface._payment_rules import VCG_MECHANISMS
-from vicinal.interface.errors import Problem, did_you_mean, format_for_error, format_key_path
+from vicinal.interface.errors import Problem, did_you_mean, format_for_error, format_got, format_key_path
 from vicinal.topologies._graphs.generators import AnyGenerator
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS
 from vicinal.topologies._sections.value_types import Uniform
@@ -123,7 +123,7 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
         return keys, f"unknown key with value {format_for_error(value)}", _describe_known_keys(keys, model)
     info = _find_error_field(keys, model)
     expected = (info.description if info is not None else None) or item["msg"]
-    got = "missing" if kind == "missing" else f"got {format_for_error(value)}"
+    got = "missing" if kind == "missing" else format_got(value)
     if len(keys) == 1 and isinstance(value, str) and keys[0] in MAIN_KEYS:
         hint = f"did you mean {keys[0]}.{MAIN_KEYS[str(keys[0])]} = {format_for_error(value)}?"
         return keys, got, f"{expected} ({hint})"
@@ -134,7 +134,7 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
     if kind == "union_tag_not_found" and keys[0] == "faults":
         return (*keys, "kind"), "missing", _describe_choices(list(ALL_EVENTS), "")
     if kind == "crossed":
-        got = "missing" if context["value"] is None else f"got {format_for_error(context['value'])}"
+        got = "missing" if context["value"] is None else format_got(context["value"])
         return (*keys, context["key"]), got, context["expected"]
     if keys == ("environment", "values") and isinstance(value, str):
         expected += f"; to read a table, write utilities.file = {format_for_error(value)} instead"
@@ -159,7 +159,7 @@ def _describe_known_keys(keys: Keys, model: type[BaseModel] | None) -> str:
 def _describe_unknown_plugin(keys: Keys, context: Mapping[str, Any]) -> tuple[Keys, str, str]:
     """Describe a missing or unknown ``mechanism.name`` or ``environment.kind``."""
     name, known = context["tag"], context["known"]
-    got = f"got {format_for_error(name)}" if name else "missing"
+    got = format_got(name) if name else "missing"
     expected = _describe_choices(known, str(name))
     if keys[0] == "mechanism" and name:
         expected = f"one of {', '.join(known)}{suggest_mechanism(str(name))}"
@@ -174,7 +174,7 @@ def _describe_unknown_variant(keys: Keys, name: object) -> tuple[Keys, str, str]
         key, known = "kind", list(ALL_EVENTS)
     else:
         key, known = "generator", list(GENERATORS)
-    return (*keys, key), f"got {format_for_error(name)}", _describe_choices(known, str(name))
+    return (*keys, key), format_got(name), _describe_choices(known, str(name))
 
 
 def find_sections_with_key(key: str) -> list[str]:

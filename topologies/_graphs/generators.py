@@ -13,7 +13,7 @@ import networkx as nx
 import numpy as np
 from pydantic import Field
 
-from vicinal.interface.errors import Invalid, format_for_error, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_got, invalid
 from vicinal.interface.footprint import ProblemSize
 from vicinal.interface.section import Section
 
@@ -361,4 +361,4 @@ def _check_edge_count(key: str, value: int, edges: int) -> None:
 
 
 def _parameter_error(key: str, value: object, expected: str) -> Invalid:
-    return invalid(f"topology.{key}", f"got {format_for_error(value)}", expected)
+    return invalid(f"topology.{key}", format_got(value), expected)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._python_api.named_links import assign_link_ids
 from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies._tables.agent_table import is_file_reference, to_builtins_keeping_labels
@@ -50,7 +50,7 @@ def refuse_overwriting(section: Mapping[str, Any], settings: CapacitySettings) -
     """
     if keys := sorted(settings.values.keys() & section.keys() - {"capacity", "capacities"}):
         expected = f"overrides of single amounts in environment.{keys[0]}"
-        raise Invalid(Problem("capacities", f"the scenario has {', '.join(keys)} of its own", expected))
+        raise invalid("capacities", f"the scenario has {', '.join(keys)} of its own", expected)
 
 
 def read_capacities(capacities: object, notes: list[str]) -> object:
@@ -71,9 +71,9 @@ def read_capacities(capacities: object, notes: list[str]) -> object:
             f"for {format_for_error(name)}"
         )
         if name in amounts or len(cells) != 1:
-            raise Invalid(Problem("capacities", got, "one row for each good, with one amount"))
+            raise invalid("capacities", got, "one row for each good, with one amount")
         if isinstance(cells[0], str):
-            raise Invalid(Problem("capacities", got, "a finite number"))
+            raise invalid("capacities", got, "a finite number")
         amounts[name] = cells[0]
     return amounts
 

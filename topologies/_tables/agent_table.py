@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks
 from vicinal.topologies._files.table_loading import (
@@ -257,10 +257,8 @@ def to_builtins_keeping_labels(value: Any) -> Any:
         return {str(name): to_builtins_keeping_labels(item) for name, item in value.items()}
     if hasattr(value, "iloc") and value.ndim == 1 and value.index.tolist() != list(range(len(value))):
         if not value.index.is_unique:
-            raise Invalid(
-                Problem(
-                    "Series", f"got the labels {format_for_error(value.index.tolist())}", "distinct labels"
-                )
+            raise invalid(
+                "Series", f"got the labels {format_for_error(value.index.tolist())}", "distinct labels"
             )
         return to_builtins_keeping_labels(value.to_dict())
     return to_builtin_types(value)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
 
 from pydantic import BaseModel, Field, ValidationError
 
-from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import did_you_mean, format_got, format_name_list, invalid
 from vicinal.topologies._tables.table_file import TableFile
 from vicinal.topologies._tables.table_times import EXPECTED_TIME_FORMATS, locate_time_errors
 from vicinal.topologies._tables.time_pattern import TimePattern
@@ -214,7 +214,7 @@ def read_options(key: str, value: Any) -> SeriesOptions:
         name = str(error.errors()[0]["loc"][0])
         known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
         expected = str(fields[name].description) if name in fields else known
-        raise invalid(f"{key}.{name}", f"got {format_for_error(value[name])}", expected) from None
+        raise invalid(f"{key}.{name}", format_got(value[name]), expected) from None
     if sum(getattr(options, name) is not None for name in _SOURCE_KEYS) != 1:
         got = f"got the keys {format_name_list(list(value)) or '(none)'}"
         raise invalid(key, got, "exactly one of file, data and values")

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_for_error, format_got, invalid
 from vicinal.topologies._sections.overrides import TimedValues
 from vicinal.topologies._tables.series_flaws import FlawedSeries
 from vicinal.topologies._tables.series_from_table import TableSeries
@@ -170,7 +170,7 @@ class SeriesReader:
         with locate_time_errors(f"{key}.start", options=key):
             start = parse_time(str(options.start), day_first=options.day_first)
             if start.day is None:
-                raise TimeError(f"got {format_for_error(options.start)}", "a date and a time")
+                raise TimeError(format_got(options.start), "a date and a time")
             zone = zone or self.zone or start.zone
             first = start.to_unix_time(start.day, zone or UTC)
         edges = [first + k * step for k in range(len(values) + 1)]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.topologies._sections.overrides import TimedValues
 from vicinal.topologies._tables.agent_table import read_data_frame
 from vicinal.topologies._tables.series_layout import SeriesFile, drop_footer
@@ -99,7 +99,7 @@ def _data_to_table(key: str, options: SeriesOptions) -> SeriesTable:
     elif hasattr(data, "iloc") and TimedValues.has_time_index(data):
         data = data.reset_index(allow_duplicates=True)
     if (frame := read_data_frame(data, key)) is None:
-        raise invalid(f"{key}.data", f"got {format_for_error(data)}", "a data frame, or a Series with times")
+        raise invalid(f"{key}.data", format_got(data), "a data frame, or a Series with times")
     header, records = frame
     cells = {name: [_cell_to_text(row.get(name, "")) for _, row in records] for name in header}
     table = mark_stated_times(

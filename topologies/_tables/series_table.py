@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_got, format_name_list, invalid
 from vicinal.topologies._files.number_formats import possible_decimal_marks
 from vicinal.topologies._files.table_loading import (
     ID_COLUMN_PATTERN,
@@ -173,7 +173,7 @@ class SeriesTable:
         """Return the rows whose cell in ``column`` matches ``wanted``. Raise ``Invalid`` if none does."""
         groups = self.group_rows(column)
         if not (matches := self.match_cells(column, wanted)):
-            raise invalid(key, f"got {format_for_error(wanted)}", f"one of {format_name_list(list(groups))}")
+            raise invalid(key, format_got(wanted), f"one of {format_name_list(list(groups))}")
         return sorted(k for cell in matches for k in groups[cell].tolist())
 
     def parse_numbers(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.topologies._tables.series_columns import MIN_TOTAL_RISES
 from vicinal.topologies._tables.series_registers import suggest_where
 from vicinal.topologies._tables.series_unit_clues import (
@@ -207,7 +207,7 @@ def check_unit(key: str, options: SeriesOptions, quantity: Quantity, source: str
         return ""
     if not {"price": parse_price_unit(unit), "power": parse_power_unit(unit), "other": None}[quantity]:
         expected = {"price": "a price such as EUR/MWh", "power": "W, kW, MW, Wh, kWh or MWh"}
-        got = f"got {format_for_error(options.unit or heading)}"
+        got = format_got(options.unit or heading)
         raise invalid(f"{key}.unit", got, expected.get(quantity, "no unit"))
     if _contradicts(unit, heading):
         got = f"got {format_for_error(unit)}, but {source} has {format_for_error(heading)}"

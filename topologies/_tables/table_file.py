@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import Field
 
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.section import Section
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.graph_data import UnreadableFile
@@ -81,9 +81,7 @@ def locate_file_errors(table: TableFile, key: str) -> Iterator[None]:
     except UnreadableFile as error:
         raise invalid(key, f"{table.file}: {error}", "a CSV file or a workbook") from None
     except LookupError:
-        raise invalid(
-            f"{key}.encoding", f"got {format_for_error(table.encoding)}", "a known encoding"
-        ) from None
+        raise invalid(f"{key}.encoding", format_got(table.encoding), "a known encoding") from None
 
 
 def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tuple[list[str], Records, str]:
@@ -130,7 +128,7 @@ def find_column(name: str, header: Sequence[str], key: str) -> str:
     if len(matches) != 1:
         raise invalid(
             key,
-            f"got {format_for_error(name)}",
+            format_got(name),
             f"one of {format_name_list(header)}{did_you_mean(name, header)}",
         )
     return matches[0]

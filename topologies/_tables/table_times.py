@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import Invalid, format_for_error, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_got, invalid
 from vicinal.topologies._tables.time_zones import ABBREVIATION_OFFSETS, parse_zone
 
 if TYPE_CHECKING:
@@ -161,7 +161,7 @@ def _count_seconds(clock: re.Match[str]) -> float:
     hour = int(clock["hour"])
     if clock["half"]:
         if hour > 12:
-            raise TimeError(f"got {format_for_error(clock[0])}")
+            raise TimeError(format_got(clock[0]))
         hour = hour % 12 + (12 if clock["half"].lower() == "p" else 0)
     return 3600 * hour + 60 * int(clock["minute"] or 0) + float((clock["second"] or "0").replace(",", "."))
 
@@ -205,7 +205,7 @@ def _parse_date(text: str, cell: str, day_first: bool | None) -> date:
         if day := _strptime_date(written, form):
             break
     else:
-        raise TimeError(f"got {format_for_error(cell)}")
+        raise TimeError(format_got(cell))
     require_plausible_year(day, cell)
     return day
 
@@ -213,4 +213,4 @@ def _parse_date(text: str, cell: str, day_first: bool | None) -> date:
 def require_plausible_year(day: date, cell: str) -> None:
     """Raise ``TimeError`` if the date of a cell is too early or too late to be meant."""
     if not 1971 <= day.year <= 2285:
-        raise TimeError(f"got {format_for_error(cell)}", "a year from 1971 to 2285")
+        raise TimeError(format_got(cell), "a year from 1971 to 2285")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from datetime import datetime
 
-from vicinal.interface.errors import format_for_error
+from vicinal.interface.errors import format_for_error, format_got
 from vicinal.topologies._tables.table_times import TimeError, WrittenTime, require_plausible_year
 
 _EXPECTED_PATTERN = 'a pattern of strptime with each field once, such as "%Y%m%d:%H%M"'
@@ -36,7 +36,7 @@ class TimePattern:
         self._directives = set(re.findall(r"%(.)", pattern))
         self._has_date = bool(self._directives & set("YyGxcmbBdj"))
         self.ignored = ""
-        got = f"got {format_for_error(pattern)}"
+        got = format_got(pattern)
         has_year = self._directives & set("YyGxc")
         has_day = self._directives & set("djxcUWV")
         if self._has_date and not (has_year and has_day):
@@ -55,9 +55,7 @@ class TimePattern:
         time = self.match(text)
         if time is None:
             expected = f"a time that begins as time_format = {format_for_error(self._pattern)} says"
-            raise TimeError(
-                f"got {format_for_error(text)}", f"{expected}, with no digit, AM, PM or offset left over"
-            )
+            raise TimeError(format_got(text), f"{expected}, with no digit, AM, PM or offset left over")
         if time.day is not None:
             require_plausible_year(time.day, text)
         return time

@@ -8,7 +8,7 @@ import zoneinfo
 from datetime import UTC, timedelta, timezone
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 
 if TYPE_CHECKING:
     from datetime import tzinfo
@@ -64,7 +64,7 @@ def _load_heading_zone(written: str, name: str) -> tzinfo:
     try:
         return zoneinfo.ZoneInfo(name)
     except zoneinfo.ZoneInfoNotFoundError:
-        raise invalid("timezone", f"got {format_for_error(written)}", _EXPECTED_DATABASE) from None
+        raise invalid("timezone", format_got(written), _EXPECTED_DATABASE) from None
 
 
 def describe_expected_zone() -> str:
@@ -77,7 +77,7 @@ def read_zone(key: str, name: object) -> tzinfo | None:
     if name is None:
         return None
     if not isinstance(name, str) or (zone := parse_zone(name)) is None:
-        raise invalid(key, f"got {format_for_error(name)}", describe_expected_zone())
+        raise invalid(key, format_got(name), describe_expected_zone())
     return zone
 
 

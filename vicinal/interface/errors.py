@@ -97,6 +97,11 @@ def format_for_error(value: object) -> str:
     return text if len(text) <= _MAX_QUOTED_CHARS else text[: _MAX_QUOTED_CHARS - 3] + "..."
 
 
+def format_got(value: object) -> str:
+    """Return the part ``got`` of a ``Problem`` for a value that was found, such as ``got "five"``."""
+    return f"got {format_for_error(value)}"
+
+
 def format_name_list(names: Sequence[object], most: int = 8) -> str:
     """Format a list of names, replacing those beyond the first ``most`` with their count."""
     rest = len(names) - most

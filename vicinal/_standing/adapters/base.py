@@ -18,7 +18,7 @@ from vicinal._standing.adapters.bids import RepeatedMechanismRun
 from vicinal.interface import plugins
 from vicinal.interface._payment_rules import VCG_RULES, load_scenario_mechanism
 from vicinal.interface._utility_parameters import infer_utility_family
-from vicinal.interface.errors import did_you_mean, format_for_error, format_key_path, invalid
+from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_key_path, invalid
 from vicinal.interface.game import Game
 from vicinal.interface.registry import select_protocol
 from vicinal.node.consensus.sealed import derive_secret
@@ -352,5 +352,5 @@ def read_choice_index(values: Mapping[str, object], key: str, choices: Sequence[
     """
     check_input_keys(values, [key])
     if isinstance(values[key], bool) or values[key] not in choices:
-        raise invalid(key, f"got {format_for_error(values[key])}", f"one of {format_for_error(choices)}")
+        raise invalid(key, format_got(values[key]), f"one of {format_for_error(choices)}")
     return choices.index(values[key])

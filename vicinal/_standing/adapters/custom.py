@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import PRIVATE_KEY_MESSAGE, StandingAdapter, check_input_keys
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_for_error, format_got, invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ class CustomAdapter(StandingAdapter):
                 if _type_skeleton(value) != _type_skeleton(base[key]):
                     raise invalid(
                         key,
-                        f"got {format_for_error(value)}",
+                        format_got(value),
                         f"a value of the same form as {format_for_error(base[key])}",
                     )
         return {**base, **update}

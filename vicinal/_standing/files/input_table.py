@@ -26,6 +26,7 @@ from vicinal.interface.errors import (
     ScenarioError,
     did_you_mean,
     format_for_error,
+    format_got,
     format_name_list,
     invalid,
 )
@@ -370,9 +371,7 @@ class _MemberInputHistory:
             else last is None or last.online
         )
         if online is None:
-            raise invalid(
-                f"{place}, column 'online'", f"got {format_for_error(cells['online'])}", "yes or no"
-            )
+            raise invalid(f"{place}, column 'online'", format_got(cells["online"]), "yes or no")
         with self._locate_errors(place):
             values = self._merge_row(
                 {key: x for key, x in cells.items() if key not in _METADATA_COLUMNS}, time
@@ -390,7 +389,7 @@ class _MemberInputHistory:
         if "min_power" not in values or not _has_unplanned_minimum(self.network.adapter):
             return None
         if not isinstance(min_power := values.pop("min_power"), int | float) or not 0 <= min_power < math.inf:
-            raise invalid("min_power", f"got {format_for_error(min_power)}", "a finite number >= 0")
+            raise invalid("min_power", format_got(min_power), "a finite number >= 0")
         return float(min_power)
 
     def _merge_row(self, cells: Mapping[str, object], time: float) -> dict[str, object]:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import BaseModel, Field, ValidationError
 
 from vicinal._standing.adapters.base import check_input_keys
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.topologies._files.number_formats import parse_number, possible_decimal_marks
 from vicinal.topologies._files.table_loading import normalise_column_name, normalise_name
 from vicinal.topologies._tables.table_file import TableFile, find_column
@@ -121,7 +121,7 @@ def read_time_options(path: str | Path, options: Mapping[str, object]) -> tuple[
         key = str(error.errors()[0]["loc"][0])
         raise invalid(
             f"{INPUTS_KEY}.{key}",
-            f"got {format_for_error(options.get(key, ''))}",
+            format_got(options.get(key, "")),
             str(fields[key].description),
         ) from None
 
@@ -315,7 +315,7 @@ class TableTimeline:
         with locate_time_errors(f"{INPUTS_KEY}.date"):
             written = parse_time(self._options.date, day_first=self._day_first)
             if written.day is None or written.seconds:
-                raise TimeError(f"got {format_for_error(self._options.date)}", "a date such as 2027-01-05")
+                raise TimeError(format_got(self._options.date), "a date such as 2027-01-05")
         return written.day
 
     def _cross_midnight(
@@ -344,9 +344,7 @@ class TableTimeline:
             with locate_time_errors(f"{INPUTS_KEY}.day_start"):
                 start = parse_time(self._options.day_start, day_first=False)
                 if start.day is not None:
-                    raise TimeError(
-                        f"got {format_for_error(self._options.day_start)}", "a clock time such as 12:00"
-                    )
+                    raise TimeError(format_got(self._options.day_start), "a clock time such as 12:00")
             return shift(start.seconds)
         overnight = shift(written[0].seconds)
         moved = next((k for k, time in enumerate(written) if time != overnight[k]), None)

@@ -32,6 +32,7 @@ from vicinal.interface.errors import (
     ScenarioError,
     did_you_mean,
     format_for_error,
+    format_got,
     format_key_path,
     format_name_list,
     invalid,
@@ -213,7 +214,7 @@ def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides
         shares, revision = data.pop("fallback", None), data.pop("revision", 0)
         key_table = data.pop("keys", None)
         if type(revision) is not int or not 0 <= revision <= 2**53:  # a roll call compares them as floats
-            raise invalid("revision", f"got {format_for_error(revision)}", "a whole number >= 0, up to 2^53")
+            raise invalid("revision", format_got(revision), "a whole number >= 0, up to 2^53")
         turns_table, series = data.pop("turns", None), read_series(data.pop("series", None))
         adapter = _create_adapter(path, data, decisions, pooled=shares is not None)
         capacities = {} if shares is None else adapter.list_capacities()
@@ -254,13 +255,13 @@ def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides
 
 def _read_decisions(table: object) -> _DecisionsSection:
     if not isinstance(table, dict):
-        raise invalid("decisions", f"got {format_for_error(table)}", "a table with interval")
+        raise invalid("decisions", format_got(table), "a table with interval")
     check_input_keys(table, (), _DecisionsSection.model_fields, within="decisions")
     try:
         return _DecisionsSection.model_validate(table)
     except ValidationError as error:
         key = str(error.errors()[0]["loc"][0])
-        got = f"got {format_for_error(table[key])}" if key in table else "missing"
+        got = format_got(table[key]) if key in table else "missing"
         raise invalid(f"decisions.{key}", got, str(_DecisionsSection.model_fields[key].description)) from None
 
 
@@ -292,7 +293,7 @@ def _create_adapter(
     if public_scenario.synchrony.mode != "rounds":
         raise invalid(
             "synchrony.mode",
-            f"got {format_for_error(public_scenario.synchrony.mode)}",
+            format_got(public_scenario.synchrony.mode),
             '"rounds" in a standing network',
         )
     if directed:
@@ -321,9 +322,7 @@ def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, 
     """
     graph, capacities = adapter.network.graph, adapter.list_capacities()
     if not isinstance(table, dict):
-        raise invalid(
-            "fallback", f"got {format_for_error(table)}", "a table: member = its share without a decision"
-        )
+        raise invalid("fallback", format_got(table), "a table: member = its share without a decision")
     shares: dict[str, Vector] = dict.fromkeys(graph, (0.0,) * len(capacities))
     for member, amounts in table.items():
         key = format_key_path(("fallback", member))
@@ -341,7 +340,7 @@ def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, 
                 expected = f"one of {format_name_list([*capacities])}{did_you_mean(name, capacities)}"
                 raise invalid(key, f"no shared resource {format_for_error(name)}", expected)
             if type(share) not in (int, float) or not 0 <= share < math.inf:
-                raise invalid(key, f"got {format_for_error(share)}", "a finite number >= 0")
+                raise invalid(key, format_got(share), "a finite number >= 0")
         shares[member] = tuple(float(amounts.get(name, 0.0)) for name in capacities)
     for member, share in shares.items():
         adapter.check_fallback(member, share)

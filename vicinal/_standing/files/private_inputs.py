@@ -24,7 +24,7 @@ from vicinal.interface.errors import (
     Invalid,
     Problem,
     ScenarioError,
-    format_for_error,
+    format_got,
     format_key_path,
     invalid,
 )
@@ -95,9 +95,7 @@ class MechanismWithInput(MemberMechanism):
     def check_input(self, update: Mapping[str, Any]) -> Mapping[str, Any]:
         with self._as_input_errors():
             if not isinstance(update, Mapping):
-                raise invalid(
-                    "input", f"got {format_for_error(update)}", "a JSON object with the keys to change"
-                )
+                raise invalid("input", format_got(update), "a JSON object with the keys to change")
             if not update:
                 return self._checked
             values = self._adapter.merge_input_update(self.base, _to_json(update))
@@ -149,7 +147,7 @@ class MechanismWithInput(MemberMechanism):
             if self._classes.get(key) != name:
                 raise invalid(
                     key,
-                    f"got {format_for_error(name)}",
+                    format_got(name),
                     "no class or function: only the private file names code",
                 )
         if classes:
@@ -157,7 +155,7 @@ class MechanismWithInput(MemberMechanism):
             for keys, text in _find_strings(values):
                 if known.get(keys) != text:
                     expected = "a number: only the private file can pass text to your own code"
-                    raise invalid(format_key_path(keys), f"got {format_for_error(text)}", expected)
+                    raise invalid(format_key_path(keys), format_got(text), expected)
 
     @contextlib.contextmanager
     def _as_input_errors(self) -> Iterator[None]:
@@ -205,7 +203,7 @@ def _input_to_parameters(member: str, source: object) -> Mapping[str, object]:
         if isinstance(source, utility_class) and is_bundled(source):
             return {"family": family, **{key: getattr(source, key) for key in utilities.FAMILIES[family]}}
     if not hasattr(source, "gradient"):
-        raise invalid("input", f"got {format_for_error(source)}", "a path, a dict or a utility object")
+        raise invalid("input", format_got(source), "a path, a dict or a utility object")
     return utility_class_and_arguments(member, source)
 
 
@@ -228,12 +226,10 @@ def _to_json(value: Any, keys: _Keys = ()) -> Any:
     if isinstance(value, datetime.date | datetime.time):
         return value.isoformat()
     if not isinstance(value, str | int | float):
-        raise invalid(
-            format_key_path(keys), f"got {format_for_error(value)}", "a number, text, a list or a table"
-        )
+        raise invalid(format_key_path(keys), format_got(value), "a number, text, a list or a table")
     if not isinstance(value, str) and value and not _MIN_MAGNITUDE <= abs(value) <= _MAX_MAGNITUDE:
         expected = f"a finite number: 0, or of a magnitude from {_MIN_MAGNITUDE:g} to {_MAX_MAGNITUDE:g}"
-        raise invalid(format_key_path(keys), f"got {format_for_error(value)}", expected)
+        raise invalid(format_key_path(keys), format_got(value), expected)
     return value
 
 

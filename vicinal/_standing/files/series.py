@@ -11,7 +11,7 @@ import secrets
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 
 if TYPE_CHECKING:
     from vicinal._standing.member.config import NetworkConfig
@@ -25,7 +25,7 @@ def read_series(value: object) -> tuple[int, int] | None:
         return None
     if not isinstance(value, str) or not (match := _PATTERN.fullmatch(value)):
         expected = "the text that vicinal network wrote, or no such key"
-        raise invalid("series", f"got {format_for_error(value)}", expected)
+        raise invalid("series", format_got(value), expected)
     return int(match[1], 16), int(match[2], 16)
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._standing.adapters.base import check_input_keys
 from vicinal._standing.member.holding import Turn
-from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_name_list, invalid
 
 if TYPE_CHECKING:
     from vicinal._standing.member.config import NetworkConfig
@@ -26,13 +26,13 @@ def read_turns(table: object, shares: Mapping[str, Vector] | None, interval: flo
     if shares is None:
         raise invalid("turns", "given without [fallback]", "fallback shares that the members hold in turn")
     if not isinstance(table, dict):
-        raise invalid("turns", f"got {format_for_error(table)}", "a table with groups, and optionally every")
+        raise invalid("turns", format_got(table), "a table with groups, and optionally every")
     check_input_keys(table, (), ("every", "groups"), within="turns")
     length, groups = _count_intervals(table, interval), table.get("groups")
     if not isinstance(groups, list) or not all(
         isinstance(group, list) and all(isinstance(member, str) for member in group) for group in groups
     ):
-        got = f"got {format_for_error(groups)}" if "groups" in table else "missing"
+        got = format_got(groups) if "groups" in table else "missing"
         raise invalid("turns.groups", got, 'lists of members, as in [["a", "b"], ["c", "d"]]')
     turns: dict[str, Turn] = {}
     for group in groups:
@@ -59,7 +59,7 @@ def _count_intervals(table: Mapping[str, object], interval: float) -> int:
     every = table.get("every", _DEFAULT_TURN_SECONDS)
     ratio = every / interval if isinstance(every, int | float) and not isinstance(every, bool) else math.nan
     if not 0.5 < ratio < 1e15 or not math.isclose(ratio, round(ratio), rel_tol=1e-12):
-        got = f"got {format_for_error(every)}" if "every" in table else f"missing, so it is {every}"
+        got = format_got(every) if "every" in table else f"missing, so it is {every}"
         raise invalid(
             "turns.every", got, f"seconds, a positive multiple of decisions.interval ({interval:g})"
         )

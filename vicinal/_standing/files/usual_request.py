@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from datetime import datetime, time, timedelta, tzinfo
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.topologies._tables.time_zones import read_zone
 
 USUAL_REQUEST_KEY = "on_plug_in"
@@ -32,12 +32,12 @@ def read_usual_request(table: object, network_zone: object) -> UsualRequest:
     key = USUAL_REQUEST_KEY
     if not isinstance(table, dict) or table.keys() - {"timezone"} != {"energy", "depart"}:
         expected = 'a table such as { energy = 20, depart = "07:00" }, optionally with a timezone'
-        raise invalid(key, f"got {format_for_error(table)}", expected)
+        raise invalid(key, format_got(table), expected)
     energy, clock = table["energy"], _CLOCK_TIME.fullmatch(str(table["depart"]).strip())
     if isinstance(energy, bool) or not isinstance(energy, int | float) or energy <= 0:
-        raise invalid(f"{key}.energy", f"got {format_for_error(energy)}", "a number of kWh above 0")
+        raise invalid(f"{key}.energy", format_got(energy), "a number of kWh above 0")
     if clock is None:
-        raise invalid(f"{key}.depart", f"got {format_for_error(table['depart'])}", 'a time such as "07:00"')
+        raise invalid(f"{key}.depart", format_got(table["depart"]), 'a time such as "07:00"')
     if (zone := read_zone(f"{key}.timezone", table.get("timezone", network_zone))) is None:
         expected = 'a zone such as "Europe/Berlin", because the network file has no environment.timezone'
         raise invalid(f"{key}.timezone", "missing", expected)

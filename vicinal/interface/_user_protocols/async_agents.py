@@ -23,7 +23,7 @@ from vicinal.interface._user_protocols.condition_checks import (
 from vicinal.interface._user_protocols.expected_answer import KEY
 from vicinal.interface._user_protocols.measurements import ESTIMATE
 from vicinal.interface.checks import Check, shown, unchecked
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.node._arrays.references import list_files, load_arrays
@@ -149,7 +149,7 @@ class AsyncAgents(BareProtocol):
         for key, value in spec.recovery.model_dump(exclude_unset=True).items():
             if key not in implied or value != implied[key]:
                 expected = f"no such key, {_BECAUSE}: agents always restart alone, with their store"
-                raise invalid(f"recovery.{key}", f"got {format_for_error(value)}", expected)
+                raise invalid(f"recovery.{key}", format_got(value), expected)
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
         named = {"mechanism.function": spec.mechanism.function}

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface._agent_dict import AgentDict
-from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_for_error, invalid
+from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_got, invalid
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node._arrays.references import load_arrays
@@ -195,5 +195,5 @@ def _has_parameter(function: Callable[..., object], name: str) -> bool:
 def _require_numbers(key: str, value: object) -> NDArray[np.float64]:
     array = to_number_array(value)
     if array is None or not np.isfinite(array).all():
-        raise invalid(key, f"got {format_for_error(value)}", "a finite number or an array of finite numbers")
+        raise invalid(key, format_got(value), "a finite number or an array of finite numbers")
     return array

@@ -16,7 +16,7 @@ from vicinal.interface._user_protocols.random_inputs import draw_inputs
 from vicinal.interface.claims import get_claims
 from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_for_error, invalid
+from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_got, invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
 from vicinal.node.protocol._notice import Notice
@@ -140,9 +140,7 @@ def _validate_private_input(adapter: TypeAdapter[Any], agent: AgentId, value: An
     try:
         text = json.dumps(value, allow_nan=False)
     except (TypeError, ValueError):
-        raise invalid(
-            f"{_KEY}.{agent}", f"got {format_for_error(value)}", "finite numbers, text, lists or tables"
-        ) from None
+        raise invalid(f"{_KEY}.{agent}", format_got(value), "finite numbers, text, lists or tables") from None
     try:
         return adapter.dump_python(adapter.validate_json(text, strict=True), mode="json")
     except ValidationError as error:
@@ -151,5 +149,5 @@ def _validate_private_input(adapter: TypeAdapter[Any], agent: AgentId, value: An
         if first["type"] == "missing":
             raise invalid(key, "missing", "a value") from None
         raise invalid(
-            key, f"got {format_for_error(first['input'])}", first["msg"].removeprefix("Input should be ")
+            key, format_got(first["input"]), first["msg"].removeprefix("Input should be ")
         ) from None

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 
 # The form of each distribution's argument, for error messages.
 _DISTRIBUTIONS = {
@@ -56,4 +56,4 @@ def _draw(key: str, name: str, argument: object, rng: np.random.Generator) -> ob
             return int(rng.integers(low, high, endpoint=True))
         case "uniform", [int() | float() as lower, int() | float() as upper] if 0 <= upper - lower < math.inf:
             return float(rng.uniform(lower, upper))
-    raise invalid(f"{key}.{name}", f"got {format_for_error(argument)}", _DISTRIBUTIONS[name])
+    raise invalid(f"{key}.{name}", format_got(argument), _DISTRIBUTIONS[name])

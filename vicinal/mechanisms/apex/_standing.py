@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
 from vicinal._standing.adapters.custom import CustomAdapter
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_got, format_name_list, invalid
 
 if TYPE_CHECKING:
     from vicinal._standing.member.mechanism_interface import Vector
@@ -46,7 +46,7 @@ class ScoresAdapter(StandingAdapter):
         if not isinstance(scores, list) or len(scores) != len(names) or {*map(type, scores)} - {int, float}:
             raise invalid(
                 "scores",
-                f"got {format_for_error(scores)}",
+                format_got(scores),
                 f"one number for each of {format_name_list(names)}",
             )
         table = {i: private_input["scores"] for i, private_input in self._placeholders.items()} | {

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
@@ -124,7 +124,7 @@ class ApexMechanismBase(Mechanism):
         """Check that the graph is undirected, the bidding rule exists and every agent has a budget."""
         if directed:
             expected = "an undirected graph; sums travel both ways on a spanning tree"
-            raise Invalid(Problem("topology", "has one-way edges", expected))
+            raise invalid("topology", "has one-way edges", expected)
         if spec.mechanism.rule == TOTAL_RULE:
             return
         if (budgets := _get_token_budgets(spec)) is not None:
@@ -133,7 +133,7 @@ class ApexMechanismBase(Mechanism):
             create_bidder(spec.mechanism.rule)
         except ValueError as error:
             got, _, expected = str(error).rpartition("; expected ")
-            raise Invalid(Problem("mechanism.rule", got, expected)) from None
+            raise invalid("mechanism.rule", got, expected) from None
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules: the ``[mechanism]`` settings and the seed for sampling the outcome."""
@@ -172,19 +172,15 @@ class ApexMechanismBase(Mechanism):
         regulariser = getattr(spec.mechanism, "regulariser", None)
         if spec.mechanism.rule == TOTAL_RULE and (spec.defaults == 1 or regulariser):
             got = 'got "total" with mechanism.regulariser or defaults = 1'
-            raise Invalid(Problem("mechanism.rule", got, "neither of them"))
+            raise invalid("mechanism.rule", got, "neither of them")
         for key in ("token_budgets", "final_beta"):
             is_set = getattr(spec.mechanism, key, None) is not None
             if is_set and (spec.mechanism.rule == TOTAL_RULE or spec.defaults == 1):
                 got = 'is set together with mechanism.rule = "total" or defaults = 1'
-                raise Invalid(Problem(f"mechanism.{key}", got, "a bidding rule and defaults = 2"))
+                raise invalid(f"mechanism.{key}", got, "a bidding rule and defaults = 2")
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
             if (value := explicit_setting(spec.mechanism, key) or 0.0) > 1e6:
-                raise Invalid(
-                    Problem(
-                        f"mechanism.{key}", f"got {format_for_error(value)}", "at most 1e6, or defaults = 2"
-                    )
-                )
+                raise invalid(f"mechanism.{key}", format_got(value), "at most 1e6, or defaults = 2")
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Report agents that have no influence because all their scores are equal."""
@@ -313,7 +309,7 @@ class Voting(ApexMechanismBase):
             max_cap = max(max_cap, max_cap * spec.mechanism.budget)
         if cap is not None and cap > max_cap:
             expected = f"at most {max_cap:.6g}: sums have 63 bits"
-            raise Invalid(Problem("mechanism.cap", f"got {format_for_error(cap)} for {n} agents", expected))
+            raise invalid("mechanism.cap", f"got {format_for_error(cap)} for {n} agents", expected)
 
     def _default_bid_cap(self, rules: Rules) -> float:
         """Return the default limit on bids, as a multiple of the budget per round. It is 200, or ten times
@@ -366,7 +362,7 @@ class ItemAllocation(ApexMechanismBase):
         if len(graph) > max_agents(spec.environment.kind, total=spec.mechanism.rule == TOTAL_RULE):
             expected = f"at most {MAX_ASSIGNMENT_AGENTS}"
             expected += f', or {MAX_AGENTS} with mechanism.rule = "total"' if items else ""
-            raise Invalid(Problem("topology", f"got {len(graph)} agents", expected))
+            raise invalid("topology", f"got {len(graph)} agents", expected)
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the generator of random allocation problems for ``vicinal simulate``."""

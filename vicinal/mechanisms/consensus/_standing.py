@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 
 if TYPE_CHECKING:
     from vicinal._standing.member.mechanism_interface import Vector
@@ -34,9 +34,7 @@ class ValuesAdapter(StandingAdapter):
     def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         check_input_keys(values, ["value"])
         if isinstance(values["value"], str | bool | dict):
-            raise invalid(
-                "value", f"got {format_for_error(values['value'])}", "a number or an array of numbers"
-            )
+            raise invalid("value", format_got(values["value"]), "a number or an array of numbers")
         scenario = self.scenario_with_changes(
             {"environment.values": {member: values["value"]}, "environment.weights": None}
         )

@@ -10,7 +10,7 @@ from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import Column, OutcomeSpec
@@ -100,7 +100,7 @@ class Clearing(Mechanism):
             if (value := getattr(spec.stopping, key)) != default:
                 raise invalid(
                     f"stopping.{key}",
-                    f"got {format_for_error(value)}",
+                    format_got(value),
                     "no such key; the tolerance is relative to the turnover",
                 )
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem
+from vicinal.interface.errors import invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
@@ -127,7 +127,7 @@ class DynamicGame(Mechanism):
             {*types, *actions} - {2} or _has_type_transitions(rules)
         ):
             expected = '"keep", because "intuitive2" needs two constant types and two actions'
-            raise Invalid(Problem("mechanism.unexpected", 'got "intuitive2"', expected))
+            raise invalid("mechanism.unexpected", 'got "intuitive2"', expected)
         _require_solvable_size(GameSize(types, actions, SolverSettings.from_rules(rules)))
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
@@ -202,12 +202,12 @@ def _require_solvable_size(size: GameSize) -> None:
         count = f"{size.support_patterns:,}" if size.support_patterns <= 10**15 else "over 1e15"
         description = f"{players} players with their types and actions have {count} support patterns"
         expected = f"at most {MAX_SUPPORT_PATTERNS:,}: fewer players, types or actions. {needs_grid}"
-        raise Invalid(Problem("environment", description, expected))
+        raise invalid("environment", description, expected)
     description = (
         f"got {size.settings.grid + 1}, which makes {size.grid_points:,} beliefs about {players} players"
     )
     expected = f"a smaller number, or fewer players: all patterns are tried at all beliefs. {needs_grid}"
-    raise Invalid(Problem("mechanism.grid", description, expected))
+    raise invalid("mechanism.grid", description, expected)
 
 
 def _solve_with_progress(solver: DynamicGameSolver) -> None:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem
+from vicinal.interface.errors import invalid
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import Column, OutcomeSpec
@@ -157,7 +157,7 @@ class DominantFairSharing(FairSharingMechanism):
         types = spec.environment.types
         if len(types) != 2:
             expected = f'two, because mechanism.name = "{self.name}"'
-            raise Invalid(Problem("environment.types", f"got {len(types)} types", expected))
+            raise invalid("environment.types", f"got {len(types)} types", expected)
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Check that taxes can make truthful reporting dominant at the requested fairness parameter eps, and
@@ -193,10 +193,10 @@ class BayesianFairSharing(FairSharingMechanism):
                 '"balanced". The other taxes need independent types (no environment.weather), and all '
                 'except "unique" need exactly two types'
             )
-            raise Invalid(Problem("mechanism.taxes", f'got "{taxes}"', expected))
+            raise invalid("mechanism.taxes", f'got "{taxes}"', expected)
         if spec.mechanism.nudge and (environment.valuation == "linear" or environment.weather is not None):
             expected = "no such key, because nudges need independent types and nonlinear valuations"
-            raise Invalid(Problem("mechanism.nudge", f"got {spec.mechanism.nudge:g}", expected))
+            raise invalid("mechanism.nudge", f"got {spec.mechanism.nudge:g}", expected)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Reject ``taxes = "unique"`` if there are too many agents. That setting needs a table with a tax for
@@ -209,7 +209,7 @@ class BayesianFairSharing(FairSharingMechanism):
                 f"fewer agents: the table would have {numbers:,} taxes, "
                 f"and the limit is {unique_taxes.MAX_TABLE_ENTRIES:,}"
             )
-            raise Invalid(Problem("mechanism.taxes", description, expected))
+            raise invalid("mechanism.taxes", description, expected)
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         from vicinal.mechanisms.fair._evaluation.precheck import require_bayesian_taxes
@@ -256,7 +256,7 @@ class PeakLoadPricing(FairSharingMechanism):
         if spec.environment.valuation != "grid":
             expected = f'"grid", because mechanism.name = "{self.name}"'
             description = f'got "{spec.environment.valuation}"'
-            raise Invalid(Problem("environment.valuation", description, expected))
+            raise invalid("environment.valuation", description, expected)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield only shares and taxes for plotting, because agents report no types in this mechanism."""

@@ -24,7 +24,7 @@ from vicinal._standing.adapters.bids import (
     verify_accuracy,
 )
 from vicinal._standing.member.mechanism_interface import AggregationTerms, MechanismRun, Proposal
-from vicinal.interface.errors import did_you_mean, format_for_error, invalid
+from vicinal.interface.errors import did_you_mean, format_for_error, format_got, invalid
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._protocol import vcg
 from vicinal.mechanisms.goods._protocol.price_search.masked import search_price_masked
@@ -82,9 +82,7 @@ class GoodsAdapter(StandingAdapter):
         for private_input in placeholders.values() if self.network.pooled else ():
             if min(private_input["floor"]) < 0.0:
                 expected = "at least 0 with [fallback]: a limit cannot oblige a member to supply"
-                raise invalid(
-                    "environment.floor", f"got {format_for_error(private_input['floor'])}", expected
-                )
+                raise invalid("environment.floor", format_got(private_input["floor"]), expected)
 
     def public_settings(self) -> dict[str, object]:
         return {key: x for key, x in super().public_settings().items() if key not in ("floors", "ceilings")}
@@ -103,7 +101,7 @@ class GoodsAdapter(StandingAdapter):
         if np.greater(floor, share).any():
             raise invalid(
                 f"fallback.{member}",
-                f"got {format_for_error(share)}",
+                format_got(share),
                 f"at least its floor, {format_for_error(floor)}",
             )
 
@@ -125,7 +123,7 @@ class GoodsAdapter(StandingAdapter):
         if self.network.pooled:
             if np.greater(bounds["floor"], fallback).any():
                 expected = f"at most the fallback share, {format_for_error(fallback)}"
-                raise invalid("floor", f"got {format_for_error(bounds['floor'])}", expected)
+                raise invalid("floor", format_got(bounds["floor"]), expected)
             # Round the slopes of linear utilities to 12 digits, so that near ties such as 0.3 and 0.1 + 0.2
             # become exact. The price search cannot tell such slopes apart, so its shares could otherwise fail
             # the accuracy check.
@@ -161,7 +159,7 @@ class GoodsAdapter(StandingAdapter):
         )
         if family not in known:
             expected = f"one of {', '.join(known)}{did_you_mean(str(family), known)}"
-            raise invalid("family", f"got {format_for_error(family)}", expected)
+            raise invalid("family", format_got(family), expected)
         section = StandaloneUtilitiesSection.model_validate(
             {"utilities": group_into_sections({member: values})[0]}
         ).utilities
@@ -184,7 +182,7 @@ class GoodsAdapter(StandingAdapter):
         for key, narrower in zip(_BOUND_KEYS, (np.max, np.min), strict=True):
             public = (getattr(section, f"{key}s", None) or {}).get(member, getattr(section, key, None))
             if key in values:
-                got, several = f"got {format_for_error(values[key])}", isinstance(values[key], list)
+                got, several = format_got(values[key]), isinstance(values[key], list)
                 numbers = values[key] if several else [values[key]] * section.goods
                 if not getattr(section, "bounded", False):
                     raise invalid(key, got, "no such key, unless the network file has environment.floor")
@@ -198,7 +196,7 @@ class GoodsAdapter(StandingAdapter):
                 bounds[key] = narrower(limits, axis=0).tolist()
         if np.greater(bounds.get("floor", -math.inf), bounds.get("ceiling", math.inf)).any():
             expected = f"at least the floor, {format_for_error(bounds['floor'])}"
-            raise invalid("ceiling", f"got {format_for_error(bounds['ceiling'])}", expected)
+            raise invalid("ceiling", format_got(bounds["ceiling"]), expected)
         return bounds
 
 

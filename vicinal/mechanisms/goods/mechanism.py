@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_got, invalid
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import Column, OutcomeSpec
@@ -95,12 +95,10 @@ class GoodsMechanism(Mechanism):
         problem = None
         if spec.synchrony.mode == "free" and spec.learning.dynamics != "cournot":
             expected = '"cournot", because synchrony.mode = "free": averages would depend on tick rates'
-            problem = Problem(
-                "learning.dynamics", f"got {format_for_error(spec.learning.dynamics)}", expected
-            )
+            problem = Problem("learning.dynamics", format_got(spec.learning.dynamics), expected)
         elif spec.stopping.rule != "counters":
             expected = '"counters"; the window rule applies only to estimates of one common value'
-            problem = Problem("stopping.rule", f"got {format_for_error(spec.stopping.rule)}", expected)
+            problem = Problem("stopping.rule", format_got(spec.stopping.rule), expected)
         elif spec.stopping.tolerance < MIN_TOLERANCE:
             expected = f"at least {MIN_TOLERANCE:.2g}: double precision cannot resolve less"
             problem = Problem("stopping.tolerance", f"got {spec.stopping.tolerance}", expected)
@@ -124,11 +122,7 @@ class GoodsMechanism(Mechanism):
         ):
             if got != required:
                 reason = "shares have a floor or ceiling: accuracy is proved only for best response in rounds"
-                raise Invalid(
-                    Problem(
-                        key, f"got {format_for_error(got)}", f"{format_for_error(required)}, because {reason}"
-                    )
-                )
+                raise invalid(key, format_got(got), f"{format_for_error(required)}, because {reason}")
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
         from vicinal.mechanisms.goods._evaluation.judge import judge

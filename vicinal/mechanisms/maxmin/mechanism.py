@@ -11,7 +11,7 @@ from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface._stored_protocols import stored_protocol_name
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem
+from vicinal.interface.errors import invalid
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import OutcomeSpec
 from vicinal.interface.section import Section
@@ -88,10 +88,10 @@ class Maxmin(Mechanism):
         check_stopping(spec)
         if spec.mechanism.truth == "nash" and (tables := spec.environment.amounts_per_job()):
             expected = f'"dominant", because environment.needs.{min(tables)} has coefficients'
-            raise Invalid(Problem("mechanism.truth", 'got "nash"', expected))
+            raise invalid("mechanism.truth", 'got "nash"', expected)
         if spec.mechanism.truth == "nash" and not spec.environment.informed:
             expected = 'true, because mechanism.truth = "nash": agents report what all others need'
-            raise Invalid(Problem("environment.informed", "got false", expected))
+            raise invalid("environment.informed", "got false", expected)
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know. They select dominant resource fairness if any agent

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
@@ -78,11 +78,11 @@ class ProportionalMarket(Mechanism):
         mechanism = spec.mechanism
         if spec.stopping.tolerance < MIN_TOLERANCE:
             expected = f"at least {MIN_TOLERANCE:g}, or rounding keeps players from ever converging"
-            raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
+            raise invalid("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected)
         if mechanism.answers == "price-taking" and mechanism.dynamics != "posting":
-            description = f"got {format_for_error(mechanism.dynamics)}"
+            description = format_got(mechanism.dynamics)
             expected = '"posting", because mechanism.answers = "price-taking": best bids are strategic'
-            raise Invalid(Problem("mechanism.dynamics", description, expected))
+            raise invalid("mechanism.dynamics", description, expected)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Raise Invalid unless the graph is a star centred on the resource agent, which sums the bids."""
@@ -90,7 +90,7 @@ class ProportionalMarket(Mechanism):
         players = set(graph) - {resource}
         if resource not in graph or any(set(graph[i]) != {resource} for i in players):
             expected = f'links = "hub": a star around the resource agent {format_for_error(resource)}'
-            raise Invalid(Problem("topology", "does not match the market", expected))
+            raise invalid("topology", "does not match the market", expected)
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know, including the id of the agent that sums the bids."""
@@ -227,14 +227,14 @@ class GossipMarket(ProportionalMarket):
         """Raise Invalid unless the graph is undirected and contains only consumers and suppliers."""
         if directed:
             expected = "an undirected graph: sums are sent both ways"
-            raise Invalid(Problem("topology", "has directed edges", expected))
+            raise invalid("topology", "has directed edges", expected)
         if spec.environment.resource in graph:
             expected = (
                 "players only; "
                 f"the resource agent belongs to mechanism.name = {format_for_error(ProportionalMarket.name)}"
             )
             description = f"has the resource agent {format_for_error(spec.environment.resource)}"
-            raise Invalid(Problem("topology", description, expected))
+            raise invalid("topology", description, expected)
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all players know. No central agent sums the bids, so none is named."""

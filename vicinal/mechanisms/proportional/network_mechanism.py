@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem
+from vicinal.interface.errors import invalid
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import Column, OutcomeSpec
@@ -74,7 +74,7 @@ class ProportionalNetwork(Mechanism):
         """Refuse a tolerance below rounding error."""
         if spec.stopping.tolerance < MIN_TOLERANCE:
             expected = f"at least {MIN_TOLERANCE:g}, or rounding keeps players from ever converging"
-            raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
+            raise invalid("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected)
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules. They always include a round limit, because convergence is not proved."""

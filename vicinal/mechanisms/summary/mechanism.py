@@ -9,7 +9,7 @@ from pydantic import Field, model_validator
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface._payment_rules import PAYMENTS_DESCRIPTION, PaymentRule
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_for_error, format_got, invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.section import Section
 from vicinal.mechanisms.game._schema import goods_rules
@@ -129,7 +129,7 @@ class TreeSummary(GoodsMechanism):
         variant, kind = spec.mechanism.variant, spec.environment.kind
         if kind != self.environments[0] and variant != "anchored":
             expected = f'"anchored", because environment.kind = {format_for_error(kind)}'
-            raise invalid("mechanism.variant", f"got {format_for_error(variant)}", expected)
+            raise invalid("mechanism.variant", format_got(variant), expected)
         super().check(spec)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_got, format_name_list, invalid
 
 if TYPE_CHECKING:
     from vicinal._standing.member.mechanism_interface import Vector
@@ -35,9 +35,7 @@ class NeedsAdapter(StandingAdapter):
             return private_input
         needs, allowed = values["needs"], list(private_input["needs"])
         if not isinstance(needs, list) or not all(link in allowed for link in needs):
-            raise invalid(
-                "needs", f"got {format_for_error(needs)}", f"a list with any of {format_name_list(allowed)}"
-            )
+            raise invalid("needs", format_got(needs), f"a list with any of {format_name_list(allowed)}")
         for key in private_input.keys() & {"needs", "coefficients", "opening"}:
             private_input[key] = {link: value for link, value in private_input[key].items() if link in needs}
         if not needs:

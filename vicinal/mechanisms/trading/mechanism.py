@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
 from vicinal.interface.outcome import OutcomeSpec
@@ -86,17 +86,9 @@ class TradingPost(Mechanism):
         response, relaxation = spec.mechanism.response, spec.mechanism.relaxation
         reason = 'because synchrony.mode = "free": longer steps overshoot when bids respond to stale prices'
         if response not in ("auto", "price", "curvature"):
-            raise Invalid(
-                Problem(
-                    "mechanism.response",
-                    f"got {format_for_error(response)}",
-                    f'"price" or "curvature", {reason}',
-                )
-            )
+            raise invalid("mechanism.response", format_got(response), f'"price" or "curvature", {reason}')
         if relaxation != 1.0:
-            raise Invalid(
-                Problem("mechanism.relaxation", f"got {format_for_error(relaxation)}", f"1, {reason}")
-            )
+            raise invalid("mechanism.relaxation", format_got(relaxation), f"1, {reason}")
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know, with the price update rule (``response``) filled in."""
@@ -132,7 +124,7 @@ class TradingPost(Mechanism):
                 f"a number from {math.ceil(low)} to {1.0 - nearest:g}, or prices leave the range of doubles"
                 '; for a lower rho use units in which supplies are near 1, or mechanism.name = "maxmin"'
             )
-            raise Invalid(Problem("mechanism.rho", f"got {format_for_error(rho)}", expected))
+            raise invalid("mechanism.rho", format_got(rho), expected)
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
         from vicinal.mechanisms.trading._evaluation.judge import judge
@@ -205,10 +197,10 @@ def check_stopping(spec: Scenario) -> None:
         Invalid: for any other ``stopping.rule``, or if ``stopping.scale`` is set.
     """
     if spec.stopping.rule != "counters":
-        raise Invalid(Problem("stopping.rule", f"got {format_for_error(spec.stopping.rule)}", '"counters"'))
+        raise invalid("stopping.rule", format_got(spec.stopping.rule), '"counters"')
     if spec.stopping.scale is not None:
         expected = "no such key; the tolerance is relative"
-        raise Invalid(Problem("stopping.scale", f"got {spec.stopping.scale}", expected))
+        raise invalid("stopping.scale", f"got {spec.stopping.scale}", expected)
 
 
 def bandwidth_quantity(values: Amounts, targets: Amounts) -> Quantity:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._payment_rules import VCG_MECHANISMS
 from vicinal.interface.checks import TAXES, measured, unchecked
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 
 if TYPE_CHECKING:
     from vicinal.interface.checks import Check
@@ -43,7 +43,7 @@ def unsupported_mechanism(scenario: Scenario) -> Invalid:
     expected = (
         f'"market" with {format_for_error(scenario.mechanism.name)}; VCG payments exist for {VCG_MECHANISMS}'
     )
-    return invalid("mechanism.payments", f"got {format_for_error(scenario.mechanism.payments)}", expected)
+    return invalid("mechanism.payments", format_got(scenario.mechanism.payments), expected)
 
 
 def summarise_payments(rules: Mapping[str, Any], imbalance: float, stakes: Stakes) -> list[str]:

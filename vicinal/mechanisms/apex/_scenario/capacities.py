@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.apex._scenario.form_export import pad_rows
 from vicinal.mechanisms.apex._scenario.preference_files import read_text
@@ -67,9 +67,7 @@ class Capacities:
         for name in named:
             if name not in known and (complete or _is_misspelling(name, known)):
                 expected = f"one of {format_name_list(known)}{did_you_mean(name, known)}"
-                raise invalid(
-                    _OPTION, f"got {format_for_error(name)}", f"{expected}, or a table of all items"
-                )
+                raise invalid(_OPTION, format_got(name), f"{expected}, or a table of all items")
         unchosen = [name for name in listed | named if name not in chosen]
         missing = [name for name in chosen if name not in listed and name not in named]
         if listed and missing:
@@ -116,7 +114,7 @@ def parse_capacities(values: Sequence[str], encoding: str | None) -> Capacities:
             capacities.tables.append(Path(text))
         else:
             expected = "N or ITEM=N with a whole number N >= 0, or a .csv, .tsv or .xlsx table"
-            raise invalid(_OPTION, f"got {format_for_error(text)}", expected)
+            raise invalid(_OPTION, format_got(text), expected)
     return capacities
 
 

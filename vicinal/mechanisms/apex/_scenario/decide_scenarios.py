@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.apex._scenario.acceptable_outcomes import count_placeable, find_dominated
 from vicinal.mechanisms.apex._scenario.capacities import parse_capacities
@@ -208,9 +208,7 @@ def _allocate_partners(
     host_file, guest_file = (path.name for path in arguments.files)
     capacity_options = parse_capacities(arguments.capacity, arguments.encoding)
     if unknown := capacity_options.find_unchosen_items(hosts, notes, complete=True):
-        raise invalid(
-            "--capacity", f"got {format_for_error(unknown[0])}", f"the name of a row of {host_file}"
-        )
+        raise invalid("--capacity", format_got(unknown[0]), f"the name of a row of {host_file}")
     notes.append(
         f"each row of {guest_file} gets one partner, and --capacity limits how many each row "
         f"of {host_file} takes; a pair's score is the sum of both sides' scores"
@@ -291,7 +289,7 @@ def _find_known_spelling(name: str, known: Collection[str], source: str) -> str:
     if match is None:
         raise invalid(
             source,
-            f"got {format_for_error(name)}",
+            format_got(name),
             f"one of {format_name_list(list(known))}{did_you_mean(name, known)}",
         )
     return match

@@ -382,14 +382,10 @@ class Partners(Environment):
         for key, named in (("side", first_side), ("alone", environment.alone), ("scores", scored_agents)):
             if unknown := sorted(set(named) - set(agents)):
                 expected = f"one of {format_name_list(agents)}{did_you_mean(unknown[0], agents)}"
-                raise Invalid(
-                    Problem(f"environment.{key}", f"no agent {unknown[0]} in the topology", expected)
-                )
+                raise invalid(f"environment.{key}", f"no agent {unknown[0]} in the topology", expected)
         sides = [sorted(set(first_side)), [i for i in agents if i not in first_side]]
         if not sides[1]:
-            raise Invalid(
-                Problem("environment.side", "names all agents", "at least one agent on the other side")
-            )
+            raise invalid("environment.side", "names all agents", "at least one agent on the other side")
         rows: dict[str, list[float]] = {}
         for k, side in enumerate(sides):
             side_scores = scores if not scored_agents else {i: scores[i] for i in scored_agents if i in side}

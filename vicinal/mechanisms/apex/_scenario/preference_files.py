@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.apex._scenario.score_table import parse_score_table
 from vicinal.topologies._files.graph_data import UnreadableFile
@@ -123,7 +123,7 @@ def read_preference_file(
         expected = f"a file that ends in {format_name_list(SUFFIXES)}"
         if path.suffix.lower() in (".xls", ".ods", ".numbers"):
             expected += "; save it as .xlsx or CSV"
-        raise invalid(FILE_KEY, f"got {format_for_error(path.name)}", expected)
+        raise invalid(FILE_KEY, format_got(path.name), expected)
     notes: list[str] = []
     text = read_text(path, notes, encoding, sheet)
     if path.suffix.lower() in (CSV_SUFFIX, ".tsv", ".xlsx"):
@@ -159,9 +159,7 @@ def read_text(path: Path, notes: list[str], encoding: str | None, sheet: str | N
             FILE_KEY, f"{path} cannot be read: {error}", "a text file in UTF-8, or a workbook"
         ) from None
     except LookupError:
-        raise invalid(
-            "environment.encoding", f"got {format_for_error(encoding)}", "a known encoding"
-        ) from None
+        raise invalid("environment.encoding", format_got(encoding), "a known encoding") from None
 
 
 def read_agent_scores(
@@ -199,14 +197,12 @@ def match_voters_by_name(
     known = {name: similar[normalise_name(name)] for name in names if normalise_name(name) in similar} | known
     if unknown := sorted(set(names) - set(known)):
         expected = f"one of {format_name_list(agents)}{did_you_mean(unknown[0], known)}"
-        raise Invalid(Problem(FILE_KEY, f"{file}: no agent {unknown[0]} in the topology", expected))
+        raise invalid(FILE_KEY, f"{file}: no agent {unknown[0]} in the topology", expected)
     named = {known[name]: (name, list(scores)) for name, scores in preference_file.table}
     if missing := [i for i in agents if i not in named]:
-        raise Invalid(
-            Problem(FILE_KEY, f"{file}: no row for {format_name_list(missing)}", "a row for every agent")
-        )
+        raise invalid(FILE_KEY, f"{file}: no row for {format_name_list(missing)}", "a row for every agent")
     if twice := [name for name in names if named[known[name]][0] != name]:
-        raise Invalid(Problem(FILE_KEY, f"{file}: two rows for {twice[0]}", "one row for every agent"))
+        raise invalid(FILE_KEY, f"{file}: two rows for {twice[0]}", "one row for every agent")
     return {i: named[i] for i in agents}
 
 
@@ -219,14 +215,12 @@ def assign_voters_in_order(
     width = len(preference_file.names)
     places = preference_file.categories or width
     if not isinstance(ranks, str) and len(ranks) != places:
-        raise Invalid(
-            Problem("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each rank")
-        )
+        raise invalid("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each rank")
     ends = np.cumsum([count for count, _ in preference_file.orders])
     voters = len(preference_file.table) or int(ends[-1])
     if voters < len(agents):
-        raise Invalid(
-            Problem(FILE_KEY, f"{file}: {voters} voters for {len(agents)} agents", "a voter for every agent")
+        raise invalid(
+            FILE_KEY, f"{file}: {voters} voters for {len(agents)} agents", "a voter for every agent"
         )
     chosen = list(range(len(agents)))
     if voters > len(agents):
@@ -296,15 +290,15 @@ def _check_preflib_counts(
 ) -> None:
     """Refuse a file that is empty, incomplete or too large."""
     if not orders:
-        raise Invalid(Problem(FILE_KEY, f"{path.name}: no voters", "lines like '3: 2,1,4'"))
+        raise invalid(FILE_KEY, f"{path.name}: no voters", "lines like '3: 2,1,4'")
     voters = sum(count for count, _ in orders)
     if declared.get("NUMBER VOTERS", voters) != voters:
         got = f"{path.name}: {voters} voters, but NUMBER VOTERS: {declared['NUMBER VOTERS']}"
-        raise Invalid(Problem(FILE_KEY, got, "a complete file"))
+        raise invalid(FILE_KEY, got, "a complete file")
     count = declared["NUMBER ALTERNATIVES"]
     if voters > _MAX_VOTERS or count > _MAX_ALTERNATIVES:
         got = f"{path.name}: {voters} voters and {count} alternatives"
-        raise Invalid(Problem(FILE_KEY, got, f"at most {_MAX_VOTERS} and {_MAX_ALTERNATIVES}"))
+        raise invalid(FILE_KEY, got, f"at most {_MAX_VOTERS} and {_MAX_ALTERNATIVES}")
 
 
 def _name_alternatives(declared: Mapping[int, str], count: int) -> tuple[str, ...]:
@@ -368,6 +362,4 @@ def _parse_rank_groups(ranking: str, count: int) -> RankOrder:
 
 
 def _line_error(path: Path, number: int, line: str, expected: str) -> Invalid:
-    return Invalid(
-        Problem(FILE_KEY, f"{path.name}, line {number}: got {format_for_error(line.strip())}", expected)
-    )
+    return invalid(FILE_KEY, f"{path.name}, line {number}: got {format_for_error(line.strip())}", expected)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.mechanisms.apex._scenario import preference_files, size_limits
 from vicinal.mechanisms.apex._scenario.form_export import GRID_HEADER
 from vicinal.mechanisms.apex._scenario.poll_table import is_known_mark, parse_poll
@@ -343,7 +343,7 @@ def _parse_ranks(text: str, count: int) -> str | list[float]:
     if text in ("linear", "harmonic"):
         return text
     expected = f"linear, harmonic, or up to {count} descending scores such as 5,3,1; later ranks score 0"
-    error = invalid("--ranks", f"got {format_for_error(text)}", expected)
+    error = invalid("--ranks", format_got(text), expected)
     try:
         scores = [float(part) for part in text.split(",")]
     except ValueError:

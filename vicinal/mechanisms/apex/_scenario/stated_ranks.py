@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
@@ -39,7 +39,7 @@ def read_stated_ranks(
     for agent, ranks in (stated_ranks or {}).items():
         if agent not in rows or len(ranks) != len(rows[agent]) or min(ranks) < 0:
             expected = "for an agent of the topology, one whole number >= 0 for each of its scores"
-            raise invalid(f"environment.stated_ranks.{agent}", f"got {format_for_error(ranks)}", expected)
+            raise invalid(f"environment.stated_ranks.{agent}", format_got(ranks), expected)
     return {i: {"stated_ranks": stated_ranks[i]} if stated_ranks and i in stated_ranks else {} for i in rows}
 
 

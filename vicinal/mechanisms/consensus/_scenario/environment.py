@@ -14,6 +14,7 @@ from vicinal.interface.errors import (
     Problem,
     find_agent_entry_problems,
     format_for_error,
+    format_got,
     format_name_list,
     invalid,
 )
@@ -64,26 +65,26 @@ def check_section_consistency(spec: Scenario) -> None:
         utilities = spec.utilities.model_dump(mode="json", exclude_none=True)
         raise invalid(
             "utilities",
-            f"got {format_for_error(utilities)}",
+            format_got(utilities),
             "no such section; environment.values takes its place",
         )
     if spec.learning.dynamics != "cournot":
         raise invalid(
             "learning.dynamics",
-            f"got {format_for_error(spec.learning.dynamics)}",
+            format_got(spec.learning.dynamics),
             'no such section, because mechanism.name = "consensus": consensus has no learning dynamics',
         )
     if spec.stopping.scale is not None:
         raise invalid(
             "stopping.scale",
-            f"got {format_for_error(spec.stopping.scale)}",
+            format_got(spec.stopping.scale),
             "no such key; set stopping.tolerance, which is absolute for consensus",
         )
     exact = mechanism.primitive not in AVERAGING_ALGORITHMS
     if spec.stopping.rule not in (("counters",) if exact else ("counters", "windows")):
         raise invalid(
             "stopping.rule",
-            f"got {format_for_error(spec.stopping.rule)}",
+            format_got(spec.stopping.rule),
             f"no such key; {mechanism.primitive} is exact and ends after a fixed number of rounds"
             if exact
             else '"counters" or "windows"',

@@ -11,7 +11,7 @@ from vicinal.interface._masking import (
     require_maskable_length,
     require_maskable_magnitude,
 )
-from vicinal.interface.errors import format_for_error
+from vicinal.interface.errors import format_got
 from vicinal.mechanisms.consensus._protocol.schema import typed_inputs
 
 if TYPE_CHECKING:
@@ -25,9 +25,7 @@ class ConsensusMasking(MaskingSupport):
     def check_settings(self, scenario: Scenario) -> None:
         if (primitive := scenario.mechanism.primitive) != "tree":
             reason = "only its sum can be masked; divide it by the number of agents for an average"
-            raise masking_conflict(
-                "mechanism.primitive", f"got {format_for_error(primitive)}", '"tree"', reason
-            )
+            raise masking_conflict("mechanism.primitive", format_got(primitive), '"tree"', reason)
 
     def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:
         for agent, private_input in typed_inputs(private).items():

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
@@ -143,7 +143,7 @@ def _choose_undated_periods(
     if start is None and model is None and end is None:
         return Periods(None, 3600 * section.get("hours", 1.0), section.get("periods", 1), None)
     if (start is None and model is None) or _needs_date(series, start, end):
-        description = f"got {format_for_error(section['start'])}" if start else "missing"
+        description = format_got(section["start"]) if start else "missing"
         raise invalid("environment.start", description, "the date and time at which the first period begins")
     first = model.edges[0] if model else 0.0
     if start is not None:

@@ -7,7 +7,7 @@ import re
 from datetime import UTC, date, time
 from typing import Any
 
-from vicinal.interface.errors import format_for_error
+from vicinal.interface.errors import format_for_error, format_got
 from vicinal.mechanisms.convex._scenario.periods import (
     EDGE_TOLERANCE,
     Periods,
@@ -47,7 +47,7 @@ def convert_stay(
                 device["depart"] = _round_arrival(written["depart"], departure, periods)
             elif departure <= arrival and "arrive" in device:
                 expected = f"a time after arrive, which is {format_for_error(written.get('arrive', arrival))}"
-                raise TimeError(f"got {format_for_error(written['depart'])}", expected)
+                raise TimeError(format_got(written["depart"]), expected)
             else:
                 device["depart"] = _round_departure(written["depart"], departure, after, periods)
         _note_rounding(key, departure, device["depart"], notes)
@@ -59,14 +59,14 @@ def _round_arrival(written: object, position: float, periods: Periods) -> int:
     """Return the first whole period of a stay. Raise ``TimeError`` if there is none."""
     period = max(math.ceil(position - EDGE_TOLERANCE), 0)
     if period >= periods.count:
-        raise TimeError(f"got {format_for_error(written)}", f"a time {_describe_span(periods)}")
+        raise TimeError(format_got(written), f"a time {_describe_span(periods)}")
     return period
 
 
 def _round_departure(written: object, position: float, arrival: float, periods: Periods) -> int:
     """Return the period after the last whole one of a stay. Raise ``TimeError`` if there is none."""
     period = math.floor(position + EDGE_TOLERANCE)
-    description = f"got {format_for_error(written)}"
+    description = format_got(written)
     if position <= 0 or period > periods.count:
         order = "after arrive and " if arrival else ""
         raise TimeError(description, f"a time {order}{_describe_span(periods)}")
@@ -116,7 +116,7 @@ def _locate_in_periods(value: object, after: float | None, periods: Periods, day
     written = parse_time(text, day_first=day_first)
     if periods.start is None or (written.day and periods.start < FIRST_DATED_TIME):
         expected = "a period, counted from 0, or the time at which the first one begins as environment.start"
-        raise TimeError(f"got {format_for_error(value)}", expected)
+        raise TimeError(format_got(value), expected)
     try:
         require_known_zone(written, periods.zone, periods.offset_change)
     except TimeError as error:

@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS
@@ -35,7 +35,7 @@ class ScenarioTable:
         """
         return invalid(
             f"{self.key}.{name}",
-            f"got {format_for_error(self.values[name])}" if name in self.values else "missing",
+            format_got(self.values[name]) if name in self.values else "missing",
             expected,
         )
 

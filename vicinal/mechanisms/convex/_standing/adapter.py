@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import ChargingRequest, StandingAdapter
 from vicinal.interface._masking import is_masked, masking_conflict
-from vicinal.interface.errors import format_for_error, format_key_path, invalid
+from vicinal.interface.errors import format_got, format_key_path, invalid
 from vicinal.mechanisms.convex._scenario.cvxpy_models import compile_model
 from vicinal.mechanisms.convex._scenario.validation import ScenarioTable, check_device
 from vicinal.mechanisms.convex._standing.bids import FirstPeriodBid, ScheduleBid
@@ -128,7 +128,7 @@ class HorizonAdapter(StandingAdapter):
             key = format_key_path(("environment", "limits", name))
             if limit.keys() & {"lower", "equal"} or isinstance(limit["upper"], list | dict | str):
                 expected = 'only one number, upper, with [fallback]; a member with device = "load" can vary'
-                raise invalid(key, f"got {format_for_error(limit)}", expected)
+                raise invalid(key, format_got(limit), expected)
             if min(limit.get("coefficients", {}).values(), default=0.0) < 0.0:
                 raise invalid(f"{key}.coefficients", "has a negative number", "numbers >= 0 with [fallback]")
         for member, private_input in self._public.items():
@@ -153,10 +153,10 @@ class HorizonAdapter(StandingAdapter):
         pooled = self.network.pooled
         if pooled and kind in ("battery", "generator"):
             expected = "a device that only consumes, because a limit cannot oblige a member to supply"
-            raise invalid("device", f"got {format_for_error(kind)}", expected)
+            raise invalid("device", format_got(kind), expected)
         times = self._take_times(entry, _TIME_KEYS.get(kind, ()))
         if times.get("arrive", -math.inf) >= times.get("depart", math.inf):
-            raise invalid("depart", f"got {format_for_error(values['depart'])}", "a time after arrive")
+            raise invalid("depart", format_got(values["depart"]), "a time after arrive")
         entry |= {key: self._read_profile(key, entry[key]) for key in _PROFILE_KEYS if key in entry}
         tariff = entry.pop("tariff", self._tariff)
         device = self._read_device(member, entry, tariff, timed=pooled or bool(times))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._standing.adapters.base import check_input_keys
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_got, invalid
 from vicinal.mechanisms.convex._scenario.sections import PROFILE_QUANTITIES
 from vicinal.topologies._tables.series_reading import SeriesReader
 from vicinal.topologies._tables.time_series import TimeSeries, utc_offset
@@ -47,7 +47,7 @@ def parse_unix_time(key: str, value: Any) -> float:
     except (TypeError, ValueError):
         time = None
     if time is None or time.tzinfo is None:
-        raise invalid(key, f"got {format_for_error(value)}", EXPECTED_TIME_TEXT)
+        raise invalid(key, format_got(value), EXPECTED_TIME_TEXT)
     return time.timestamp()
 
 
@@ -63,7 +63,7 @@ def parse_time_series(
     """
     if anchored and isinstance(value, list):
         expected = "a number, or { start = TIME, values = [...] }, because the horizon moves"
-        raise invalid(key, f"got {format_for_error(value)}", expected)
+        raise invalid(key, format_got(value), expected)
     if not isinstance(value, dict):
         return value
     if not value or not all(str(name)[:1].isdigit() for name in value):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import numpy as np
 
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.dynamic._evaluation.payoffs import discounted_rewards, welfare_maximising_actions
 from vicinal.mechanisms.dynamic._protocol import sampling
@@ -64,9 +64,9 @@ class ExplicitGame(Environment):
         }
         for i, player in sorted(environment.players.items()):
             if player.type is not None and player.type not in player.types:
-                description = f"got {format_for_error(player.type)}"
+                description = format_got(player.type)
                 expected = f"one of {format_name_list(player.types)}{did_you_mean(player.type, player.types)}"
-                raise Invalid(Problem(f"environment.players.{i}.type", description, expected))
+                raise invalid(f"environment.players.{i}.type", description, expected)
             stated_type = None if player.type is None else player.types.index(player.type)
             type_index = _sample_type(spec.seed, i, player.prior) if stated_type is None else stated_type
             private_inputs[i] |= {"type": type_index, "name": player.types[type_index]}
@@ -136,7 +136,7 @@ class ContributionGame(ExplicitGame):
         _require_known_agents(players, agents, "environment.players")
         if len(set(players)) < max(2, len(players)):
             expected = "at least two agents, each once"
-            raise Invalid(Problem("environment.players", f"got {format_for_error(list(players))}", expected))
+            raise invalid("environment.players", format_got(list(players)), expected)
         for key in ("types", "priors"):
             _require_known_agents(getattr(environment, key), players, f"environment.{key}")
         rules, cost_count = self.rules(environment), len(environment.costs)
@@ -146,7 +146,7 @@ class ContributionGame(ExplicitGame):
         }.items():
             if len(pmf) != cost_count:
                 expected = f"{cost_count}, one for each of environment.costs"
-                raise Invalid(Problem(f"environment.{key}", f"got {len(pmf)} probabilities", expected))
+                raise invalid(f"environment.{key}", f"got {len(pmf)} probabilities", expected)
         private_inputs: dict[str, PrivateInput] = {
             i: {"family": "type", "secret": derive_secret(spec.seed, i)} for i in agents
         }
@@ -154,7 +154,7 @@ class ContributionGame(ExplicitGame):
             cost = environment.types.get(i)
             if cost is not None and cost not in environment.costs:
                 expected = f"one of {format_for_error(list(environment.costs))}, as in environment.costs"
-                raise Invalid(Problem(f"environment.types.{i}", f"got {format_for_error(cost)}", expected))
+                raise invalid(f"environment.types.{i}", format_got(cost), expected)
             prior = rules["priors"].get(i, rules["prior"])
             type_index = _sample_type(spec.seed, i, prior) if cost is None else environment.costs.index(cost)
             private_inputs[i] |= {"type": type_index, "cost": environment.costs[type_index]}
@@ -193,7 +193,7 @@ def _require_known_agents(named: Collection[str], agents: Sequence[str], key: st
     for i in sorted(named):
         if i not in agents:
             expected = f"one of {format_name_list(agents)}{did_you_mean(i, agents)}"
-            raise Invalid(Problem(key, f"names {format_for_error(i)}", expected))
+            raise invalid(key, f"names {format_for_error(i)}", expected)
 
 
 def _check_player_tables(players: Mapping[str, TypedPlayerSection]) -> None:
@@ -206,7 +206,7 @@ def _check_player_tables(players: Mapping[str, TypedPlayerSection]) -> None:
         key = f"environment.players.{i}"
         if len(player.prior) != len(player.types):
             expected = f"{len(player.types)}, one for each of its types"
-            raise Invalid(Problem(f"{key}.prior", f"got {len(player.prior)} probabilities", expected))
+            raise invalid(f"{key}.prior", f"got {len(player.prior)} probabilities", expected)
         _require_shape(player.rewards, (*types, *actions), f"{key}.rewards")
         if player.moves is not None:
             type_count = len(player.types)
@@ -215,8 +215,8 @@ def _check_player_tables(players: Mapping[str, TypedPlayerSection]) -> None:
             if rows.min() < 0.0 or sum_errors.max() > 1e-12:
                 index = np.argwhere((sum_errors > 1e-12) | (rows.min(axis=-1) < 0.0))[0]
                 subscripts = "".join(f"[{k}]" for k in index)
-                description = f"got {format_for_error(rows[tuple(index)].tolist())}"
-                raise Invalid(Problem(f"{key}.moves{subscripts}", description, "numbers >= 0 whose sum is 1"))
+                description = format_got(rows[tuple(index)].tolist())
+                raise invalid(f"{key}.moves{subscripts}", description, "numbers >= 0 whose sum is 1")
 
 
 def _require_shape(value: NumberTable, shape: tuple[int, ...], key: str) -> Array:
@@ -226,7 +226,7 @@ def _require_shape(value: NumberTable, shape: tuple[int, ...], key: str) -> Arra
     try:
         array = np.array(value, float)
     except ValueError:
-        raise Invalid(Problem(key, "got lists of different lengths", expected)) from None
+        raise invalid(key, "got lists of different lengths", expected) from None
     if array.shape != shape:
-        raise Invalid(Problem(key, f"got {' by '.join(map(str, array.shape)) or 'one number'}", expected))
+        raise invalid(key, f"got {' by '.join(map(str, array.shape)) or 'one number'}", expected)
     return array

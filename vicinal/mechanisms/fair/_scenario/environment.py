@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import numpy as np
 
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.fair._protocol.allocation import fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, fair_rules
@@ -70,9 +70,7 @@ class PrivateTypesEnvironment(Environment):
         unless there is exactly one good.
         """
         if len(capacities) != 1:
-            raise Invalid(
-                Problem("environment.capacity", f"got {len(capacities)} numbers", "one: there is one good")
-            )
+            raise invalid("environment.capacity", f"got {len(capacities)} numbers", "one: there is one good")
         return {"capacity": next(iter(capacities.values()))}
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
@@ -167,12 +165,10 @@ def _type_indices(environment: TypesSection, agents: Sequence[str], seed: int) -
         steps = np.cumsum(priors[state])[:-1]
         return [int(k) for k in np.searchsorted(steps, rng.random(len(agents)), side="right")]
     if sum(environment.counts) != len(agents):
-        raise Invalid(
-            Problem(
-                "environment.counts",
-                f"got {format_for_error(list(environment.counts))}, {sum(environment.counts)} in all",
-                f"{len(agents)} in all, as many as there are agents",
-            )
+        raise invalid(
+            "environment.counts",
+            f"got {format_for_error(list(environment.counts))}, {sum(environment.counts)} in all",
+            f"{len(agents)} in all, as many as there are agents",
         )
     kinds = np.repeat(np.arange(len(environment.types)), environment.counts)
     return [int(k) for k in rng.permutation(kinds)]
@@ -192,7 +188,7 @@ def _listed_type_indices(
     problems += [
         Problem(
             f"environment.values.{i}",
-            f"got {format_for_error(theta)}",
+            format_got(theta),
             f"one of environment.types = {list(types)}",
         )
         for i, theta in listed.items()

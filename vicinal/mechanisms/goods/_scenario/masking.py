@@ -13,7 +13,7 @@ from vicinal.interface._masking import (
     require_maskable_length,
     require_maskable_magnitude,
 )
-from vicinal.interface.errors import format_for_error
+from vicinal.interface.errors import format_for_error, format_got
 from vicinal.interface.plugins import load_mechanism
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._protocol.price_search.bracket import CANDIDATES_PER_BATCH, REPLY_ROWS
@@ -33,7 +33,7 @@ class GoodsMasking(MaskingSupport):
             reason = "best responses show each demand to the neighbours"
             raise masking_conflict("mechanism.solver", 'got "best-response"', '"price-search"', reason)
         for key, value, required in list_settings_blocking_search(scenario):
-            got, expected = f"got {format_for_error(value)}", format_for_error(required)
+            got, expected = format_got(value), format_for_error(required)
             raise masking_conflict(key, got, expected, "the price search needs it")
         goods = scenario.environment.goods
         require_maskable_length(

@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import Invalid, Problem, format_name_list
+from vicinal.interface.errors import format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node.utilities import build
 
@@ -45,7 +45,7 @@ def _insert_bound(section: PrivateGoodsSection, key: str, utilities: Mapping[str
     for i in by_agent:
         if i not in utilities:
             expected = f"one of {format_name_list(list(utilities))}{did_you_mean(i, list(utilities))}"
-            raise Invalid(Problem(f"environment.{key}s.{i}", "no such agent in the topology", expected))
+            raise invalid(f"environment.{key}s.{i}", "no such agent in the topology", expected)
     for i, utility in utilities.items():
         source = f"environment.{key}s.{i}" if i in by_agent else f"environment.{key}"
         if (value := by_agent.get(i, common)) is not None:
@@ -56,10 +56,10 @@ def _require_separable(agent: str, utility: PrivateInput) -> None:
     try:
         separable = build(utility).separable
     except ValueError as error:
-        raise Invalid(Problem("environment.floor", f"agent {agent}: {error}", "valid bounds")) from None
+        raise invalid("environment.floor", f"agent {agent}: {error}", "valid bounds") from None
     if not separable:
         expected = "separable utilities, or no floors and ceilings"
-        raise Invalid(Problem("utilities", f"goods depend on each other for agent {agent}", expected))
+        raise invalid("utilities", f"goods depend on each other for agent {agent}", expected)
 
 
 def _require_capacity_within_bounds(
@@ -72,11 +72,11 @@ def _require_capacity_within_bounds(
     rounding = 4.0 * math.ulp(capacity)
     if capacity < floors - rounding:
         got = f"all floors of good {good} add up to {floors:.6g}"
-        raise Invalid(Problem("environment.floor", got, f"a sum of at most its capacity, {capacity:.6g}"))
+        raise invalid("environment.floor", got, f"a sum of at most its capacity, {capacity:.6g}")
     if capacity > ceilings + rounding and not section.at_most:
         got = f"all ceilings of good {good} add up to {ceilings:.6g}"
         expected = f"a sum of at least its capacity, {capacity:.6g}, or environment.at_most = true"
-        raise Invalid(Problem("environment.ceiling", got, expected))
+        raise invalid("environment.ceiling", got, expected)
 
 
 def strip_share_bounds(own: Mapping[str, PrivateInput]) -> dict[str, PrivateInput]:
@@ -89,5 +89,5 @@ def _one_value_per_good(section: PrivateGoodsSection, value: PerGood, key: str) 
         return [value] * section.goods
     if len(value) != section.goods:
         expected = f"{section.goods}, one per {section.each}, or a single number"
-        raise Invalid(Problem(key, f"got {len(value)} numbers", expected))
+        raise invalid(key, f"got {len(value)} numbers", expected)
     return list(value)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import is_masked, masking_conflict
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_for_error, format_got, invalid
 from vicinal.interface.section import explicit_setting
 from vicinal.node.utilities import build
 from vicinal.topologies._utility_sampling import THESIS_ETA
@@ -77,7 +77,7 @@ def check_solver_settings(scenario: Scenario) -> None:
     if allows_price_search(scenario) and (setting := _setting_blocking_search(scenario)):
         raise invalid(
             "mechanism.solver",
-            f"got {format_for_error(selected_solver(scenario))}",
+            format_got(selected_solver(scenario)),
             f'"best-response", or {setting}',
         )
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.broker.topics import LEVEL
-from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_name_list, invalid
 from vicinal.mechanisms.network._scenario.sections import FlowSection
 from vicinal.node.protocol._notice import name_of
 from vicinal.topologies._files.graph_data import format_count
@@ -200,11 +200,11 @@ def find_flow_path(graph: nx.Graph, name: str, flow: FlowSection) -> list[tuple[
         if node not in graph:
             raise invalid(
                 f"{key}.{end}",
-                f"got {format_for_error(node)}",
+                format_got(node),
                 f"a node of the backbone: {format_name_list(sorted(graph))}{did_you_mean(node, graph)}",
             )
     if flow.source == flow.target:
-        raise invalid(f"{key}.to", f"got {format_for_error(flow.target)}", "a node other than the source")
+        raise invalid(f"{key}.to", format_got(flow.target), "a node other than the source")
     try:
         paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
         shortest: list[list[str]] = []

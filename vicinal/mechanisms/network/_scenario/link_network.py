@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import networkx as nx
 
-from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_name_list, invalid
 from vicinal.mechanisms.network._protocol.agent.quote_flood import numbers_per_link
 from vicinal.mechanisms.network._scenario.backbone import (
     build_backbone,
@@ -329,7 +329,7 @@ def check_link_users_connected(network: LinkNetwork, mechanism: str, graph: nx.D
         if unknown := sorted(set(relays) - set(graph)):
             raise invalid(
                 f"environment.links.{name}.relays",
-                f"got {format_for_error(unknown[0])}",
+                format_got(unknown[0]),
                 "agents of the graph",
             )
         subgraph = undirected.subgraph({*members, *relays})

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_for_error, format_got, invalid
 from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
 from vicinal.mechanisms.network._protocol.schema import (
@@ -165,9 +165,7 @@ def check_sections(spec: Scenario) -> None:
     environment, mechanism = spec.environment, spec.mechanism
     allowed = BALANCE_OPTIONS[mechanism.variant]
     if mechanism.balance not in (None, *allowed):
-        raise invalid(
-            "mechanism.balance", f"got {format_for_error(mechanism.balance)}", f"one of {', '.join(allowed)}"
-        )
+        raise invalid("mechanism.balance", format_got(mechanism.balance), f"one of {', '.join(allowed)}")
     _reject_unused_weights(mechanism)
     if (mechanism.prices == "constant") != (mechanism.gamma is not None):
         raise invalid(
@@ -188,19 +186,19 @@ def check_sections(spec: Scenario) -> None:
     if spec.stopping.rule not in STOPPING_RULES and "rule" in spec.stopping.model_fields_set:
         raise invalid(
             "stopping.rule",
-            f"got {format_for_error(spec.stopping.rule)}",
+            format_got(spec.stopping.rule),
             '"proof" (the accuracy is proved), or "observed" (the residuals are small)',
         )
     if spec.synchrony.mode != "rounds":
         raise invalid(
             "synchrony.mode",
-            f"got {format_for_error(spec.synchrony.mode)}",
+            format_got(spec.synchrony.mode),
             '"rounds": with stale sums momentum does not converge, and capacities may be exceeded',
         )
     if spec.learning.dynamics != "cournot":
         raise invalid(
             "learning.dynamics",
-            f"got {format_for_error(spec.learning.dynamics)}",
+            format_got(spec.learning.dynamics),
             f'no such section, because mechanism.name = "{mechanism.name}": mechanism.prices '
             "selects the dynamics",
         )

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
-from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import did_you_mean, format_got, format_name_list, invalid
 from vicinal.mechanisms.network._protocol.contracts.valuations import VALUATION_FAMILIES, build_valuation
 from vicinal.topologies._sections.value_types import Uniform
 
@@ -44,7 +44,7 @@ def resolve_valuations(
     if wrong := [family for family in section.families if family not in VALUATION_FAMILIES]:
         raise invalid(
             "environment.valuations.families",
-            f"got {format_for_error(wrong[0])}",
+            format_got(wrong[0]),
             f"any of {', '.join(VALUATION_FAMILIES)}{did_you_mean(wrong[0], VALUATION_FAMILIES)}",
         )
     rng = np.random.default_rng(seed if section.seed is None else section.seed)

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.interface.errors import format_for_error, format_got, invalid
 from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER
 from vicinal.mechanisms.proportional._protocol.curves import CURVE_FORMS, build_curve
 from vicinal.mechanisms.proportional._protocol.market import MAX_MONEY
@@ -43,39 +43,35 @@ def sample_curve_parameters(
     if ":" in section.form:
         if parameters:
             name = next(iter(parameters))
-            raise Invalid(
-                Problem(
-                    f"{key}.{name}", "given", "no such key; put a class's parameters in the table arguments"
-                )
+            raise invalid(
+                f"{key}.{name}", "given", "no such key; put a class's parameters in the table arguments"
             )
         needed: Mapping[str, Any] = section.arguments or {}
         parameters = dict(needed)
     elif section.form not in allowed:
         expected = f"{', '.join(map(format_for_error, allowed))} or module:Class"
-        raise Invalid(Problem(f"{key}.form", f"got {format_for_error(section.form)}", expected))
+        raise invalid(f"{key}.form", format_got(section.form), expected)
     else:
         if section.arguments is not None:
-            raise Invalid(Problem(f"{key}.arguments", "given", "no such key unless form is module:Class"))
+            raise invalid(f"{key}.arguments", "given", "no such key unless form is module:Class")
         needed = CURVE_FORMS[section.form].keys
         if missing := [name for name in needed if name not in parameters]:
-            raise Invalid(
-                Problem(
-                    f"{key}.{missing[0]}", "missing", f"a number > 0, with {format_for_error(section.form)}"
-                )
+            raise invalid(
+                f"{key}.{missing[0]}", "missing", f"a number > 0, with {format_for_error(section.form)}"
             )
         if superfluous := [name for name in parameters if name not in needed]:
             expected = f"no such key, because form = {format_for_error(section.form)}"
-            raise Invalid(Problem(f"{key}.{superfluous[0]}", "given", expected))
+            raise invalid(f"{key}.{superfluous[0]}", "given", expected)
     numbers: dict[str, Any] = {}
     for name in needed:
         value = parameters[name]
         if isinstance(value, Uniform):
             if not drawn:
                 expected = "a number: players listed individually cannot have random parameters"
-                raise Invalid(Problem(f"{key}.{name}", f"got {format_for_error(value.uniform)}", expected))
+                raise invalid(f"{key}.{name}", format_got(value.uniform), expected)
             value = float(rng.uniform(*value.uniform))
         if section.form in CURVE_FORMS and (valid_range := _describe_violated_range(name, value)):
-            raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", valid_range))
+            raise invalid(f"{key}.{name}", f"got {value!r}", valid_range)
         numbers[name] = list(value) if isinstance(value, tuple) else value
     return cast("CurveParameters", {"form": section.form, **numbers})
 
@@ -96,7 +92,7 @@ def capacity_entry(player: PlayerSection, key: str) -> dict[str, float]:
     if player.capacity is None:
         return {}
     if player.cost is None:
-        raise Invalid(Problem(f"{key}.capacity", "given", "no such key: only suppliers have a capacity"))
+        raise invalid(f"{key}.capacity", "given", "no such key: only suppliers have a capacity")
     return {"capacity": player.capacity}
 
 
@@ -109,9 +105,7 @@ def reject_features_after_0_1(own: Mapping[str, MarketInput], defaults: int) -> 
     for i, private_input in own.items() if defaults == 1 else ():
         curve = private_input.get("valuation") or private_input.get("cost") or {"form": ""}
         if "capacity" in private_input or (curve["form"] in CURVE_FORMS and 0.0 in curve.values()):
-            raise Invalid(
-                Problem("defaults", "got 1", f"2, because {i} has a capacity or a curve that is zero")
-            )
+            raise invalid("defaults", "got 1", f"2, because {i} has a capacity or a curve that is zero")
 
 
 def curve_to_section(curve: CurveParameters) -> dict[str, object]:
@@ -161,12 +155,12 @@ def validate_player_curve(agent: str, own: MarketInput, supply: float, key: str)
     if parameters["form"] in CURVE_FORMS:
         if (first := build_curve(parameters).slope(0.0)) > MAX_MONEY:
             description = f"agent {agent}: the slope at 0 is {first:.3g}"
-            raise Invalid(Problem(key, description, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
+            raise invalid(key, description, f"at most {MAX_MONEY:.3g}; use a larger unit of money")
         if buys and first * supply > MAX_MONEY:
             description = (
                 f"agent {agent}: at its value for a first unit, all supply is worth {first * supply:.3g}"
             )
-            raise Invalid(Problem(key, description, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
+            raise invalid(key, description, f"at most {MAX_MONEY:.3g}; use a larger unit of money")
         return
     try:
         flaw = find_curve_flaw(
@@ -178,7 +172,7 @@ def validate_player_curve(agent: str, own: MarketInput, supply: float, key: str)
             "a curve that can be evaluated everywhere",
         )
     if flaw is not None:
-        raise Invalid(Problem(key, f"agent {agent}: {parameters['form']}: {flaw[0]}", flaw[1]))
+        raise invalid(key, f"agent {agent}: {parameters['form']}: {flaw[0]}", flaw[1])
 
 
 def find_curve_flaw(curve: ValueCurve, *, valuation: bool, most: float) -> tuple[str, str] | None:

@@ -9,7 +9,7 @@ import numpy as np
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.proportional._protocol.agent import RESOURCE
 from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER, SUPPLIER, minimum_suppliers
@@ -66,16 +66,14 @@ class TwoSidedMarket(Environment):
             return None
         if spec.topology.links != "hub":
             expected = '"hub" (a star around the resource agent), or any other topology of the players'
-            raise Invalid(Problem("topology.links", f"got {format_for_error(spec.topology.links)}", expected))
+            raise invalid("topology.links", format_got(spec.topology.links), expected)
         import networkx as nx
 
         market = spec.environment
         players = sorted(market.players) or _generate_player_ids(market)
         if market.resource in players:
             expected = "an id that no player has"
-            raise Invalid(
-                Problem("environment.resource", f"got {format_for_error(market.resource)}", expected)
-            )
+            raise invalid("environment.resource", format_got(market.resource), expected)
         graph: nx.DiGraph = nx.DiGraph()
         graph.add_nodes_from(sorted([*players, market.resource]))
         for i in players:
@@ -100,11 +98,9 @@ class TwoSidedMarket(Environment):
                 "at least 2: a monopolist would raise its bid without limit, unless "
                 'mechanism.answers = "price-taking" with power = 1'
             )
-            raise Invalid(
-                Problem("environment.players", "one supplier" if suppliers else "no supplier", expected)
-            )
+            raise invalid("environment.players", "one supplier" if suppliers else "no supplier", expected)
         if suppliers == len(private_inputs):
-            raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
+            raise invalid("environment.players", "no consumer", "at least 1")
         reject_features_after_0_1(private_inputs, spec.defaults)
         supply = sum(
             private_input.get("capacity", 1.0)
@@ -179,9 +175,7 @@ def _generate_player_ids(market: MarketSection) -> list[str]:
     """Generate ids for the requested numbers of consumers and suppliers."""
     for key in ("consumers", "suppliers"):
         if getattr(market, key) is None:
-            raise Invalid(
-                Problem(f"environment.{key}", "missing", "a number, or a table environment.players")
-            )
+            raise invalid(f"environment.{key}", "missing", "a number, or a table environment.players")
     player_ids = []
     for letter, count in (("c", market.consumers), ("s", market.suppliers)):
         width = len(str((count or 1) - 1))
@@ -194,17 +188,13 @@ def listed_private_inputs(market: MarketSection, players: Sequence[str]) -> dict
     for key in ("consumers", "suppliers", "valuations", "costs"):
         if getattr(market, key):
             expected = "no such key beside environment.players"
-            raise Invalid(Problem(f"environment.{key}", "given", expected))
+            raise invalid(f"environment.{key}", "given", expected)
     if unknown := sorted(set(market.players) - set(players)):
         expected_name = f"one of {format_name_list(tuple(players))}{did_you_mean(unknown[0], players)}"
-        raise Invalid(
-            Problem(f"environment.players.{unknown[0]}", "no such agent in the topology", expected_name)
-        )
+        raise invalid(f"environment.players.{unknown[0]}", "no such agent in the topology", expected_name)
     if missing := [i for i in players if i not in market.players]:
-        raise Invalid(
-            Problem(
-                "environment.players", f"no entry for {format_name_list(missing)}", "a table for every agent"
-            )
+        raise invalid(
+            "environment.players", f"no entry for {format_name_list(missing)}", "a table for every agent"
         )
     rng = np.random.default_rng(0)  # unused, because listed players have no random parameters
     private_inputs: dict[str, MarketInput] = {}
@@ -212,9 +202,7 @@ def listed_private_inputs(market: MarketSection, players: Sequence[str]) -> dict
         player, key = market.players[i], f"environment.players.{i}"
         if (player.valuation is None) == (player.cost is None):
             description = "neither valuation nor cost" if player.cost is None else "both valuation and cost"
-            raise Invalid(
-                Problem(key, description, "one of them: a consumer has a valuation, a supplier a cost")
-            )
+            raise invalid(key, description, "one of them: a consumer has a valuation, a supplier a cost")
         if player.valuation is not None:
             curve = sample_curve_parameters(
                 player.valuation, VALUATION_FORMS, f"{key}.valuation", rng, drawn=False
@@ -242,13 +230,13 @@ def _sample_private_inputs(
     if len(names) != len(players):
         description = f"{market.consumers} consumers and {market.suppliers} suppliers"
         expected = f"as many as the topology has players, {len(players)}"
-        raise Invalid(Problem("environment", description, expected))
+        raise invalid("environment", description, expected)
     rng, private_inputs = np.random.default_rng(seed), dict[str, MarketInput]()
     for k, i in enumerate(sorted(players)):
         buys = k < (market.consumers or 0)
         name, sections = ("valuations", market.valuations) if buys else ("costs", market.costs)
         if not sections:
-            raise Invalid(Problem(f"environment.{name}", "missing", "a list of at least one table with form"))
+            raise invalid(f"environment.{name}", "missing", "a list of at least one table with form")
         index = int(rng.random() * len(sections)) if len(sections) > 1 else 0
         key, allowed = f"environment.{name}[{index}]", VALUATION_FORMS if buys else COST_FORMS
         curve = sample_curve_parameters(sections[index], allowed, key, rng)

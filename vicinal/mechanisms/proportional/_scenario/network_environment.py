@@ -9,7 +9,7 @@ import networkx as nx
 import numpy as np
 
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.proportional._protocol.agent import RESOURCE
 from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER, SUPPLIER
@@ -62,7 +62,7 @@ class TwoSidedNetwork(Environment):
             return None  # the scenario gives its own graph, which ``build`` validates
         if spec.topology.links != "hub":
             expected = '"hub": players around the agents of their edges'
-            raise Invalid(Problem("topology.links", f"got {format_for_error(spec.topology.links)}", expected))
+            raise invalid("topology.links", format_got(spec.topology.links), expected)
         graph = build_communication_graph(_build_private_inputs(spec))
         components = list(nx.strongly_connected_components(graph))
         if len(components) > 1:
@@ -73,9 +73,7 @@ class TwoSidedNetwork(Environment):
                 )
             )
             expected = "edges that are connected by consumers' routes; use one scenario per network"
-            raise Invalid(
-                Problem("environment.players", f"{isolated} are disconnected from the rest", expected)
-            )
+            raise invalid("environment.players", f"{isolated} are disconnected from the rest", expected)
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
@@ -86,8 +84,8 @@ class TwoSidedNetwork(Environment):
         if set(graph) != set(private_inputs) or set(graph.edges) != set(
             build_communication_graph(private_inputs).edges
         ):
-            raise Invalid(
-                Problem("topology", "does not match the market", 'links = "hub": players around their edges')
+            raise invalid(
+                "topology", "does not match the market", 'links = "hub": players around their edges'
             )
         reject_features_after_0_1(private_inputs, spec.defaults)
         supply = dict.fromkeys(spec.environment.edges, 0.0)
@@ -108,7 +106,7 @@ class TwoSidedNetwork(Environment):
             ):
                 description = "is zero, so no positive price may clear its edge"
                 expected = 'a small cost, such as form = "quadratic" at a thousandth of the other costs'
-                raise Invalid(Problem(f"environment.players.{i}.cost", description, expected))
+                raise invalid(f"environment.players.{i}.cost", description, expected)
         return {i: dict(private_inputs[i]) for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
@@ -227,7 +225,7 @@ def _build_private_inputs(scenario: Scenario) -> dict[str, MarketInput]:
     for i, player in sorted(network.players.items()):
         key = f"environment.players.{i}"
         if i in network.edges:
-            raise Invalid(Problem(key, "is an edge, too", "an id that no edge has"))
+            raise invalid(key, "is an edge, too", "an id that no edge has")
         _check_keys(key, player)
         if player.cost is not None:
             _check_known(f"{key}.edge", player.edge, network.edges)
@@ -250,7 +248,7 @@ def _build_private_inputs(scenario: Scenario) -> dict[str, MarketInput]:
         for e in private_input["arcs"]
     }
     if not used:
-        raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
+        raise invalid("environment.players", "no consumer", "at least 1")
     supplied_edges = [
         private_input["edge"]
         for private_input in private_inputs.values()
@@ -258,19 +256,15 @@ def _build_private_inputs(scenario: Scenario) -> dict[str, MarketInput]:
     ]
     for e in sorted(network.edges):
         if e not in used:
-            raise Invalid(
-                Problem(f"environment.edges.{e}", "is on no consumer's route", "only edges that are used")
-            )
+            raise invalid(f"environment.edges.{e}", "is on no consumer's route", "only edges that are used")
         if supplied_edges.count(e) < 2:
             description = (
                 f"{'one' if e in supplied_edges else 'no'} supplier, and it is on a consumer's route"
             )
-            raise Invalid(
-                Problem(
-                    f"environment.edges.{e}",
-                    description,
-                    "at least 2: a monopolist would raise its bid without limit",
-                )
+            raise invalid(
+                f"environment.edges.{e}",
+                description,
+                "at least 2: a monopolist would raise its bid without limit",
             )
     return private_inputs
 
@@ -282,17 +276,15 @@ def _consumer_routes(
     for end in ("source", "sink"):
         _check_known(f"{key}.{end}", getattr(player, end), nodes)
     if player.source == player.sink:
-        raise Invalid(
-            Problem(f"{key}.sink", f"got {format_for_error(player.sink)}, the source", "a different node")
-        )
+        raise invalid(f"{key}.sink", f"got {format_for_error(player.sink)}, the source", "a different node")
     routes = find_simple_routes(edges, str(player.source), str(player.sink))
     if not routes:
         description = f"no route leads from {player.source} to {player.sink}"
-        raise Invalid(Problem(f"{key}.sink", description, "a node that is reachable from the source"))
+        raise invalid(f"{key}.sink", description, "a node that is reachable from the source")
     if len(routes) > MAX_ROUTES:
         description = f"more than {MAX_ROUTES} routes lead from {player.source} to {player.sink}"
-        raise Invalid(
-            Problem(f"{key}.sink", description, "fewer routes: a consumer evaluates each one in every round")
+        raise invalid(
+            f"{key}.sink", description, "fewer routes: a consumer evaluates each one in every round"
         )
     arcs = {e: list(edges[e]) for e in sorted({e for route in routes for e in route})}
     return {
@@ -307,24 +299,20 @@ def _consumer_routes(
 def _check_known(key: str, name: str | None, known: Collection[str]) -> None:
     if name not in known:
         suggestion = did_you_mean(name or "", list(known))
-        raise Invalid(
-            Problem(
-                key, f"got {format_for_error(name)}", f"one of {format_name_list(tuple(known))}{suggestion}"
-            )
-        )
+        raise invalid(key, format_got(name), f"one of {format_name_list(tuple(known))}{suggestion}")
 
 
 def _check_keys(key: str, player: NetworkPlayerSection) -> None:
     if (player.valuation is None) == (player.cost is None):
         description = "neither valuation nor cost" if player.cost is None else "both valuation and cost"
-        raise Invalid(Problem(key, description, "one of them: a consumer has a valuation, a supplier a cost"))
+        raise invalid(key, description, "one of them: a consumer has a valuation, a supplier a cost")
     of_consumers, of_suppliers = ["source", "sink"], ["edge"]
     sells = player.cost is not None
     needed, other = (of_suppliers, of_consumers) if sells else (of_consumers, of_suppliers)
     for name in needed:
         if getattr(player, name) is None:
             role = "supplier" if sells else "consumer"
-            raise Invalid(Problem(f"{key}.{name}", "missing", f"a value, because this player is a {role}"))
+            raise invalid(f"{key}.{name}", "missing", f"a value, because this player is a {role}")
     for name in other:
         if getattr(player, name) is not None:
-            raise Invalid(Problem(f"{key}.{name}", "given", "no such key for a player of this role"))
+            raise invalid(f"{key}.{name}", "given", "no such key for a player of this role")

@@ -15,7 +15,7 @@ from pydantic import Discriminator, Field, Tag, model_validator
 
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.section import Section
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.trading._protocol.schema import BandwidthInput, trading_inputs, trading_results
@@ -186,7 +186,7 @@ def _find_need_problems(
     for j in listed:
         if j not in links:
             expected = f"one of {format_name_list([*links])}{did_you_mean(j, links)}"
-            yield Problem(key, f"got {format_for_error(j)}", expected)
+            yield Problem(key, format_got(j), expected)
 
 
 def _sample_links_and_needs(draw: RandomNeedsSection, seed: int) -> tuple[dict[str, float], Needs]:
@@ -411,7 +411,7 @@ class BandwidthEnvironment(Environment):
 def _build_private_inputs(links: str, needs: Needs, holders: Mapping[str, str]) -> nx.DiGraph:
     if links == "ring":
         expected = '"hub" (agents are connected to the links that they need) or "complete" (to all links)'
-        raise Invalid(Problem("topology.links", 'got "ring"', expected))
+        raise invalid("topology.links", 'got "ring"', expected)
     graph: nx.Graph = nx.Graph()
     managers = sorted(set(holders.values()))
     graph.add_nodes_from(sorted({*needs, *managers}))
@@ -419,7 +419,7 @@ def _build_private_inputs(links: str, needs: Needs, holders: Mapping[str, str]) 
         wanted = managers if links == "complete" else (holders[j] for j in needed)
         graph.add_edges_from((i, holder) for holder in wanted if holder != i)
     if len(graph) < 2:
-        raise Invalid(Problem("environment.needs", f"has {len(graph)} agent", "at least 2, links included"))
+        raise invalid("environment.needs", f"has {len(graph)} agent", "at least 2, links included")
     representatives = sorted(
         min(component & set(managers) or component) for component in map(set, nx.connected_components(graph))
     )
@@ -434,20 +434,16 @@ def _check_managers_reachable(
     graph: nx.DiGraph, needs: Needs, holders: Mapping[str, str], *, directed: bool
 ) -> None:
     if directed:
-        raise Invalid(
-            Problem("topology", "has directed edges", "an undirected graph, because links reply to bids")
-        )
+        raise invalid("topology", "has directed edges", "an undirected graph, because links reply to bids")
     nodes, wanted = set(graph), {*needs, *holders.values()}
     if mismatched := sorted(nodes ^ wanted):
         got = "is neither an agent nor a link" if mismatched[0] in nodes else "is not in the graph"
-        raise Invalid(
-            Problem("topology", f"{mismatched[0]} {got}", "every agent and every link that is needed")
-        )
+        raise invalid("topology", f"{mismatched[0]} {got}", "every agent and every link that is needed")
     for i, needed in needs.items():
         for j in needed:
             if holders[j] != i and not graph.has_edge(i, holders[j]):
                 got = f"no edge between {i} and {holders[j]}, which holds {j}"
-                raise Invalid(Problem("topology", got, "one between every agent and each link that it needs"))
+                raise invalid("topology", got, "one between every agent and each link that it needs")
 
 
 def _add_random_opening_bids(
