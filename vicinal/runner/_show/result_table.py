@@ -23,6 +23,7 @@ from vicinal.interface._user_protocols.bare_protocol import BareProtocol
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import count_sent_messages
+from vicinal.runner._show.cost_text import format_bytes, format_duration
 from vicinal.runner._show.declared_tables import list_table_names, list_tables_after_outcome
 from vicinal.runner._show.outcome_summary import summarise_amounts
 from vicinal.runner._show.outcome_text import (
@@ -63,25 +64,6 @@ class ResultRow:
     value: str
     remark: str = ""
     holds: bool | None = None
-
-
-def format_bytes(count: float) -> str:
-    """Format a byte count in decimal units, for example 1234567 as ``1.2 MB``."""
-    for unit in ("B", "kB", "MB", "GB"):
-        if count < 999.5:
-            return f"{count:.0f} {unit}" if unit == "B" or count >= 99.95 else f"{count:.1f} {unit}"
-        count /= 1000
-    return f"{count:,.1f} TB"
-
-
-def format_duration(seconds: float) -> str:
-    """Format a duration, for example as ``12 ms``, ``4.3 s`` or ``3 min 20 s``."""
-    if seconds < 0.9995:
-        return f"{seconds * 1000:.0f} ms" if seconds >= 0.01 else f"{seconds * 1000:.1f} ms"
-    if seconds < 99.95:
-        return f"{seconds:.1f} s"
-    minutes, rest = divmod(round(seconds), 60)
-    return f"{minutes} min {rest} s"
 
 
 def print_result(

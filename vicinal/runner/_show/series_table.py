@@ -9,7 +9,7 @@ from rich.table import Table
 from rich.text import Text
 
 from vicinal.runner._judge.verdict_summary import summarise_verdict
-from vicinal.runner._show.result_table import format_duration
+from vicinal.runner._show.cost_text import format_duration
 
 if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
