@@ -6,10 +6,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypedDict
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.game._schema import GoodsRules
+    from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol.numbers import Matrix
 
 
@@ -74,3 +75,32 @@ def allocation_error_scale(rules: GoodsRules, agents: int) -> float:
     if scale is not None:
         return float(scale)
     return max(abs(c) for c in rules["capacities"]) / agents if "capacities" in rules else 1.0
+
+
+class SharedResultFields(TypedDict):
+    """The fields of ``AllocationResult`` that are the same at every agent."""
+
+    agents: int
+    diameter: int
+    parameters: dict[str, float]
+    bound: float
+    norm: str
+    guaranteed: bool
+
+
+def build_allocation_result(
+    play_result: PlayResult, shared: SharedResultFields, stopped: int | None = None
+) -> AllocationResult:
+    """Return an agent's result from its outcome of play, and the fields that all agents share."""
+    return AllocationResult(
+        allocation=tuple(play_result.outcome.allocation.tolist()),
+        price=tuple(play_result.outcome.price.tolist()),
+        tax=play_result.outcome.tax,
+        play_rounds=play_result.rounds,
+        residual=play_result.residual,
+        satisfied=play_result.satisfied,
+        stopped=stopped,
+        message=to_nested_tuples(play_result.message),
+        stalled=play_result.stalled,
+        **shared,
+    )

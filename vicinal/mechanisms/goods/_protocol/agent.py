@@ -14,9 +14,10 @@ from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._supervision import play_with_stopping_rule
 from vicinal.mechanisms.game.outcome import (
     AllocationResult,
+    SharedResultFields,
     allocation_error_scale,
+    build_allocation_result,
     count_goods,
-    to_nested_tuples,
 )
 from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, repeated_play, threshold
 from vicinal.mechanisms.goods._protocol.parameters import (
@@ -93,23 +94,15 @@ class GoodsSetup:
         """Build the agent's final result from its outcome of play, the network's size and the agreed
         parameters.
         """
-        return AllocationResult(
-            allocation=tuple(played.outcome.allocation.tolist()),
-            price=tuple(played.outcome.price.tolist()),
-            tax=played.outcome.tax,
+        shared = SharedResultFields(
             agents=len(self.routes.agents),
             diameter=self.routes.diameter,
             parameters={"xi": self.certificate.xi, "delta": self.certificate.delta},
             bound=self.certificate.bound,
             norm=self.certificate.norm,
             guaranteed=self.certificate.guaranteed,
-            play_rounds=played.rounds,
-            residual=played.residual,
-            satisfied=played.satisfied,
-            stopped=stopped,
-            message=to_nested_tuples(played.message),
-            stalled=played.stalled,
         )
+        return build_allocation_result(played, shared, stopped)
 
 
 @vectorised("vicinal.mechanisms.goods._protocol.vectorised")

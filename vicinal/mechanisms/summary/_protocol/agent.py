@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -17,7 +17,12 @@ from vicinal.interface import learning
 from vicinal.mechanisms.game._schema import GoodsRules, goods_rules
 from vicinal.mechanisms.game._stalls import AsynchronousStallDetector
 from vicinal.mechanisms.game._supervision import play_with_stopping_rule
-from vicinal.mechanisms.game.outcome import AllocationResult, allocation_error_scale, to_nested_tuples
+from vicinal.mechanisms.game.outcome import (
+    AllocationResult,
+    SharedResultFields,
+    allocation_error_scale,
+    build_allocation_result,
+)
 from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, repeated_play
 from vicinal.mechanisms.goods._protocol.agent import utility_of
 from vicinal.mechanisms.goods._protocol.asynchronous import play_asynchronously
@@ -127,17 +132,6 @@ class SummarySetup:
         )
 
 
-class SharedResultFields(TypedDict):
-    """The fields of ``AllocationResult`` that are the same at every agent."""
-
-    agents: int
-    diameter: int
-    parameters: dict[str, float]
-    bound: float
-    norm: str
-    guaranteed: bool
-
-
 def shared_result_fields(parameters: SummaryParameters, agents: int, diameter: int) -> SharedResultFields:
     """Return the fields of ``AllocationResult`` that are the same at every agent."""
     return {
@@ -148,23 +142,6 @@ def shared_result_fields(parameters: SummaryParameters, agents: int, diameter: i
         "norm": NORM_NAME,
         "guaranteed": parameters.guaranteed,
     }
-
-
-def build_allocation_result(
-    play_result: PlayResult, shared: SharedResultFields, stopped: int | None = None
-) -> AllocationResult:
-    return AllocationResult(
-        allocation=tuple(play_result.outcome.allocation.tolist()),
-        price=tuple(play_result.outcome.price.tolist()),
-        tax=play_result.outcome.tax,
-        play_rounds=play_result.rounds,
-        residual=play_result.residual,
-        satisfied=play_result.satisfied,
-        stopped=stopped,
-        message=to_nested_tuples(play_result.message),
-        stalled=play_result.stalled,
-        **shared,
-    )
 
 
 @vectorised("vicinal.mechanisms.summary._protocol.vectorised")

@@ -16,11 +16,10 @@ import numpy as np
 
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._stalls import mark_if_stalled, sufficient_rounds
-from vicinal.mechanisms.game.outcome import count_goods
+from vicinal.mechanisms.game.outcome import build_allocation_result, count_goods
 from vicinal.mechanisms.game.vectorised import VectorisedPlaySetup, play_vectorised
 from vicinal.mechanisms.goods._protocol.scales import ProblemScales, compute_scales_centrally
 from vicinal.mechanisms.summary._protocol.agent import (
-    build_allocation_result,
     build_convergence_test,
     contract_class_and_share,
     initial_telemetry_for_size,

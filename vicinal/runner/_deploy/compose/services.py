@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.runner._deploy.compose.faults import CONTROL_PORT, broker_fault_settings
 from vicinal.runner._deploy.compose.memory_limits import base_memory_mib
 from vicinal.runner._deploy.compose.plan import (
+    AGENT_COMMAND,
     BROKER,
     GUEST_PORT,
     PORT,
@@ -196,16 +197,6 @@ def _page_service(image: str) -> dict[str, object]:
 
 def _shared_agent_settings(plan: DeploymentPlan, image: str) -> dict[str, object]:
     """Return the settings shared by all agent services."""
-    command = [
-        "python",
-        "-P",
-        "-m",
-        "vicinal.node",
-        "--part",
-        f"{SECRETS_PATH}/part.json",
-        "--stay",
-        "--quiet",
-    ]
     incarnation_options = ["--lives", f"{STORE_PATH}/{_RUN_ID}.lives"] if plan.restart else []
     faults = ["--faults", f"{RECORDER}:{CONTROL_PORT}"] if plan.harm else []
     max_agents = max(len(host.agents) for host in plan.seats)
@@ -213,7 +204,15 @@ def _shared_agent_settings(plan: DeploymentPlan, image: str) -> dict[str, object
         **_image_settings(image),
         **_QUIET,
         **_open_file_limits(max_agents),
-        "command": [*command, "--alive", ALIVE_FILE, "--cuts", CUTS_FILE, *incarnation_options, *faults],
+        "command": [
+            *AGENT_COMMAND,
+            "--alive",
+            ALIVE_FILE,
+            "--cuts",
+            CUTS_FILE,
+            *incarnation_options,
+            *faults,
+        ],
         **_restart_policy(plan),
         "tmpfs": ["/tmp:mode=1777,size=1m"],
         # The agent process touches ALIVE_FILE every 2 s. The check fails if the file is 15 s old.

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose.memory_limits import OOM_KILL_TEST
-from vicinal.runner._deploy.compose.plan import BROKER, PORT, SECRETS_PATH, STORE_PATH
+from vicinal.runner._deploy.compose.plan import AGENT_COMMAND, BROKER, PORT, SECRETS_PATH, STORE_PATH
 from vicinal.runner._deploy.compose.services import (
     ALIVE_FILE,
     MOSQUITTO_CONF_PATH,
@@ -151,16 +151,6 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
     # The process cannot touch its file during a step, and must not be killed for that.
     alive_minutes = 0.25 + (plan.workload.step_seconds or 0.0) / 60
     restart_wrapper = ["sh", "-c", _RESTART_SCRIPT, "sh"] if plan.restart else []
-    command = [
-        "python",
-        "-P",
-        "-m",
-        "vicinal.node",
-        "--part",
-        f"{SECRETS_PATH}/part.json",
-        "--stay",
-        "--quiet",
-    ]
     config_mount = {
         "name": "parts",
         "mountPath": f"{SECRETS_PATH}/part.json",
@@ -170,7 +160,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
     container = {
         "name": "agent",
         **image_settings(image),
-        "command": [*restart_wrapper, *command, "--alive", ALIVE_FILE],
+        "command": [*restart_wrapper, *AGENT_COMMAND, "--alive", ALIVE_FILE],
         "env": [
             {
                 "name": name,
