@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -103,6 +103,20 @@ def _join_pieces(pieces: list[_PieceErrors], agent_count: int) -> _PieceErrors:
     return _PieceErrors(rounds, recorded, held)
 
 
+def _scan_errors(record: Record, scanner: _EntryScanner, *, sampled: bool) -> AgentErrors:
+    """Return a record's errors as if no agent had returned. Callers share the arrays, which are read-only."""
+    agents = [record.agents[k] for k in scanner.agents]
+    pieces = []
+    thinned_from = None
+    for piece in [record] if sampled or not agents else record._scan():
+        pieces.append(scanner.read(piece))
+        thinned_from = piece.thinned_from
+    rounds, recorded, held = _join_pieces(pieces, len(agents))
+    held = fill_forward(held)
+    rounds.flags.writeable = recorded.flags.writeable = held.flags.writeable = False
+    return AgentErrors(rounds, agents, recorded, held, scanner.begins, [], False, thinned_from)
+
+
 @dataclass(frozen=True)
 class EstimateComparison:
     """A comparison of each agent's own rows of the measurement ``name`` with its own target.
@@ -151,25 +165,18 @@ class EstimateComparison:
         """
         targets, mismatched = self._match_entries(record)
         scales = np.array([1.0 if agent in self.long else self.scale for agent in record.agents])
-        scanner = _EntryScanner(targets, scales)
-        agents = [record.agents[k] for k in scanner.agents]
-        pieces = []
-        thinned_from = None
-        for piece in [record] if sampled or not agents else record._scan():
-            pieces.append(scanner.read(piece))
-            thinned_from = piece.thinned_from
-        rounds, recorded, held = _join_pieces(pieces, len(agents))
-        held = fill_forward(held)
+        key = targets.tobytes(), scales.tobytes(), sampled
+        if key not in record._scan_results:
+            record._scan_results[key] = _scan_errors(record, _EntryScanner(targets, scales), sampled=sampled)
+        errors: AgentErrors = record._scan_results[key]
+        held = errors.held
         if self.ends_with_rows:
-            has_later_row = np.logical_or.accumulate(~np.isnan(recorded[::-1]))[::-1]
+            has_later_row = np.logical_or.accumulate(~np.isnan(errors.recorded[::-1]))[::-1]
             held = np.where(has_later_row, held, np.nan)
         elif len(set(self.returned_after.values())) > 1:
-            has_returned = rounds[:, None] + 1 >= [self.returned_after.get(agent, np.inf) for agent in agents]
-            held = np.where(has_returned, recorded, held)
-        stays_partial = bool(self.never_finite)
-        return AgentErrors(
-            rounds, agents, recorded, held, scanner.begins, mismatched, stays_partial, thinned_from
-        )
+            own_rounds = [self.returned_after.get(agent, np.inf) for agent in errors.agents]
+            held = np.where(errors.rounds[:, None] + 1 >= own_rounds, errors.recorded, held)
+        return replace(errors, held=held, mismatched=mismatched, stays_partial=bool(self.never_finite))
 
     def _match_entries(self, record: Record) -> tuple[NDArray[np.float64], list[str]]:
         """Return the target by agent and name of the record, or NaN, and the agents with another length."""
