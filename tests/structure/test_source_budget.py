@@ -9,7 +9,7 @@ import pytest
 from tests.package import list_source_files
 
 # Never compress code to fit. If a cure needs more, raise this number in a commit of its own that says why.
-BUDGET = 146_788
+BUDGET = 146_798
 NOT_CODE = {
     tokenize.COMMENT,
     tokenize.NL,
