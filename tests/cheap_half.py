@@ -1,8 +1,9 @@
 """A pytest plugin that selects the cheaper half of the core, which ``make test`` runs.
 
 ``costly_files.txt`` lists the files that it leaves out, so a new file is in. They are those that take most
-time for the lines of source which only they reach. Reaching a line is not checking it, so ``make check`` runs
-the whole core.
+time for the lines of source which only they reach. ``costly_tests.txt`` lists the tests of other files whose
+cases take over 0.2 s each, often by waiting. Reaching a line is not checking it, so ``make check`` runs the
+whole core.
 """
 
 from importlib.util import find_spec
@@ -17,6 +18,10 @@ KEPT = {
     "runner/launch/test_membership.py": "test_whoever_is_ended_by_sigterm_or_killed_does_not_end_the_run",
 }
 COSTLY = {TESTS / name for name in (TESTS / "costly_files.txt").read_text("utf-8").split()}
+COSTLY_TESTS = {
+    (TESTS / name, test)
+    for name, test in (line.split("::") for line in (TESTS / "costly_tests.txt").read_text("utf-8").split())
+}
 _KEPT_IN = {TESTS / name: test for name, test in KEPT.items()}
 
 
@@ -25,7 +30,13 @@ def pytest_ignore_collect(collection_path):
 
 
 def pytest_collection_modifyitems(items):
-    items[:] = [item for item in items if _KEPT_IN.get(item.path, item.name) == item.name]
+    items[:] = filter(_is_selected, items)
+
+
+def _is_selected(item):
+    if item.path in _KEPT_IN:
+        return item.name == _KEPT_IN[item.path]
+    return (item.path, item.name.partition("[")[0]) not in COSTLY_TESTS
 
 
 def skip_if_cvxpy_is_missing(report, path):

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.changed import ELSEWHERE, ROOT, find_tests
-from tests.cheap_half import COSTLY
+from tests.cheap_half import COSTLY, COSTLY_TESTS
 
 # These folders test the same source as their parent, and run with it.
 PART_OF_PARENT = {"docs/libraries", "mechanisms/goods/reference", "runner/judge/oracles"}
@@ -51,3 +51,4 @@ def test_a_source_file_leads_to_its_tests(source, expected):
 
 def test_the_files_that_make_test_leaves_out_exist():
     assert [path for path in COSTLY if not path.is_file()] == []
+    assert [test for path, test in COSTLY_TESTS if f"def {test}(" not in path.read_text("utf-8")] == []
