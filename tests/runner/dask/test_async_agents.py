@@ -11,6 +11,7 @@ import pytest
 
 from tests.runner.explore import group_examples as agents
 from tests.runner.explore.test_groups import EDGE, MODES, draw_graph
+from vicinal import open_run
 from vicinal._cli.entry_point import main
 from vicinal.agents import Simulation
 from vicinal.runner._deploy.dask.hosts import WorkerHosts
@@ -85,3 +86,18 @@ def test_agents_do_not_go_on_without_their_stores_on_another_machine(play, monke
     code, printed = play(EDGE, agents.compare_clock_after_kill, hosts=1)
     assert code == 1
     assert "give the workers a shared --local-directory" in " ".join(printed.err.split())
+
+
+def test_native_agents_on_a_ring_of_twelve_hear_along_the_arrows(url, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("ring_on_workers.py").write_text(
+        "async def agent(node):\n    node.broadcast({node.id: 0})\n    return (await node.receive()).body\n"
+    )
+    scenario = {
+        "topology": {"edges": [[k, (k + 1) % 12] for k in range(12)], "directed": True},
+        "mechanism": {"name": "async", "function": "ring_on_workers:agent", "native": True},
+        "broker": {"connections": "group"},
+    }
+    Path("ring.json").write_text(json.dumps(scenario))
+    assert main(["run", "ring.json", "--workers", url, "--set", "record.plot=false"]) == 0
+    assert open_run("runs").values == {k: {(k - 1) % 12: 0} for k in range(12)}
