@@ -236,6 +236,23 @@ def test_a_table_names_functions_and_families(scenario, tmp_path):
     assert_amounts(result, [9, 4, 1])
 
 
+def test_a_table_names_a_module_beside_the_scenario_that_nobody_has_imported(tmp_path):
+    (tmp_path / "study").mkdir()
+    (tmp_path / "study/root_tastes.py").write_text("def root(x, w):\n    return w * x**0.5\n")
+    (tmp_path / "study/roots.toml").write_text(SCENARIO.partition("utilities")[0])
+    table = pd.DataFrame({"agent": list("abc"), "function": "root_tastes:root", "w": [1, 2, 3]})
+    result = vicinal.run(tmp_path / "study/roots.toml", utilities=table, lockstep=True, plot=False)
+    assert_amounts(result, [1, 4, 9])
+
+
+@pytest.mark.parametrize("label", ["office", "zone:north", "site:east", "node:3", "10:30"])
+def test_a_column_function_that_names_no_module_is_not_read(scenario, label):
+    table = pd.DataFrame({"agent": list("abc"), "function": label, "w": [4, 5, 8]})
+    result = vicinal.run(scenario, utilities=table, lockstep=True, plot=False)
+    assert_amounts(result, [3, 4, 7])  # by the default family, w / (1 + x) = 1
+    assert any("not read" in notice and "function" in notice for notice in result.notices)
+
+
 @pytest.mark.extended("many runs")
 def test_a_sweep_varies_a_common_argument(scenario):
     table = vicinal.sweep(scenario, {"utilities.p": [0.5, 0.75]}, jobs=1)
