@@ -16,15 +16,13 @@ _CONTAINERS = (dict, list, tuple, set, frozenset)
 _are_scalars = frozenset({float, int, str, bool, type(None)}).issuperset
 
 
-def describe_excess(value: object, *, is_input: bool = False) -> str | None:
+def describe_excess(value: object, *, is_input: bool = False, depth: int = MAX_DATA_DEPTH) -> str | None:
     """Return the end of a sentence that says which limit a value exceeds, or None."""
     if not isinstance(value, _CONTAINERS):
         return None
     try:
         # An input is packed, which takes two levels for a tuple.
-        entries = _count_entries(
-            value, MAX_INPUT_DEPTH if is_input else MAX_DATA_DEPTH, {}, 2 if is_input else 1
-        )
+        entries = _count_entries(value, MAX_INPUT_DEPTH if is_input else depth, {}, 2 if is_input else 1)
     except RecursionError:
         return TOO_DEEP
     if entries > MAX_DATA_ENTRIES:

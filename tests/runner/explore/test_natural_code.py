@@ -170,12 +170,13 @@ def test_pytest_shows_the_log_of_the_reported_run(tmp_path):
     assert logged == ["LOG before", "LOG {'starts': 1}", "LOG {'starts': 2}"]
 
 
-def test_a_state_may_be_as_deep_as_json_allows():
+@pytest.mark.parametrize("native", [False, True])
+def test_a_state_may_be_as_deep_as_json_allows(native):
     async def build_chain(node):
         for _ in range(600):  # over half of Python's limit on recursion
             node.state = {"previous": node.state}
 
-    assert list(Simulation([("a", "b")], build_chain).run().states["a"]) == ["previous"]
+    assert list(Simulation([("a", "b")], build_chain, native=native).run().states["a"]) == ["previous"]
 
 
 def test_an_attribute_of_the_user_does_not_seed_the_generator():
