@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.broker import codec
+from vicinal.broker._errors import VicinalError
 from vicinal.broker._system.portability import O_BINARY, replace_file, sync_directory
 from vicinal.broker.codec import Malformed
 
@@ -34,7 +35,7 @@ _ENTRY_HEADER = struct.Struct("<II")
 ENTRY_LIMIT = (1 << 32) - 1
 
 
-class StoreMismatch(OSError):
+class StoreMismatch(OSError, VicinalError):
     """The stored files belong to a different run, agent, format version or set of rules.
 
     The agent treats this like any store failure: it warns, continues without a store and leaves the files

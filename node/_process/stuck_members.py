@@ -9,6 +9,7 @@ from __future__ import annotations
 import signal
 from typing import TYPE_CHECKING
 
+from vicinal.broker._errors import VicinalError
 from vicinal.node._process.ending import STALL_SIGNAL
 from vicinal.node._process.hosted_drivers import HostGroup
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.node._process.hosted_drivers import HostedDriver
 
 
-class StepTimeout(Exception):
+class StepTimeout(VicinalError):
     """A member of a host group was computing when the run's time for a step ran out."""
 
 

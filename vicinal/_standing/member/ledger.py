@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from vicinal._standing.member.decision import Decision
+from vicinal.broker._errors import VicinalError
 
 if TYPE_CHECKING:
     from vicinal._standing.member.config import NetworkConfig
@@ -56,7 +57,7 @@ _ROWS_PER_QUERY = 256
 _CHECKPOINT_PAGES = 24
 
 
-class LedgerError(ValueError):
+class LedgerError(ValueError, VicinalError):
     """A ledger cannot be opened, read or written. The message names the file and the cause."""
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._errors import VicinalError
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 PROBABILITY_TOLERANCE = 1e-9
 
 
-class TaxProgramUnsolved(RuntimeError):
+class TaxProgramUnsolved(RuntimeError, VicinalError):
     """The solver neither found taxes nor proved that none exist."""
 
 

@@ -8,6 +8,7 @@ from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
+from vicinal.broker._errors import VicinalError
 from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_same_rounds
 from vicinal.mechanisms.network._protocol.agent.link_trees import (
     LinkTreePosition,
@@ -38,7 +39,7 @@ _Result = TypeVar("_Result")
 PackedPlan = tuple[int, tuple[tuple[str, int, str, tuple[str, ...]], ...], int]
 
 
-class LinkUsersUnreachable(Exception):
+class LinkUsersUnreachable(VicinalError):
     """The agents that share a link cannot reach one another, even through the link's relay agents.
 
     Attributes:
@@ -50,15 +51,15 @@ class LinkUsersUnreachable(Exception):
         self.link = link
 
 
-class LinkMemberAbsent(Exception):
+class LinkMemberAbsent(VicinalError):
     """An agent that uses or relays some link is missing from this component of the communication graph."""
 
 
-class QuoteWithheld(Exception):
+class QuoteWithheld(VicinalError):
     """A neighbour failed to send required data, although the same path delivered data during setup."""
 
 
-class LinkParametersDiffer(Exception):
+class LinkParametersDiffer(VicinalError):
     """Two agents were configured with different public parameters for the same link."""
 
 
