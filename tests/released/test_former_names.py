@@ -83,6 +83,14 @@ def test_a_pickle_of_0_10_finds_what_has_moved(former, name, current):
     assert found.__module__ == f"vicinal.{current}"
 
 
+def test_the_released_script_on_the_errata_of_networks_finds_its_valuations():
+    from vicinal.mechanisms.network._protocol.contracts.valuations import LogValuation
+
+    from vicinal.node.utilities import _valuations
+
+    assert LogValuation is _valuations.LogValuation
+
+
 def test_name_that_never_existed_is_not_found(tmp_path):
     code = "try: import node.nothing\nexcept ModuleNotFoundError as error: print(error)"
     assert python("-c", code, folder=tmp_path) == "No module named 'node.nothing'"
