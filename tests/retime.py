@@ -4,7 +4,7 @@ from collections import defaultdict
 
 from tests.cheap_half import KEPT, LIST, TESTS
 
-MAX_SECONDS_PER_CASE = 0.2
+MAX_SECONDS_PER_CASE = 0.15
 _seconds = defaultdict(lambda: defaultdict(float))  # by test and case, with the fixtures
 
 
