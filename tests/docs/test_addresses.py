@@ -28,6 +28,7 @@ RELEASED = {
     "guides/python.md": "python",
     "guides/running.md": "launch",
     "guides/study-a-mechanism.md": "study",
+    "guides/utilities.md": "utilities",
     "guides/your-algorithm.md": "algorithm",
     "index.md": "vicinal",
     "install.md": "install",
