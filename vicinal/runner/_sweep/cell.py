@@ -19,7 +19,7 @@ from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.node.protocol._notice import Notice, is_advisory, name_of, reword
 from vicinal.node.protocol._own_graph import READS
 from vicinal.runner._judge.verdict_summary import summarise_verdict
-from vicinal.runner._record.costs import read_total_costs
+from vicinal.runner._record.costs import count_sent_messages, read_total_costs
 from vicinal.runner._record.directory import keep_path_valid
 from vicinal.runner._request import limits as _limits
 from vicinal.runner._request.notices import WARN_AT_ONCE, log_notice
@@ -151,6 +151,9 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         with _keep_source_valid(plan.source), _note_read_attributes(row, loaded):
             if plan.curves or plan.sent or counts:
                 result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
+            elif _always_counts_sent(loaded):
+                measure = partial(measure, only_costs=True)
+                result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
             else:
                 result, metrics = measure(warn=notices.append)
         _require_whole_record(result)
@@ -251,6 +254,11 @@ def _require_whole_record(result: Result) -> None:
         )
 
 
+def _always_counts_sent(loaded: LoadedScenario) -> bool:
+    """Return whether a run's row has ``sent.messages`` even if the sweep does not ask for it."""
+    return bool(loaded._native) and not loaded._has_async_agents
+
+
 def _measure_with_record(
     measure: Callable[..., tuple[Result, MetricsRow]],
     loaded: LoadedScenario,
@@ -277,4 +285,6 @@ def _measure_with_record(
                 row |= {"sent.messages": int(costs.messages.sum()), "sent.bytes": int(costs.bytes.sum())}
             else:
                 warn("sent.messages and sent.bytes need a protocol function; use messages and bytes")
+        elif _always_counts_sent(loaded):
+            row["sent.messages"] = count_sent_messages(folder)
     return result, metrics

@@ -46,6 +46,7 @@ from vicinal.runner._sweep.options import (
     CURVE_MEASUREMENTS,
     CURVE_TOLERANCE,
     EXPECTED_COLUMN,
+    PARTIAL_COUNTS,
     SAMPLE_COLUMN,
     SENT_METRICS,
 )
@@ -88,6 +89,7 @@ class _OptionalIdentity(TypedDict, total=False):
         grid_modules: the hashes of further modules, which only some values of the grid use.
         data: the hashes of the graphs, tables and other data files that vicinal has read for the sweep.
         has_unverified_rows: whether some rows are older than those hashes, or than this version of vicinal.
+        has_old_byte_counts: whether version 0.11 stored some rows. Its bytes include the tags of dicts.
         unlisted: the result of ``fingerprint_unlisted_files`` when the sweep first met each file.
         variables: the digests of each variable that the agents' code mentions, when the sweep first met it.
     """
@@ -96,6 +98,7 @@ class _OptionalIdentity(TypedDict, total=False):
     grid_modules: Mapping[str, str]
     data: Mapping[str, str]
     has_unverified_rows: bool
+    has_old_byte_counts: bool
     unlisted: Mapping[str, str]
     variables: Mapping[str, list[str]]
 
@@ -362,6 +365,14 @@ class FinishedCells:
             row.get(EXPECTED_COLUMN) and any(map(row.get, CONVERGENCE_MEASURES)) for row in self.done.values()
         )
 
+    @property
+    def has_old_byte_counts(self) -> bool:
+        """Whether some stored rows may count the bytes that a function sent as version 0.11 did."""
+        columns = ("sent.bytes", "bytes_to_tolerance", "curve.bytes")
+        return self._identity.get("has_old_byte_counts", False) and any(
+            value for row in self.done.values() for name, value in row.items() if name.startswith(columns)
+        )
+
     def may_have_other_title(self, loaded: LoadedScenario) -> bool:
         """Return whether the scenario has been reworded since the sweep began, and perhaps its title too."""
         is_reworded = self._identity["text"] != _digest(loaded.text.encode())
@@ -424,6 +435,8 @@ class FinishedCells:
             self._identity[key] = stored[key]
         if (self.directory / CELLS_FILE).stat().st_size > 0:
             self._request["convergence"] = stored.get("convergence", 1)
+            if stored.get("has_old_byte_counts") or str(stored.get("version")).startswith("0.11."):
+                self._identity["has_old_byte_counts"] = True
         # Keep the hashes of files that this grid does not use, because their rows are kept too.
         known = list_all_modules(stored) | list_all_modules(self._identity)
         if grid_modules := {
@@ -475,7 +488,8 @@ class FinishedCells:
         """Write ``sweep.parquet`` with one row per run, and return its path.
 
         The columns are the parameters, the seed, ``METRICS``, the mechanism's own metrics,
-        ``STATUS_COLUMNS`` and, if some run was asked for its curves, their columns.
+        ``STATUS_COLUMNS`` and, if some run was asked for its curves, their columns. ``PARTIAL_COUNTS``
+        come last. A row that lacks a column gets null.
         """
         import pyarrow as pa
         import pyarrow.parquet as pq
@@ -504,7 +518,7 @@ class FinishedCells:
             ADVISORY_KEY,
         )
         schema += [
-            (name, pa.int64() if name in (*SENT_METRICS, SAMPLE_COLUMN) else pa.float64())
+            (name, pa.int64() if name in (*SENT_METRICS, *PARTIAL_COUNTS, SAMPLE_COLUMN) else pa.float64())
             for name in extra_columns
             if name not in no_metrics and not is_curve_column(name)
         ]
@@ -527,6 +541,8 @@ class FinishedCells:
         if EXPECTED_COLUMN not in extra_columns:
             # Consensus has gained this column, and programs may rely on the positions of the others.
             schema.sort(key=lambda column: column[0] == "rounds_to_tolerance")
+        requested = SENT_METRICS.keys() if "sent.bytes" in extra_columns else ()
+        schema.sort(key=lambda column: column[0] in PARTIAL_COUNTS and column[0] not in requested)
         columns = {name: nullable_column([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with report_write_errors(self.directory), replace_atomically(path) as temporary:

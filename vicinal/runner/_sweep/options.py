@@ -28,11 +28,14 @@ METRICS = {
     "virtual_seconds": "duration of the run in virtual time",
     "cpu_seconds": "processor time used",
 }
-# The totals of ``costs.parquet``. Only a sweep that asks for them has these.
+# The totals of ``costs.parquet``. Unless a sweep asks for them, only a native run has one, the first.
 SENT_METRICS = {
     "sent.messages": "messages that your protocol function sent",
     "sent.bytes": "bytes of their bodies",
 }
+# Counts that only some runs have, each with the metric of which it is a part. No stored row runs again for
+# one, and their columns follow all others, because released programs may rely on the positions of those.
+PARTIAL_COUNTS = {"rounds_without_waits": "rounds", "sent.messages": "messages"}
 # The metrics shown if the user names none.
 DEFAULT_METRICS = ("rounds", "messages", "distance")
 ASYNC_AGENT_METRICS = ("messages", "bytes", "virtual_seconds")  # the default for runs without rounds

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 import numpy as np
 
 from vicinal.interface._user_protocols.answer_check import CONVERGENCE_MEASURES
-from vicinal.runner._sweep.options import EXPECTED_COLUMN, SAMPLE_COLUMN
+from vicinal.runner._sweep.options import EXPECTED_COLUMN, PARTIAL_COUNTS, SAMPLE_COLUMN
 from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX
 
 if TYPE_CHECKING:
@@ -133,6 +133,16 @@ def _integrate_t_density(freedom: int, end: float) -> float:
 def has_convergence_metrics(rows: Sequence[dict[str, Any]]) -> bool:
     """Return whether some run of a sweep counted its rounds to an expected answer."""
     return any(row.get(EXPECTED_COLUMN) and row.get("rounds_to_tolerance") is not None for row in rows)
+
+
+def add_partial_counts(metrics: Sequence[str], rows: Sequence[dict[str, Any]]) -> tuple[str, ...]:
+    """Return the default metrics, followed by each of ``PARTIAL_COUNTS`` that differs from one of them."""
+    added = [
+        part
+        for part, whole in PARTIAL_COUNTS.items()
+        if whole in metrics and any(row.get(part) not in (None, row.get(whole)) for row in rows)
+    ]
+    return (*metrics, *added)
 
 
 def may_count_empty_messages(rows: Sequence[dict[str, Any]]) -> bool:
