@@ -116,16 +116,6 @@ CHECKS = Checks()
         falls_off_the_end,
         lacks_return,
         takes_notes,
-    ],
-)
-def test_a_condition_without_a_way_to_fail_gets_an_advisory_notice(condition):
-    notice = describe_none(condition)
-    assert (notice.name, notice.advisory) == ("none-as-true", True)
-
-
-@pytest.mark.parametrize(
-    "condition",
-    [
         names_a_library,
         reads_by_the_graph,
         recurses,
@@ -133,8 +123,9 @@ def test_a_condition_without_a_way_to_fail_gets_an_advisory_notice(condition):
         lambda net: state_of(net)["leader"],
     ],
 )
-def test_a_condition_that_names_a_helper_is_trusted(condition):
-    assert describe_none(condition) is None
+def test_a_condition_without_a_way_to_fail_gets_an_advisory_notice(condition):
+    notice = describe_none(condition)
+    assert (notice.name, notice.advisory) == ("none-as-true", True)
 
 
 def returns_false(net):
