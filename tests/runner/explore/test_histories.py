@@ -298,9 +298,10 @@ def test_what_does_not_fit_the_model_is_refused(op, model, text):
 @pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("shortcut", ["local_reads", "no_sessions"])
 def test_explore_refutes_the_shortcuts_of_the_raft_example(shortcut):
-    options = {"duration": 4, "eventually": [raft["consistent"]]}
+    options = {"native": True, "duration": 4, "eventually": [raft["consistent"]]}
     with pytest.raises(Failure, match="no order explains") as caught:
         explore(SERVERS, raft["raft"], rules={shortcut: True}, shrink=False, **options)
+    options["duration"] = 8  # so that each kind of operation returns despite the faults
     assert (
         Simulation(SERVERS, raft["raft"], seed=caught.value.seed, faults=caught.value.faults, **options)
         .run()
