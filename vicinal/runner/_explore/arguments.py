@@ -198,7 +198,8 @@ def _prepare_replay(
     """Return ``Setup.describe_replay``. ``given`` holds the caller's own lists of the conditions."""
     names = CallerNames()
     data = {name: value for name, value in options.items() if value and not callable(value)}
-    sources = {name: names.name_argument(name, value) for name, value in {"graph": graph, **data}.items()}
+    sources = {name: names.name_argument(name, value) for name, value in data.items()}
+    sources["graph"] = names.quote_graph(graph)
     for name, value in {"agent": agent, **options}.items():
         if callable(value):
             sources[name] = names.quote_function(name, value)

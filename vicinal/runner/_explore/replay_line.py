@@ -6,10 +6,15 @@ So each name is checked against the variables of the user's calling functions an
 
 from __future__ import annotations
 
+import ast
 import functools
 import inspect
 from collections.abc import Iterable, Mapping
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+import numpy as np
 
 from vicinal.node._async.linearizability import Linearizable
 from vicinal.runner._explore.call_sites import list_user_scopes
@@ -18,6 +23,7 @@ if TYPE_CHECKING:
     from vicinal.node._async.conditions import Condition
 
 _QUOTED_INPUT_CHARS = 200  # a longer input is only named
+_QUOTED_GRAPH_CHARS = 1000  # a graph is written out only if no variable holds it
 _LITERAL_TYPES = (bool, int, float, str, bytes, type(None))
 
 
@@ -34,6 +40,29 @@ class CallerNames:
         while not self._can_mean(argument, value):
             argument = f"your_{argument}"
         return self._find_variable(value) or argument
+
+    def quote_graph(self, graph: object) -> str:
+        """Return a variable that holds a graph, or else its source code if that is short."""
+        source = "" if self._find_variable(graph) else self._write_graph(graph)
+        return source or self.name_argument("graph", graph)
+
+    def _write_graph(self, graph: Any) -> str:
+        """Return an expression with the graph's nodes in their order and with its attributes, or ""."""
+        if type(graph) is np.ndarray and graph.size <= _QUOTED_GRAPH_CHARS:
+            rows = _write_literal(graph.tolist())
+            return rows and f"{self._name_module(np)}.array({rows})"
+        if type(graph) not in (nx.Graph, nx.DiGraph):
+            return _write_literal(graph)
+        if len(graph) + graph.size() > _QUOTED_GRAPH_CHARS or any(graph.nodes.values()):
+            return ""
+        has_attributes = any(graph.edges.values())
+        neighbours = _write_literal(
+            nx.to_dict_of_dicts(graph) if has_attributes else nx.to_dict_of_lists(graph)
+        )
+        return neighbours and f"{self._name_module(nx)}.{type(graph).__name__}({neighbours})"
+
+    def _name_module(self, module: ModuleType) -> str:
+        return self._find_variable(module) or f"__import__({module.__name__!r})"
 
     def quote_function(self, argument: str, function: object) -> str:
         """Return a callable as source code, or a variable in its place."""
@@ -80,6 +109,17 @@ class CallerNames:
 
     def _can_mean(self, name: str, value: object) -> bool:
         return all(scope.get(name, value) is value or _is_fixture(scope[name]) for scope in self._scopes)
+
+
+def _write_literal(graph: Any) -> str:
+    """Return a graph's source code if it is short and consists of literals, and otherwise ""."""
+    if type(graph) not in (dict, list, tuple) or len(graph) > _QUOTED_GRAPH_CHARS:
+        return ""
+    source = repr(graph)
+    try:
+        return source if len(source) <= _QUOTED_GRAPH_CHARS and ast.literal_eval(source) == graph else ""
+    except (SyntaxError, ValueError):
+        return ""
 
 
 def _is_fixture(value: object) -> bool:
