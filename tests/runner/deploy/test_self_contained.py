@@ -3,6 +3,7 @@
 import fcntl
 import json
 import os
+import shlex
 import shutil
 
 import pytest
@@ -125,3 +126,42 @@ def test_unsupported_options_are_refused(tmp_path, capsys):
     assert "does not support --guest or" in capsys.readouterr().err
     assert entry_point.main(["compose", str(TREE), "--out", str(tmp_path), "--self-contained"]) == 2
     assert "copy it and its files there" in capsys.readouterr().err
+
+
+@pytest.mark.extended("builds a wheel twice")
+def test_the_advice_after_adding_agents_keeps_the_project(tmp_path, monkeypatch, capsys):
+    project = tmp_path / "my project"
+    project.mkdir()
+    (tmp_path / "needs.txt").write_text("pandas\n")
+    options = ["--page", "--reader", "--memory", "1G", "--set", "title='a $b'", "--seed", "0"]
+    assert generate(project, *options, "--requirements", str(tmp_path / "needs.txt")) == 0
+    before = json.loads((project / "setup.json").read_text())
+    scenario = project / "scenario.toml"
+    scenario.write_text(scenario.read_text().replace("agents = 7", "agents = 15"))
+    with pytest.raises(UserError) as refusal:
+        start(project)
+    monkeypatch.chdir(project)
+    assert entry_point.main(shlex.split(str(refusal.value).partition("folder: vicinal")[2])) == 0
+    assert "loses" not in capsys.readouterr().err
+    assert {"agent-a14-secrets", "page-secrets"} <= start(project).keys()
+    assert json.loads((project / "setup.json").read_text())["options"] == before["options"]
+    assert "pandas" in (project / "build-context/requirements.txt").read_text()
+
+
+def test_dropped_options_are_named(project, capsys):
+    assert generate(project, "--page", "--seed", "6") == 0
+    assert "loses what --set=stopping.tolerance=1e-4 gave" in capsys.readouterr().err
+    assert generate(project) == 0
+    assert "loses what --page --seed=6 gave" in capsys.readouterr().err
+
+
+@pytest.mark.extended("needs a run")
+def test_a_project_may_follow_runs_but_not_other_files_in_their_folder(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    assert entry_point.main(["run", "star-9", "--lockstep"]) == 0
+    (tmp_path / "runs/marathon.gpx").touch()
+    assert generate(tmp_path) == 2
+    assert "marathon.gpx" in capsys.readouterr().err
+    (tmp_path / "runs/marathon.gpx").unlink()
+    assert generate(tmp_path) == 0
+    assert len(list(tmp_path.glob("runs/*/result.json"))) == 1

@@ -118,5 +118,10 @@ def replace_context(project: Path, context: BuildContext | None) -> None:
             (folder / name).write_bytes(content)
 
 
+def has_context(project: Path) -> bool:
+    """Return whether a project was generated to build its own images."""
+    return _is_generated(project / CONTEXT_FOLDER)
+
+
 def _is_generated(folder: Path) -> bool:
     return is_generated_file(folder / DOCKERFILE)

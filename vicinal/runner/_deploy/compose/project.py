@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
@@ -43,6 +44,16 @@ if TYPE_CHECKING:
 # If root generates the project, the secret files are given this user id and group id. The containers never
 # run as root, so they could not read files owned by root.
 NON_ROOT_UID = 10001
+# Each folder that vicinal writes into `runs` has one of these files.
+_OUTPUT_FILES = (
+    "resolved.json",
+    "meta.json",
+    "failed.json",
+    "sweep.json",
+    "deviation.json",
+    "equilibria.json",
+    "study.json",
+)
 _GENERATED_MARK = "Written by `vicinal compose`"
 _COMMENT = f"""{_GENERATED_MARK} from the scenario {{name}}. Edit the scenario, not this file.
 This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
@@ -176,8 +187,10 @@ def write_self_contained_project(
     if (out / setup_settings.SETUP_FILE).exists() and not _is_self_contained(out):
         raise foreign_file_error(out / setup_settings.SETUP_FILE, "compose")
     scenario = loaded.path.resolve().relative_to(out.resolve()).as_posix()
+    layout = setup_settings.compose_file_settings(plan)
+    given = _format_options(options, overrides, seed)
     settings = setup_settings.SetupSettings(
-        scenario, overrides, seed, options.hosts, options.days, setup_settings.compose_file_settings(plan)
+        scenario, overrides, seed, options.hosts, options.days, layout, given
     )
     converted = self_contained.make_self_contained(
         _build_document(plan, options, context), plan, NON_ROOT_UID
@@ -188,12 +201,68 @@ def write_self_contained_project(
         public_files.refuse_foreign_files(out)
         _refuse_foreign_folders(out)
         build_context.refuse_foreign_context(out, context)
+        _warn_of_dropped_options(out, given, warn)
         _write_public_files(public_files, out, warn)
         (out / setup_settings.SETUP_FILE).write_text(settings.to_json(), "utf-8", newline="\n")
         build_context.replace_context(out, context)
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None
     return plan
+
+
+def _format_options(options: ComposeOptions, overrides: Sequence[str], seed: int | None) -> list[str]:
+    """Return the options that generate a self-contained project again, from within its directory."""
+    flags = {
+        "--with-dockerfile": options.with_dockerfile or options.requirements is not None,
+        "--page": options.page,
+        "--reader": options.reader,
+    }
+    defaults = ComposeOptions(options.out)
+    values = {
+        "--requirements": _locate_requirements(options),
+        "--build": options.checkout,
+        "--hosts": options.hosts,
+        "--images": None if options.images == defaults.images else options.images,
+        "--days": None if options.days == defaults.days else options.days,
+        "--seed": seed,
+    }
+    return [
+        *(flag for flag, is_given in flags.items() if is_given),
+        *(f"{option}={value}" for option, value in values.items() if value is not None),
+        *(f"--memory={size}" for size in options.memory),
+        *(f"--set={override}" for override in overrides),
+    ]
+
+
+def _locate_requirements(options: ComposeOptions) -> str | None:
+    """Return the path of the requirements within the project, which is their copy if they lie outside."""
+    if options.requirements is None:
+        return None
+    file = options.requirements.resolve()
+    if file.is_relative_to(options.out.resolve()):
+        return file.relative_to(options.out.resolve()).as_posix()
+    return f"{build_context.CONTEXT_FOLDER}/requirements.txt"
+
+
+def _warn_of_dropped_options(out: Path, given: Sequence[str], warn: Warn) -> None:
+    """Warn if the project in ``out`` was generated with options that are not given now."""
+    earlier = ["--with-dockerfile"] if build_context.has_context(out) else []
+    if (out / setup_settings.SETUP_FILE).exists():
+        try:
+            settings = setup_settings.SetupSettings.read(out)
+        except UserError:
+            warn(f"{out / setup_settings.SETUP_FILE} could not be read, so its options may be dropped")
+        else:
+            earlier += settings.options or [f"--{x}" for x in ("page", "reader") if x in settings.layout]
+    kept = set(map(_without_value, given))
+    if dropped := [option for option in dict.fromkeys(earlier) if _without_value(option) not in kept]:
+        warn(f"the project loses what {shlex.join(dropped)} gave it; to keep that, add it to this command")
+
+
+def _without_value(option: str) -> str:
+    """Return an option's name, and for ``--set`` its key."""
+    name, _, value = option.partition("=")
+    return value.partition("=")[0] if name == "--set" else name
 
 
 def _write_public_files(files: ProjectFiles, out: Path, warn: Warn) -> None:
@@ -344,12 +413,23 @@ def validate_for_containers(
 
 
 def _refuse_foreign_folders(out: Path) -> None:
-    """Raise ``UserError`` if ``secrets`` or ``runs`` precedes the project, which may change their owner."""
-    for name in ("secrets", "runs"):
-        if (out / name).exists() and not (out / "compose.yaml").exists():
-            raise UserError(
-                f"{out / name}: exists but does not belong to a compose project; choose another --out"
-            )
+    """Raise ``UserError`` if the user has their own ``secrets`` or ``runs``, whose owner would change."""
+    if (out / "compose.yaml").exists():
+        return
+    foreign = [out / "secrets"] if (out / "secrets").exists() else []
+    runs = out / "runs"
+    if runs.is_dir():
+        foreign += [entry for entry in sorted(runs.glob("[!.]*")) if not _is_run_output(entry)]
+    elif runs.exists():
+        foreign.append(runs)
+    if foreign:
+        raise UserError(
+            f"{foreign[0]}: exists but does not belong to a compose project; move it, or choose another --out"
+        )
+
+
+def _is_run_output(folder: Path) -> bool:
+    return any((folder / name).is_file() for name in _OUTPUT_FILES)
 
 
 def generate_certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:

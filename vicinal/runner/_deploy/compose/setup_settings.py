@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 SETUP_FILE = "setup.json"
-_REGENERATE = "regenerate the project with `vicinal compose --self-contained`"
+_REGENERATE = "regenerate the project with `vicinal compose --self-contained` and its other options"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +31,8 @@ class SetupSettings:
         scenario: the scenario file, relative to the project directory.
         overrides, seed, hosts, days: the values of ``--set``, ``--seed``, ``--hosts`` and ``--days``.
         layout: the options and properties that compose.yaml depends on, from ``compose_file_settings``.
+        options: all further options of the command, each with its value, as in the project directory. It is
+            None in projects from before version 0.13.
     """
 
     scenario: str
@@ -38,6 +41,7 @@ class SetupSettings:
     hosts: int | None
     days: int
     layout: dict[str, Any]
+    options: Sequence[str] | None = None
 
     def to_json(self) -> str:
         """Return the contents of the settings file."""
@@ -55,8 +59,9 @@ class SetupSettings:
                 "hosts": int() | None as hosts,
                 "days": int(days),
                 "layout": dict(layout),
+                **optional,
             }:
-                return cls(scenario, overrides, seed, hosts, days, layout)
+                return cls(scenario, overrides, seed, hosts, days, layout, optional.get("options"))
         raise UserError(f"{project / SETUP_FILE}: expected settings in format 1; {_REGENERATE}")
 
     def load_scenario_and_plan(self, project: Path) -> tuple[LoadedScenario, DeploymentPlan]:
@@ -72,8 +77,16 @@ class SetupSettings:
         )
         for key, value in compose_file_settings(plan).items():
             if value != self.layout.get(key):
-                raise UserError(f"{self.scenario}: compose.yaml was written for other {key}; {_REGENERATE}")
+                raise UserError(
+                    f"{self.scenario}: compose.yaml was written for other {key}; {self._describe_remedy()}"
+                )
         return loaded, plan
+
+    def _describe_remedy(self) -> str:
+        if self.options is None:
+            return _REGENERATE
+        command = ["vicinal", "compose", self.scenario, "--out", ".", "--self-contained", *self.options]
+        return f"with vicinal installed, run this in the project's folder: {shlex.join(command)}"
 
 
 def compose_file_settings(plan: DeploymentPlan) -> dict[str, object]:
