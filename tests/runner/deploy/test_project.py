@@ -301,9 +301,16 @@ def test_every_container_has_resource_limits_and_no_privileges(compose, override
         assert ("ports" in service) == outside
         # Ports are published on loopback only.
         assert all(re.match(r"127\.0\.0\.1:(\d+):\1\Z", port) for port in service.get("ports", ()))
-        assert service["networks"] == (["agents", "outside"] if outside else ["agents"])
+        assert ("outside" in service["networks"]) == outside
     assert document["networks"]["agents"] == {"internal": True}
     assert re.search(r":[0-9.]+@sha256:[0-9a-f]{64}\Z", MOSQUITTO_IMAGE)
+
+
+@pytest.mark.parametrize("guest", [None, "password"])
+def test_only_the_broker_shares_a_network_with_the_page(compose, guest):
+    services = document_of(compose(page=True, guest=guest))["services"]
+    networks = set(services.pop("page")["networks"])
+    assert [name for name, service in services.items() if networks & set(service["networks"])] == ["broker"]
 
 
 def test_agents_that_are_started_again_find_their_store(compose):

@@ -88,13 +88,27 @@ def build_compose_document(
         "x-process": process,
         "x-agent": agent,
         "services": services,
-        "networks": {"agents": {"internal": True}, **({"outside": {}} if plan.guest or plan.page else {})},
+        "networks": _declare_networks(plan),
         "configs": {"mosquitto": {"file": "./mosquitto.conf"}},
         "secrets": {
             secret_name_for_file(name): {"file": f"./secrets/{name}"} for name in _declare_secrets(plan)
         },
         **({"volumes": {store_volume_name(host): {} for host in plan.seats}} if plan.restart else {}),
     }
+
+
+def _declare_networks(plan: DeploymentPlan) -> dict[str, object]:
+    """Return the project's networks. Docker publishes ports only from ``outside``, which is not internal.
+
+    The page serves the private inputs, so it shares no network with the agents. It meets the broker on
+    ``observers``.
+    """
+    networks: dict[str, object] = {"agents": {"internal": True}}
+    if plan.page:
+        networks["observers"] = {"internal": True}
+    if plan.guest or plan.page:
+        networks["outside"] = {}
+    return networks
 
 
 def _common_container_settings() -> dict[str, object]:
@@ -135,12 +149,15 @@ def _broker_service(plan: DeploymentPlan) -> dict[str, object]:
         "tmpfs": ["/mosquitto/data:size=1m", "/mosquitto/log:size=1m"],
         "healthcheck": _health_check(["CMD-SHELL", f"{probe_command} >/dev/null 2>&1; test $$? -eq 5"], "5s"),
         **_resource_limits("1.0", plan._limits.broker, 32),
-        **(
-            {"networks": ["agents", "outside"], "ports": [f"127.0.0.1:{GUEST_PORT}:{GUEST_PORT}"]}
-            if plan.guest
-            else {}
-        ),
+        **_broker_network_settings(plan),
     }
+
+
+def _broker_network_settings(plan: DeploymentPlan) -> dict[str, object]:
+    networks = ["agents", "observers"] if plan.page else ["agents"]
+    if plan.guest:
+        return {"networks": [*networks, "outside"], "ports": [f"127.0.0.1:{GUEST_PORT}:{GUEST_PORT}"]}
+    return {"networks": networks} if plan.page else {}
 
 
 def _recorder_service(plan: DeploymentPlan, image: str) -> dict[str, object]:
@@ -187,7 +204,7 @@ def _page_service(image: str) -> dict[str, object]:
                 "bind": {"create_host_path": False},
             }
         ],
-        "networks": ["agents", "outside"],
+        "networks": ["observers", "outside"],
         "ports": [f"127.0.0.1:{PAGE_PORT}:{PAGE_PORT}"],
         "healthcheck": _health_check(["CMD", "python", "-c", probe_command], "5s"),
         # Start the web page once the recorder is healthy, because the run directory exists by then.
