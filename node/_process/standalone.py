@@ -237,6 +237,8 @@ class StandaloneHost:
             for task in (running, *others):
                 if task.done():
                     task.result()
+            if stopped.done():
+                self._report_stop()
         except BrokerError:
             raise  # the failure cannot be published without a broker
         except Exception as error:
@@ -251,6 +253,17 @@ class StandaloneHost:
         if missing:
             return _print_error(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)
         return 0
+
+    def _report_stop(self) -> None:
+        """Tell the recorder which agents end without a result. Their neighbours are told nothing."""
+        self._host.may_return = True
+        for agent in self._host.outlets:
+            if agent not in self._results:
+                self._publish_empty_report(agent, report_format.STOPPED)
+
+    def _publish_empty_report(self, agent: str, kind: str) -> None:
+        _, connection = self._host.outlets[agent]
+        connection.publish(topics.report(self._start["run"], agent), report_format.encode_report(kind, {}))
 
     def _list_watchers(self) -> list[Coroutine[Any, Any, None]]:
         """Return what a subclass runs beside the agents. The agents stop if one of these ends."""
@@ -295,16 +308,20 @@ class StandaloneHost:
             publisher.submit(report)
 
         with contextlib.closing(ReplayPublisher(self._start)) as publisher:
-            return Host(self._start, self._queue_result, report_replay)
+            return Host(self._start, self._handle_host_message, report_replay)
+
+    def _handle_host_message(self, message: dict[str, Any]) -> None:
+        """Handle a message that would otherwise go to a runner. Progress is published on its own schedule."""
+        match message["type"]:
+            case "warning":
+                sys.stderr.write(f"warning: {message['text']}\n")
+            case report_format.ALIVE if not self._stopped.is_set():
+                self._publish_empty_report(next(iter(self._host.outlets)), report_format.ALIVE)
+            case "result":
+                self._queue_result(message)
 
     def _queue_result(self, message: dict[str, Any]) -> None:
-        """Queue a finished agent's result for publishing on the broker. This callback receives the messages
-        that would normally go to the runner process, and ignores all but results and warnings.
-        """
-        if message["type"] == "warning":
-            sys.stderr.write(f"warning: {message['text']}\n")
-        if message["type"] != "result":
-            return
+        """Queue a finished agent's result for publishing on the broker."""
         agent = message["agent"]
         # Containers and workers are quiet. Their recorder gives this notice, and knows the injected faults.
         if "outages" in message and not self._quiet:

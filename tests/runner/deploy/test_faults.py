@@ -44,4 +44,5 @@ def test_run_survives_message_loss_kills_pauses_and_state_loss(mosquitto, compos
     assert list(found["joined"]) == ["a02"]
     befell = [(event["kind"], event["agents"]) for event in journal.read_events(run_dir)]
     assert befell.count(("down", ["a01"])) == befell.count(("back", ["a02"])) == 1
-    assert [kind for kind, _ in befell if kind not in ("down", "back")] == [one["kind"] for one in kinds]
+    absences = ("down", "silent", "back")
+    assert [kind for kind, _ in befell if kind not in absences] == [one["kind"] for one in kinds]

@@ -27,7 +27,7 @@ def test_a_virtual_fault_is_logged_on_the_clock_of_the_record(tmp_path, log):
     log.log_virtual_fault(crash)
     log.log_virtual_fault(CrashEvent(kind="crash", at=5.0, agents=("a",), down="forever"))
     log.log_fault(crash, 7.0)
-    assert [(x["time"], x["lasts"]) for x in read_events(tmp_path)[1:]] == [(102, 0), (105, None), (7, 3)]
+    assert [(x["time"], x["lasts"]) for x in read_events(tmp_path)[1:]] == [(102, 3), (105, None), (7, 3)]
     assert ["3 s" in x["text"] for x in read_events(tmp_path)] == [True, True, False, True]
 
 

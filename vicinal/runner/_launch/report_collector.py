@@ -43,6 +43,7 @@ from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
+    from vicinal.runner._record.absences import AbsenceLog
 
 
 class ReportCollector:
@@ -53,7 +54,7 @@ class ReportCollector:
         progress: called with (agent, progress report).
         warn: called with non-fatal warnings.
         changed: called when the last result arrives or the run fails.
-        hosts: names of host groups. Messages published under these names are ignored.
+        hosts: names of host groups. Of the messages under these names, only last wills are read.
 
     Attributes:
         failure: the error that ended the run, or None.
@@ -64,6 +65,8 @@ class ReportCollector:
         starts: under ``vicinal start``, the id of the state from which each agent runs.
         unstarted_agents: the async agents that have yet to begin.
         all_started: set once there are none.
+        absences: the log that is told of stops and of signs of life, if any.
+        on_last_will: called with the agent or host group whose connection has broken.
     """
 
     def __init__(
@@ -85,6 +88,9 @@ class ReportCollector:
         self._latest_progress: dict[str, dict[str, Any]] = {}
         self._reported_at: dict[str, float] = {}
         self._down: dict[str, float] = {}  # agent -> the monotonic time at which its connection was lost
+        self._stopped: dict[str, float] = {}  # agent -> the monotonic time at which a signal ended it
+        self.absences: AbsenceLog | None = None
+        self.on_last_will: Callable[[str], None] = lambda name: None
         first = next(iter(parts.values()))
         self._async_rules = first.rules if has_async_agents(first.rules) else None
         self._keeps_arrays = keeps_arrays(first.rules)
@@ -119,11 +125,21 @@ class ReportCollector:
         """The ids of the agents that have lost their connection and have no result, in ascending order."""
         return sorted(self._down.keys() - self._results.keys())
 
+    def is_awaited(self, agent: str) -> bool:
+        """Return whether the run still waits for this agent's result."""
+        return self.failure is None and agent not in self._results
+
     def receive(self, topic: str, payload: bytes) -> None:
         """Handle one broker message. Never raises."""
         try:
             source = topics.Topic.parse(topic)
             if source.src in self._hosts and source.src not in self._digests:
+                if (
+                    source.channel == topics.STATUS
+                    and payload
+                    and status.decode_status(payload).state == DOWN
+                ):
+                    self.on_last_will(source.src)
                 return
             if source.run != self.run or source.src not in self._digests:
                 raise Malformed("foreign", f"{topic!r} belongs to no agent of this run")
@@ -140,13 +156,14 @@ class ReportCollector:
             self.rejected[error.kind] += 1
 
     def end_without_absent_agents(self) -> None:
-        """End a run of async agents if its duration is over and only disconnected agents have no result."""
+        """End a run of async agents if its duration is over, and all without a result are stopped or down."""
+        absent_since = self._down | self._stopped
         missing = self.unreported_agents
-        if self._async_rules is None or not self._results or not self._down.keys() >= set(missing):
+        if self._async_rules is None or not self._results or not absent_since.keys() >= set(missing):
             return
         self.moved = time.monotonic()  # waiting for the end of the run is no stall
         if self.moved >= self._began + self._async_rules["duration"]:
-            self.roll.died = {i: round(max(0.0, self._down[i] - self._began), 3) for i in missing}
+            self.roll.died = {i: round(max(0.0, absent_since[i] - self._began), 3) for i in missing}
             self.roll.accounts = {i: self._counters.total(i) for i in missing}
             self._changed()
 
@@ -172,6 +189,8 @@ class ReportCollector:
             return (
                 f"agent {abbreviate_agents(outdated)} has reported no result since the agents started again"
             )
+        if stopped := sorted(self._stopped.keys() - self._results.keys()):
+            return f"agent {abbreviate_agents(stopped)} was stopped before it had a result"
         unreported = [agent for agent in self.unreported_agents if agent not in self._latest_progress]
         if unreported and self._latest_progress:
             return f"no report was received from agent {abbreviate_agents(unreported)}"
@@ -189,6 +208,10 @@ class ReportCollector:
         return ""
 
     def _handle_report(self, agent: str, kind: str, content: dict[str, Any]) -> None:
+        if kind == report_format.STOPPED:
+            return self._handle_stop(agent)
+        if kind == report_format.ALIVE:
+            return self._handle_sign_of_life(agent)
         if kind == report_format.REPLAYING:
             return self._handle_replay(content)
         if self._async_rules is not None and kind != report_format.FAILED and content.get("state") != JOINING:
@@ -208,6 +231,17 @@ class ReportCollector:
                 self._handle_result(agent, content)
             case report_format.PROGRESS:
                 self._handle_progress(agent, content)
+
+    def _handle_stop(self, agent: str) -> None:
+        self._stopped[agent] = time.monotonic()
+        if self.absences is not None:
+            self.absences.note_stop(agent)
+
+    def _handle_sign_of_life(self, agent: str) -> None:
+        # A status would not prove a return, because the broker retains the one from before the stop.
+        if self.absences is not None:
+            for running in self.absences.note_sign_of_life(agent):
+                self._stopped.pop(running, None)
 
     def _handle_replay(self, report: dict[str, Any]) -> None:
         agent = report["agent"]
@@ -278,6 +312,7 @@ class ReportCollector:
             self.all_started.set()
         if agent_status.state == DOWN:
             self._down.setdefault(agent, time.monotonic())
+            self.on_last_will(agent)
         else:
             self._down.pop(agent, None)
 

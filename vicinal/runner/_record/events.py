@@ -1,11 +1,13 @@
-"""The event log of a run: injected faults, process exits and restarts.
+"""The event log of a run: injected faults, and the absences of agents and of the broker.
 
 ``events.jsonl`` is created in the run directory on the first event. Each line is a JSON object:
 
     {"time", "kind", "text", "agents", "lasts"}
 
 ``time`` is in Unix seconds on the runner's clock. ``kind`` is a fault kind (``crash``, ``pause``, ...), or
-``down`` or ``back`` for a process. ``lasts`` is a duration in seconds, or null.
+one of ``stopped``, ``down``, ``silent`` and ``back``. ``lasts`` is a duration in seconds, or null. A fault on
+links also has its ``links`` or ``groups``, as in the scenario. A silence is noticed only after some seconds,
+so the lines are not sorted by time.
 """
 
 from __future__ import annotations
@@ -49,13 +51,14 @@ class RunEventLog:
         agents: Sequence[str] = (),
         lasts: float | None = None,
         at: float | None = None,
+        **details: object,
     ) -> None:
         """Append one event to the log. ``at`` is its Unix time, by default now."""
         if not self._events_left:
             return
         self._events_left -= 1
         at = time.time() if at is None else at
-        event = {"time": at, "kind": kind, "text": text, "agents": list(agents), "lasts": lasts}
+        event = {"time": at, "kind": kind, "text": text, "agents": list(agents), "lasts": lasts, **details}
         try:
             with self._path.open("a", encoding="utf-8") as file:
                 file.write(json.dumps(event) + "\n")
@@ -64,7 +67,7 @@ class RunEventLog:
             self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
 
     def log_virtual_fault(self, event: AnyEvent) -> None:
-        """Log a fault injected in virtual time, on the record's clock. Its duration is logged as 0."""
+        """Log a fault injected in virtual time, on the record's clock. Without one, it lasts for 0 s."""
         start = read_virtual_start(self._path.parent)
         self._log_fault(event, f", at {event.at:g} virtual s", None if start is None else start + event.at)
 
@@ -81,15 +84,17 @@ class RunEventLog:
             targets = ", ".join(f"{i} to {j}" for i, j in links[:3]) + (" ..." if len(links) > 3 else "")
         else:
             groups = data.get("groups") or []
-            targets = " | ".join(map(_abbreviate_agents, groups)) if groups else _abbreviate_agents(agents)
+            targets = " | ".join(map(summarise_agents, groups)) if groups else summarise_agents(agents)
         text = " ".join(word for word in (event.kind, targets) if word)
         duration_text = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
-        if virtual_suffix and lasts is not None:
+        if virtual_suffix and at is None and lasts is not None:
             lasts = 0.0
-        self.log_event(event.kind, text + duration_text + virtual_suffix, agents, lasts, at)
+        details = {key: data[key] for key in ("links", "groups") if key in data}
+        self.log_event(event.kind, text + duration_text + virtual_suffix, agents, lasts, at, **details)
 
 
-def _abbreviate_agents(agents: Sequence[str]) -> str:
+def summarise_agents(agents: Sequence[str]) -> str:
+    """Return the first few of these agents' ids, for the text of an event."""
     return ", ".join(agents[:4]) + (" ..." if len(agents) > 4 else "")
 
 
