@@ -35,6 +35,7 @@ from vicinal.interface._user_protocols.condition_checks import (
     explain_unusable_conditions,
     judge_return_values,
 )
+from vicinal.interface._user_protocols.ending_notes import evaluate_ending_notes, list_ending_notices
 from vicinal.interface._user_protocols.estimate_errors import FINAL_ERRORS
 from vicinal.interface._user_protocols.expected_answer import (
     KEY,
@@ -268,6 +269,12 @@ class BareProtocol(Mechanism):
             agent_sample: the numbers of recorded agents and of all agents.
             start_difference: the distance of the start from the answer, if that is within the tolerance.
             returned_after: each agent's rounds, if they differ.
+            rounds_without_waits: with ``all_settled``, the rounds without those between a call at which all
+                conditions held and its True. Islands give their maximum. It is None with ``undecided_loop``.
+            undecided_loop: an agent and the line of a loop that it left without a True, as at a limit.
+            early_stop: an agent that got True although its condition was false, and the line.
+            diverged: an agent whose messages rose to a huge ``peak`` before infinity. Both are None if the
+                sign is that the agents returned only infinity, and sent none.
             final_errors: each agent's error, with long estimates.
             rounds_to_tolerance, bytes_to_tolerance, seconds_to_tolerance: None if the check fails. The
                 first two need synchronous rounds, and the seconds are None in lockstep.
@@ -290,6 +297,7 @@ class BareProtocol(Mechanism):
             numbers |= answer_check.evaluate_answer(run.game._expected, run, numbers)
         if run.game._nodes:
             numbers[NATIVE_TYPES] = _collect_types(run.results)
+            numbers |= evaluate_ending_notes(run)
         if run.game.rules.get("record_initial"):
             numbers["initial_values"] = True
         if omitted := {k: x for result in run.results.values() for k, x in result.get("omitted", {}).items()}:
@@ -324,6 +332,7 @@ class BareProtocol(Mechanism):
         for notice in answer_check.collect_convergence_notices(numbers).values():
             yield Notice("doubtful-record", notice)
         yield from _describe_not_finite_world(numbers)
+        yield from list_ending_notices(numbers)
         for doubt in numbers.get(ADVISORY_DOUBTS_KEY, ()):
             yield Notice(NONE_AS_TRUE, doubt, advisory=True)
 

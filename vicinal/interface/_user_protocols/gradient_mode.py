@@ -15,15 +15,15 @@ class GradientMode:
 
     __slots__ = ("_is_enabled", "_run")
 
-    def __init__(self, run: Callable[..., Say] | None = None) -> None:
-        self._run = run  # calls each step, if it needs a context of its own
+    def __init__(self, run: Callable[..., Say]) -> None:
+        self._run = run  # calls each step, perhaps in a context of its own
         self._is_enabled = True
 
     def step(self, protocol: Protocol, heard: Any) -> Say:
         """Resume the agent's protocol in this mode, and restore the thread's mode afterwards."""
         outside = _swap_mode(self._is_enabled) if "torch" in sys.modules else True
         try:
-            return protocol.send(heard) if self._run is None else self._run(protocol.send, heard)
+            return self._run(protocol.send, heard)
         finally:
             if "torch" in sys.modules:  # this step may have imported it
                 self._is_enabled = _swap_mode(outside)

@@ -1,0 +1,69 @@
+"""Turn what native agents note about ``all_settled`` and infinity into a result's numbers and notices."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.protocol._notice import Notice
+
+if TYPE_CHECKING:
+    from vicinal.interface.game import FinishedRun
+
+_Notes = Mapping[str, Mapping[str, Any]]  # agent -> what ``NativeMessages.finish`` has noted
+
+
+def evaluate_ending_notes(run: FinishedRun) -> dict[str, object]:
+    """Return the numbers that come from the agents' notes, which ``BareProtocol.judge`` describes."""
+    notes = {i: result["notes"] for i, result in sorted(run.results.items()) if "notes" in result}
+    numbers: dict[str, object] = {}
+    for name in ("early_stop", "undecided_loop", "diverged"):
+        agent = next((i for i in notes if name in notes[i]), None)
+        if agent is not None:
+            numbers[name] = {"agent": agent, **notes[agent][name]}
+    if "undecided_loop" in numbers:
+        numbers["rounds_without_waits"] = None
+    elif run._rounds and _is_noted(notes, "waits"):
+        counts = (rounds - notes.get(i, {}).get("waits", 0) for i, rounds in run._rounds.items())
+        numbers["rounds_without_waits"] = max(counts)
+    if run.game._expected is None and _returns_only_unsent_infinity(run, notes):
+        numbers.setdefault("diverged", {"agent": None, "peak": None})
+    return numbers
+
+
+def _is_noted(notes: _Notes, name: str) -> bool:
+    return any(name in own for own in notes.values())
+
+
+def _returns_only_unsent_infinity(run: FinishedRun, notes: _Notes) -> bool:
+    if _is_noted(notes, "sent_infinity") or not _is_noted(notes, "returned_infinity"):
+        return False
+    return not any(_holds_finite_number(result["value"]) for result in run.results.values())
+
+
+def _holds_finite_number(value: object) -> bool:
+    """Search a reported value. Infinity is text there, and the reference to a finite array has numbers."""
+    if isinstance(value, Mapping):
+        return any(map(_holds_finite_number, value.values()))
+    if isinstance(value, list | tuple):
+        return any(map(_holds_finite_number, value))
+    return isinstance(value, int | float) and not isinstance(value, bool)
+
+
+def list_ending_notices(numbers: Mapping[str, Any]) -> Iterator[Notice]:
+    """Yield the notices for a loop that ended too soon, and for infinity that looks like divergence."""
+    if stop := numbers.get("early_stop"):
+        text = (
+            f"config.all_settled returned True in line {stop['line']} although the condition of agent "
+            f"{stop['agent']} was false, because it answers for an earlier call. If the loop has a limit and "
+            "is entered again, give each entry its own phase, as in config.all_settled(done, phase=k). If a "
+            "condition can turn false again, make it stricter, or decide with tree_sum, which is not late"
+        )
+        yield Notice("early-stop", text, advisory=True)
+    if diverged := numbers.get("diverged"):
+        if diverged["peak"] is None:
+            sign = "every number that the agents returned is infinite, although no message held infinity"
+        else:
+            sign = f"the numbers of agent {diverged['agent']} rose to {diverged['peak']:.3g} before infinity"
+        text = f"{sign}, so the algorithm may have diverged; record its state to see where it grows"
+        yield Notice("divergence", text, advisory=True)
