@@ -46,9 +46,9 @@ _SEED_CODE = random.Random.seed.__code__
 _GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
 # Log records carry the wall time, and a module may read it while it is imported. Neither affects the agent.
 # `tempfile` seeds its names once in a process, so only the first run that asks for one would be refused.
-_EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib", "tempfile")
+EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib", "tempfile")
 _DATES = (".now", ".utcnow", ".today", "time.time", "time.time_ns")  # simulated in a program
-_CONDITIONS = condition_checker.__name__
+CONDITIONS = condition_checker.__name__
 
 
 def needs_audit(setup: Setup) -> bool:
@@ -61,8 +61,8 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 
     def profile(frame: FrameType, event: str, function: Any) -> None:
         if event == "c_call":
-            description = _describe_builtin_call(function)
-        elif event == "call":
+            description = describe_builtin_call(function)
+        elif event == "call" and frame.f_code.co_name in ("seed", "as_completed"):
             description = _describe_python_call(frame)
         else:
             return
@@ -84,14 +84,15 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 
 def _is_exempt(description: str, loop: VirtualLoop) -> bool:
     """Return whether the caller may make this call. Under ``intercept``, conditions keep the real sockets."""
-    if description == "a socket" and loop.agent_sources is not None and _CONDITIONS in list_calling_modules():
+    if description == "a socket" and loop.agent_sources is not None and CONDITIONS in list_calling_modules():
         return True
     if RUNNING.thread is not None and description.endswith(_DATES):
         return True
-    return is_called_through(_EXEMPT_PACKAGES)
+    return is_called_through(EXEMPT_PACKAGES)
 
 
-def _describe_builtin_call(function: Any) -> str | None:
+def describe_builtin_call(function: Any) -> str | None:
+    """Name what a built-in function uses that the seed does not control, or return None."""
     owner = getattr(function, "__self__", None)
     if type(owner) is ModuleType:
         return _FUNCTIONS.get((owner.__name__, function.__name__))

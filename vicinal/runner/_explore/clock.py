@@ -68,6 +68,10 @@ class VirtualClock:
                 action(*args)
         return True
 
+    def list_pending(self, action: Callable[..., object]) -> list[tuple[Any, ...]]:
+        """Return the arguments of the scheduled calls of an action, in order of time."""
+        return [event[3] for event in sorted(event for event in self._queue if event[2] == action)]
+
     def clear(self) -> None:
         """Drop all events."""
         self._queue.clear()

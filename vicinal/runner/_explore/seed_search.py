@@ -14,6 +14,7 @@ from vicinal.runner._explore.running_thread import RAN_PROGRAM
 from vicinal.runner._explore.seeded_run import World
 from vicinal.runner._explore.setup import notice_once
 from vicinal.runner._explore.shrinking import shrink_failure
+from vicinal.runner._explore.spot_checks import SpotCheck
 from vicinal.runner._explore.watchdog import StepTooLong
 
 if TYPE_CHECKING:
@@ -58,7 +59,9 @@ def find_failing_run(
     """
     _warn_of_late_faults(setup, faults)
     for count, seed in enumerate(seeds):
-        world = _run_to_end(World(setup, seed, faults, audit=audit, is_compared=count == 0))
+        world = World(setup, seed, faults, audit=audit, is_compared=count == 0)
+        world.spot_check = SpotCheck.for_run(setup, count + 1)
+        _run_to_end(world)
         if world.failure is not None and (
             is_too_slow_to_repeat(world.failure) or is_undecided(world.failure)
         ):
@@ -137,7 +140,8 @@ def advise_on_differences(setup: Setup) -> str:
     if RAN_PROGRAM in setup.noticed:
         return _PROGRAM_STATE
     return (
-        "Look for state that is kept in a module or a closure, for NumPy's global generator, and for "
+        "Look for state that is kept in a module or a closure, for files in place of node.store, "
+        "for NumPy's global generator, and for "
         "iteration over a set of objects, such as asyncio.all_tasks(), which you can sort by get_name()"
         + (_LIBRARY_STATE if setup.intercept else "")
     )
