@@ -1,0 +1,152 @@
+"""``node.store`` with ``native``: it keeps keys and declared classes, and notices changes that are lost."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import sys
+from collections.abc import Hashable, Iterator, MutableMapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import codec
+from vicinal.node._async.plain_values import to_encodable
+from vicinal.node.protocol._classes import OBJECT_TAG
+from vicinal.node.protocol._instances import UnreadableInstance
+from vicinal.node.protocol._native import KEYS_TAG, key_from_json, key_to_json, pack_keys, unpack_keys
+from vicinal.node.protocol._native_data import pack_input, unpack_input
+from vicinal.node.protocol._notice import Notice
+
+if TYPE_CHECKING:
+    from vicinal.node._async.port import Port
+
+_WATCHED_COPIES = 16  # of one key. They are compared together, which needs only one more read
+_MAX_NOTICES = 3  # a plain choice; one line of code may lose changes to any number of keys
+_IMMUTABLE_TYPES = frozenset({int, float, str, bytes, bool, type(None)})
+
+
+class NativeStore(MutableMapping[Any, Any]):
+    """A store whose own keys, like those in its values, may also be numbers, tuples and declared classes.
+
+    It remembers the copies that were read of each key, until that key is assigned.
+    """
+
+    def __init__(self, store: MutableMapping[str, Any], port: Port) -> None:
+        self._store = store
+        self._encoded = port.stored
+        self._notify = port.notify
+        self._typed_arrays = port.wire.typed_arrays
+        self._copies: dict[str, list[Any]] = {}
+        self._noticed: set[str] = set()
+
+    def __contains__(self, key: Any) -> bool:
+        return _name_key(key) in self._encoded
+
+    def __getitem__(self, key: Hashable) -> Any:
+        if (name := _name_key(key)) not in self._encoded:
+            raise KeyError(key)
+        value = self._store[name]
+        if type(value) in _IMMUTABLE_TYPES:
+            return value
+        try:
+            value = unpack_keys(value)
+        except UnreadableInstance as error:
+            raise ValueError(
+                f"store[{key!r:.100}]: {error}. If you have renamed or changed the class, keep its old "
+                "definition in its old module until the agent has saved the value in the new form, or "
+                f"discard the value with `del node.store[{key!r:.100}]`"
+            ) from None
+        self._watch(name, value)
+        return value
+
+    def setdefault(self, key: Hashable, default: Any = None) -> Any:
+        if key in self:
+            return self[key]
+        self[key] = default
+        self._watch(_name_key(key), default)
+        return default
+
+    def __setitem__(self, key: Hashable, value: object) -> None:
+        name = _name_key(key)
+        self._copies.pop(name, None)
+        try:
+            self._store[name] = pack_keys(value)
+        except TypeError:  # the keys may be inside a dataclass
+            self._store[name] = pack_keys(to_encodable(value, typed_arrays=self._typed_arrays))
+
+    def __delitem__(self, key: Hashable) -> None:
+        name = _name_key(key)
+        self._copies.pop(name, None)
+        del self._store[name]
+
+    def __iter__(self) -> Iterator[Any]:
+        return map(read_key, self._store)
+
+    def __len__(self) -> int:
+        return len(self._store)
+
+    def __repr__(self) -> str:
+        return f"Store({dict(self)!r})"
+
+    def list_unsaved(self) -> list[str]:
+        """Describe each key with a changed copy. Give a notice if the agent no longer holds that copy."""
+        for name, copies in self._copies.items():
+            copies[:] = self._select_changed(name, copies)
+            self._notice_if_discarded(name, copies)
+        return [_describe_unsaved(name) for name, copies in self._copies.items() if copies]
+
+    def _watch(self, name: str, value: object) -> None:
+        copies = self._copies.setdefault(name, [])
+        if len(copies) >= _WATCHED_COPIES:
+            changed = self._select_changed(name, copies[1:])
+            del copies[1:]  # an agent often keeps the first, and may still change it
+            self._notice_if_discarded(name, changed)
+            copies += changed[:1]
+        copies.append(value)
+
+    def _select_changed(self, name: str, copies: list[Any]) -> list[Any]:
+        saved = unpack_keys(self._store[name])
+        with contextlib.suppress(Exception):  # a shortcut; arrays, for one, have no plain `==`
+            copies = [value for value in copies if value != saved]
+        return [value for value in copies if _encode(value) != _encode(saved)]
+
+    def _notice_if_discarded(self, name: str, changed: list[Any]) -> None:
+        """Give a notice if only the list ``changed`` refers to one of its items."""
+        if not changed or len(self._noticed) >= _MAX_NOTICES:
+            return
+        if _count_fewest_references(changed) <= _count_fewest_references([object()]):
+            self._noticed.add(name)
+            text = _describe_unsaved(name)
+            is_plain = OBJECT_TAG.encode() not in self._encoded[name]
+            self._notify(text, Notice("unsaved-change", text, advisory=is_plain))
+
+
+def _count_fewest_references(items: list[Any]) -> int:
+    return min(map(sys.getrefcount, items))
+
+
+def _describe_unsaved(name: str) -> str:
+    return f"a copy of node.store[{read_key(name)!r:.100}] was changed, but not saved; assign it again"
+
+
+def _encode(value: object) -> bytes | None:
+    try:
+        return codec.pack(pack_keys(to_encodable(value, typed_arrays=True)), typed_arrays=True)
+    except Exception:  # the agent has put something into its copy that no store can hold
+        return None
+
+
+def _name_key(key: Hashable) -> str:
+    if isinstance(key, str):
+        return key
+    try:
+        return KEYS_TAG + json.dumps(key_to_json(key))
+    except TypeError:  # it may hold a declared instance
+        return KEYS_TAG + json.dumps(pack_input(key))
+
+
+def read_key(name: str) -> Any:
+    """Return the user's key for a name in the encoded store."""
+    if not name.startswith(KEYS_TAG):
+        return name
+    data = json.loads(name.removeprefix(KEYS_TAG))
+    return unpack_input(data) if isinstance(data, dict) else key_from_json(data)
