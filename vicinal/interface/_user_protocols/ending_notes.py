@@ -50,6 +50,13 @@ def _holds_finite_number(value: object) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool)
 
 
+def explain_unknown_waits(numbers: Mapping[str, Any]) -> str | None:
+    """Return why ``rounds_without_waits`` is None, or None if it is known or does not apply."""
+    if loop := numbers.get("undecided_loop"):
+        return f"a loop was left before all_settled in line {loop['line']} returned True"
+    return None
+
+
 def list_ending_notices(numbers: Mapping[str, Any]) -> Iterator[Notice]:
     """Yield the notices for a loop that ended too soon, and for infinity that looks like divergence."""
     if stop := numbers.get("early_stop"):

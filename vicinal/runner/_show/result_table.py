@@ -33,7 +33,7 @@ from vicinal.runner._show.outcome_text import (
     sort_names,
 )
 from vicinal.runner._show.plain_checks import list_plain_checks
-from vicinal.runner._show.round_counts import describe_play_rounds
+from vicinal.runner._show.round_counts import describe_play_rounds, describe_waits
 from vicinal.topologies._agent_names import name_agent
 
 if TYPE_CHECKING:
@@ -301,6 +301,7 @@ def _communication_rows(result: Result) -> list[ResultRow]:
     rounds_remark = describe_play_rounds(result)
     if has_world(result):
         rounds_remark = f"{result.acting_rounds} of them for acting"
+    rounds_remark = "; ".join(filter(None, (rounds_remark, describe_waits(result))))
     is_asynchronous = result.synchrony == "free"
     unit = "tick" if is_asynchronous else "round"
     rounds_per_second = result.rounds / result.seconds if result.seconds else 0.0

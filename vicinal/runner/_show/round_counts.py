@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.interface._user_protocols.ending_notes import explain_unknown_waits
+
 if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
 
@@ -21,6 +23,15 @@ def describe_moves(result: Result) -> str:
     if not move or result.synchrony == "free":
         return ""
     return f"for {result.play_rounds:,} {move}{'' if result.play_rounds == 1 else 's'}"
+
+
+def describe_waits(result: Result) -> str:
+    """Return what ``all_settled`` adds to the rounds, or "" if the run did not use it."""
+    if result.mechanism != "protocol" or "rounds_without_waits" not in result.numbers:
+        return ""
+    if reason := explain_unknown_waits(result.numbers):
+        return f"no count without waits, because {reason}"
+    return f"{result.rounds_without_waits:,} without the waits for all_settled"
 
 
 def describe_play_rounds(result: Result) -> str:

@@ -2,7 +2,7 @@
 
 # The whole numbers that a sweep copies from each run's result, with their descriptions.
 COUNTS = {
-    "rounds": "all rounds, including discovery and agreement",
+    "rounds": "all rounds, with discovery, agreement and all_settled's waits",
     "play_rounds": "rounds after the set-up; for markets, bids; for APEX, decisions",
     "steps": "networks: steps, each of several rounds",
     "messages": "messages received, empty ones too, no duplicates",
@@ -30,7 +30,7 @@ METRICS = {
 }
 # The totals of ``costs.parquet``. Unless a sweep asks for them, only a native run has one, the first.
 SENT_METRICS = {
-    "sent.messages": "messages that your protocol function sent",
+    "sent.messages": "messages that your protocol function sent, also in waits",
     "sent.bytes": "bytes of their bodies",
 }
 # Counts that only some runs have, each with the metric of which it is a part. No stored row runs again for

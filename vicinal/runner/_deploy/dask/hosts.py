@@ -133,7 +133,8 @@ class WorkerHosts:
                 else:
                     continue
                 if live_workers:  # restart the process only if a worker is available; otherwise wait for one
-                    self._restart_host(host, placement, task_exit, list(live_workers), event_log)
+                    running = await self._scheduler.threads_by_worker(only_running=True)
+                    self._restart_host(host, placement, task_exit, list(running), event_log)
 
     async def stop_all(self) -> None:
         """Stop all of the run's agent processes on the Dask workers."""
@@ -160,6 +161,8 @@ class WorkerHosts:
             raise RunFailed(
                 f"agent {names}: {task_exit.said}; giving up after {placement.incarnation} restarts"
             )
+        if not live_workers:  # the next poll tries again
+            return
         event_log.log_event("down", f"{names} ended", share)
         worker = self._choose_restart_worker(placement, live_workers)
         self._warn(Notice("faults", f"agent {names}: {task_exit.said}; started again on {worker}"))

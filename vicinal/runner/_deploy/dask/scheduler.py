@@ -93,15 +93,18 @@ class DaskScheduler:
         """Whether the connection has ended, for example because the scheduler has."""
         return self._client.status in ("closing", "closed")
 
-    async def threads_by_worker(self) -> dict[str, int]:
+    async def threads_by_worker(self, *, only_running: bool = False) -> dict[str, int]:
         """Return the number of threads of each connected worker, by address.
 
+        Args:
+            only_running: whether to leave out the workers that take no task, as they retire or are paused.
         Raises:
             RunFailed: if the scheduler is unreachable.
         """
         try:
             async with asyncio.timeout(REPLY_TIMEOUT):
-                threads: dict[str, int] = await self._client.nthreads()
+                ask = self._client.scheduler.ncores_running if only_running else self._client.nthreads
+                threads: dict[str, int] = await ask()
         except (OSError, TimeoutError) as error:
             raise RunFailed(
                 f"the Dask scheduler at {self.url} is no longer reachable: {_error_summary(error)}"
