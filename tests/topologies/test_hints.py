@@ -35,3 +35,8 @@ def test_push_sum_is_suggested_by_its_key(typed):
 def test_the_arguments_for_the_agents_inputs_are_suggested():
     with pytest.raises(TypeError, match=r"no argument 'values'; .*utilities=.*private="):
         vicinal.run([("a", "b")], values={"a": 1, "b": 2}, mechanism="consensus")
+
+
+def test_workers_point_to_the_command():
+    with pytest.raises(TypeError, match="vicinal run --workers"):
+        vicinal.run("star-9", workers="tcp://127.0.0.1:8786")

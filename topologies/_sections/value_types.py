@@ -18,6 +18,7 @@ from pydantic_core import PydanticCustomError
 
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.section import Section as Section
+from vicinal.node.protocol._native import key_from_json
 
 ID_RULE = "1 to 64 of the characters A-Z a-z 0-9 _ -"
 
@@ -26,6 +27,13 @@ def _validate_agent_id(value: object) -> str:
     if not isinstance(value, str) or not LEVEL.match(value):
         raise PydanticCustomError("agent_id", "not an agent id")
     return value
+
+
+def format_node(node: object) -> object:
+    """Return the name of a node that is an integer or a tuple, which a file writes as a list."""
+    if isinstance(node, list | tuple):
+        return str(key_from_json(list(node)))
+    return str(node) if type(node) is int else node
 
 
 def _validate_edge(value: object) -> tuple[str, str]:
@@ -66,6 +74,8 @@ def validate_per_good(value: object) -> float | tuple[float, ...]:
 
 Number = Annotated[float, PlainValidator(to_float)]
 AgentId = Annotated[str, PlainValidator(_validate_agent_id)]
+# An agent's id or its node's name, for an environment that looks up both.
+AgentName = Annotated[str, BeforeValidator(format_node)]
 Edge = Annotated[tuple[str, str], BeforeValidator(_validate_edge)]
 Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; by default the scenario's seed")]
 PaymentRule = Annotated[

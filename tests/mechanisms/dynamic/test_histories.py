@@ -91,3 +91,4 @@ def test_a_long_search_reports_its_progress(monkeypatch, caplog):
     loaded = load_pair(REPUTATION | {"delta": 0.123}, refine=0)
     loaded.family.precheck_game(loaded.game())
     assert "searching for an equilibrium: sweep 2 after" in caplog.text
+    assert " s, change " in caplog.text

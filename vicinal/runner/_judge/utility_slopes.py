@@ -5,6 +5,7 @@ The agents and the central optimum use the same slopes, so their agreement canno
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +30,7 @@ def measure_utility_slopes(game: Game, allocation: Mapping[str, Any]) -> dict[st
     from vicinal.node.utilities._valuations import build_valuation
 
     measures = {}
+    at_a_bound = set()
     is_public = False
     for agent, (amount,) in allocation.items():
         if table := find_scalar_utility(game.private[agent]):
@@ -36,6 +38,8 @@ def measure_utility_slopes(game: Game, allocation: Mapping[str, Any]) -> dict[st
             spec = {key: value for key, value in table.items() if key not in ("floor", "ceiling", "form")}
             if "cost" in game.private[agent]:
                 spec = negate_utility(spec)
+            if not amount or math.isclose(amount, table[MOST] or math.inf):
+                at_a_bound.add(agent)
             # An agent that gets nothing is tested next to 0, where it has chords on both sides.
             x = max(amount, 1e-6 * table[MOST] if table[MOST] else 1e-12)
             measures[agent] = measure_slope(build_valuation(spec), x)
@@ -43,8 +47,8 @@ def measure_utility_slopes(game: Game, allocation: Mapping[str, Any]) -> dict[st
     worst: dict[str, Any] = {"error": 0.0, "agents": len(measures), "cause": None}
     for agent, (contradiction, hidden, size) in measures.items():
         wrong = relative_error(max(contradiction - hidden, 0.0), size)
-        # Beside the others' slopes, a tiny one decides neither a public good nor that its agent gets nothing.
-        lost = relative_error(hidden, total_size if is_public or not allocation[agent][0] else size)
+        # Beside the others' slopes, a tiny one decides neither a public good nor an amount at a bound.
+        lost = relative_error(hidden, total_size if is_public or agent in at_a_bound else size)
         if (error := wrong + lost) > worst["error"]:
             cause = _FLAT if lost > wrong else "contradicts its values"
             worst["error"] = error

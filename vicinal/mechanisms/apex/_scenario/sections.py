@@ -13,6 +13,7 @@ from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE
 from vicinal.topologies._sections.derived_settings import dump_former_defaults
 from vicinal.topologies._sections.value_types import (
     AgentId,
+    AgentName,
     Number,
     Uniform,
     conflicting_key_error,
@@ -226,7 +227,7 @@ class PartnersEnvironment(Section):
         default_factory=dict,
         description="a table of each agent's score for staying unmatched; by default its lowest score",
     )
-    forbidden: dict[str, list[str]] | None = Field(
+    forbidden: dict[str, list[AgentName]] | None = Field(
         default=None, description="a table: agent = a list of the partners that it must not get"
     )
     complete: bool | None = Field(default=None, description="true to form as many pairs as possible")

@@ -8,7 +8,7 @@ from pydantic import BeforeValidator, Discriminator, Field, Tag
 
 from vicinal.interface.section import Section
 from vicinal.topologies._sections.derived_settings import omit_absent_from_dumps
-from vicinal.topologies._sections.value_types import PaymentRule  # noqa: TC001 (pydantic needs it)
+from vicinal.topologies._sections.value_types import AgentName, PaymentRule  # noqa: TC001 (for pydantic)
 
 # Programs are dense matrices, so their memory grows with the square of the number of periods.
 MAX_PERIODS = 750
@@ -36,7 +36,6 @@ _Profile = Annotated[
     Discriminator(lambda value: "list" if isinstance(value, list) else "number"),
 ]
 _WholeNumber = Annotated[int, BeforeValidator(_to_integer)]
-_Agent = Annotated[str, BeforeValidator(lambda node: str(node) if type(node) is int else node)]
 _PROFILE = "a finite number, or a list with one per period"
 _AMOUNT, _POSITIVE = "a finite number >= 0", "a finite number > 0"
 _CONVEX = "a finite number >= 0; a negative one is not convex, and equilibrium prices need not exist"
@@ -161,13 +160,13 @@ class ConvexLimit(Section):
     upper: _Profile | None = _optional_field(_PROFILE, title="the largest load")
     lower: _Profile | None = _optional_field(_PROFILE, title="the smallest load")
     equal: _Profile | None = _optional_field(_PROFILE, title="the required load")
-    agents: list[_Agent] | None = _optional_field(
+    agents: list[AgentName] | None = _optional_field(
         "a list of agents; without it all agents", title="the members, each with the coefficient 1"
     )
-    coefficients: dict[_Agent, float] | None = _optional_field(
+    coefficients: dict[AgentName, float] | None = _optional_field(
         "a table of agent = finite number", title="the weight of each member's use in the load"
     )
-    endowments: dict[_Agent, Annotated[float, Field(ge=0)]] | None = _optional_field(
+    endowments: dict[AgentName, Annotated[float, Field(ge=0)]] | None = _optional_field(
         "a table of agent = number of parts >= 0; a member that is not named has 1",
         title="each member's number of parts of the rights to the limit",
     )

@@ -1,0 +1,59 @@
+"""Test textbook problems with corners: a flow that is priced out, free supply, and demand with a peak."""
+
+from math import log1p
+
+import networkx as nx
+import numpy as np
+import pytest
+
+import vicinal
+
+pytestmark = pytest.mark.extended("each case is a whole run")
+PLANT = {"cost": lambda s: s * s / 2, "capacity": 10}
+MARKET = {"name": "proportional-gossip", "sums": "tree"}
+
+
+def run(utilities, **arguments):
+    graph = nx.path_graph(len(utilities))
+    return vicinal.run(
+        graph, utilities=dict(enumerate(utilities)), **{"lockstep": True, "plot": False} | arguments
+    )
+
+
+@pytest.mark.parametrize("rule", ["fast", "newton", "proved"])
+def test_a_tax_that_rests_on_another_price_than_the_planners_gets_a_notice(rule):
+    mechanism = {"name": "unicast", "balance": "weak", "prices": rule}
+    strict = {"notices.strict": True}
+    result = run([{"w": 10}, {"w": 1}], capacities=[3], mechanism=mechanism, overrides=strict)
+    (notice,) = result.notices
+    assert result.passed
+    assert "2.5" in notice  # the slope of 10 log(1 + x) at 3
+    assert f"{result.taxes[0] / 3:.4g}" in notice
+    assert not run([{"w": 3}, {"w": 2}], capacities=[3], mechanism=mechanism).notices
+
+
+def test_a_cost_of_zero_gives_what_a_line_without_a_slope_gives():
+    others = [lambda d: 10 * log1p(d), lambda d: 8 * log1p(d), PLANT, PLANT]
+    function, line = (
+        run([*others, {"cost": cost, "capacity": 1}], mechanism=MARKET)
+        for cost in (lambda s: 0, {"form": "linear", "slope": 0})
+    )
+    assert function.passed
+    assert function.taxes == pytest.approx(line.taxes, rel=1e-5)
+
+
+def test_a_valuation_is_constant_beyond_its_peak():
+    falling = [lambda d, w=w: w * d - d * d / 2 for w in (10, 8)]
+    flat = [lambda d, w=w: w * d - d * d / 2 if d < w else w * w / 2 for w in (10, 8)]
+    result, reference = (run([*buyers, PLANT, PLANT], mechanism=MARKET) for buyers in (falling, flat))
+    assert result.passed
+    assert result.taxes == pytest.approx(reference.taxes, rel=1e-5)
+    with pytest.raises(vicinal.ScenarioError, match="falls"):
+        run([lambda d: 500 - d - d * d, falling[0], PLANT, PLANT], mechanism=MARKET)
+
+
+@pytest.mark.processes
+def test_the_coefficients_of_a_utility_get_no_notice_on_shared_state():
+    result = run([np.poly1d([-0.5, w, 0]) for w in (10, 8)], capacities=[6], lockstep=False)
+    assert result.allocation[0] == pytest.approx([4], rel=1e-5)  # 10 - 4 = 8 - 2
+    assert not result.notices

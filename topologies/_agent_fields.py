@@ -1,0 +1,82 @@
+"""Put an agent's id in place of its node, in every field of a scenario's section that takes ids."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping
+from functools import cache, cached_property
+from types import UnionType
+from typing import Annotated, Any, Union, get_args, get_origin
+
+import networkx as nx
+from pydantic import BaseModel
+
+from vicinal.broker.topics import LEVEL
+from vicinal.topologies._sections.value_types import AgentId, format_node
+
+_, _ID_VALIDATOR = get_args(AgentId)
+
+
+class NodeTranslator:
+    """Translates unvalidated data by its type. A valid id stays, and so does whatever is malformed.
+
+    Args:
+        find_nodes: returns agent id -> node or name. It may build the graph, so it is called only if needed.
+    """
+
+    def __init__(self, find_nodes: Callable[[], Mapping[str, Hashable] | None]) -> None:
+        self._find_nodes = find_nodes
+
+    @cached_property
+    def _ids(self) -> dict[str, str]:
+        return {str(node): agent for agent, node in (self._find_nodes() or {}).items()}
+
+    def translate(self, value: Any, annotation: Any) -> Any:
+        """Return the value with ids for nodes wherever its type has an ``AgentId``."""
+        origin, arguments = get_origin(annotation), get_args(annotation)
+        if origin is Annotated:
+            return self._find_id(value) if _ID_VALIDATOR in arguments else self.translate(value, arguments[0])
+        if origin in (Union, UnionType):
+            for alternative in arguments:
+                value = self.translate(value, alternative)
+        elif origin is dict and arguments and isinstance(value, dict):
+            return self._translate_table(value, *arguments)
+        elif (origin is list or ... in arguments) and _takes_ids(annotation):
+            items = list(value.edges()) if isinstance(value, nx.Graph) else value
+            if isinstance(items, list | tuple | set):
+                translated = [self.translate(item, arguments[0]) for item in items]
+                return tuple(translated) if isinstance(items, tuple) else translated
+        elif _is_model(annotation) and isinstance(value, dict):
+            fields = _list_fields_with_ids(annotation)
+            return value | {key: self.translate(value[key], fields[key]) for key in fields.keys() & value}
+        return value
+
+    def _translate_table(self, table: dict[Any, Any], key_type: Any, value_type: Any) -> dict[Any, Any]:
+        has_ids_in_values = _takes_ids(value_type)
+        translated = {}
+        for name, value in table.items():
+            key = self.translate(name, key_type)
+            if key in table:  # an agent that is there by name and by id is left to validation
+                key = name
+            translated[key] = self.translate(value, value_type) if has_ids_in_values else value
+        return translated
+
+    def _find_id(self, node: object) -> object:
+        name = format_node(node)
+        if not isinstance(name, str) or LEVEL.match(name):
+            return name
+        return self._ids.get(name, node)
+
+
+def _is_model(annotation: object) -> bool:
+    return isinstance(annotation, type) and issubclass(annotation, BaseModel)
+
+
+def _takes_ids(annotation: object) -> bool:
+    """Return whether a type has an id, or a model that may have one."""
+    return annotation is _ID_VALIDATOR or _is_model(annotation) or any(map(_takes_ids, get_args(annotation)))
+
+
+@cache
+def _list_fields_with_ids(model: type[BaseModel]) -> dict[str, object]:
+    types = {field.alias or name: field.rebuild_annotation() for name, field in model.model_fields.items()}
+    return {key: annotation for key, annotation in types.items() if _takes_ids(annotation)}

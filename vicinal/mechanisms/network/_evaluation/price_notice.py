@@ -1,0 +1,39 @@
+"""The notice that a run's taxes rest on other prices than the planner's."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from vicinal.node.protocol._notice import Notice
+
+# Prices differ if they are apart by this share of the larger one. It is a plain choice.
+_LEAST_DIFFERENCE = 0.01
+
+
+def describe_other_prices(numbers: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a notice if the allocation is optimal, but a link's quoted price is not its multiplier."""
+    total = math.fsum(abs(amount) for (amount,) in numbers["allocation"].values())
+    if not total or not numbers["allocation_error"] <= numbers["tolerance"]:
+        return
+    # A link with room has the price 0, so the run's accuracy needs another scale: the worth of one unit.
+    inaccuracy = math.sqrt(numbers["tolerance"]) * numbers["welfare_scale"] / total
+    quoted, planned = numbers["quoted_prices"], numbers["link_prices"]
+    differences = {
+        link: abs(price - planned[link])
+        for link, price in quoted.items()
+        if link in planned
+        and not math.isclose(price, planned[link], rel_tol=_LEAST_DIFFERENCE, abs_tol=inaccuracy)
+    }
+    if not differences:
+        return
+    link = max(differences, key=differences.__getitem__)
+    count = f" They differ on {len(differences)} links." if len(differences) > 1 else ""
+    text = (
+        f"on link {link}, the agents quoted the price {quoted[link]:.4g}, "
+        f"but the planner's is {planned[link]:.4g}.{count} "
+        "Where several prices support the optimum, the quotes depend on mechanism.prices. "
+        "The taxes rest on quoted_prices, not on link_prices"
+    )
+    yield Notice("mechanism-caveat", text, advisory=True)
