@@ -107,6 +107,19 @@ def test_no_policy_and_no_service_selects_pods_of_others(tmp_path, nats):
     assert {selector["app.kubernetes.io/name"] for selector in selectors} == {"vicinal"}
 
 
+def test_no_pod_serves_a_page_and_only_the_broker_accepts_connections(tmp_path):
+    _, _, objects = write_deployment(tmp_path)
+    pods = [one["spec"]["template"] for one in objects.values() if "template" in one.get("spec", {})]
+    policies = {name: one["spec"] for (kind, name), one in objects.items() if kind == "NetworkPolicy"}
+    assert len(pods) == 3
+    for pod in pods:
+        assert policies["nobody"]["podSelector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
+        for container in pod["spec"]["containers"]:
+            assert {"page", "--page"}.isdisjoint(container.get("command", ()))
+    assert "Ingress" in policies["nobody"]["policyTypes"]
+    assert [name for name, policy in policies.items() if "ingress" in policy] == ["broker"]
+
+
 def test_rewriting_for_nats_leaves_no_old_files_and_hides_passwords(tmp_path):
     write_deployment(tmp_path)
     made, _, objects = write_deployment(tmp_path, namespace="lab", nats=True)

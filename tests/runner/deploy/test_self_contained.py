@@ -44,7 +44,14 @@ def project(tmp_path):
 @pytest.mark.extended(but=["transformer-8-options0"])
 @pytest.mark.parametrize(
     ("demo", "options"),
-    [("transformer-8", []), ("tree-7", []), ("er-31", []), ("swim", []), ("hosts-1000", ["--hosts", "2"])],
+    [
+        ("transformer-8", []),
+        ("tree-7", []),
+        ("er-31", []),
+        ("swim", []),
+        ("hosts-1000", ["--hosts", "2"]),
+        ("raft", ["--page"]),
+    ],
 )
 def test_the_demos_are_up_to_date(tmp_path, demo, options):
     for module in (DEMOS / demo).glob("*.py"):

@@ -90,6 +90,6 @@ class CutsWatcher:
             return
         for kind, changed in (("cut", set(links) - set(self.links)), ("heal", set(self.links) - set(links))):
             for i, j in sorted(changed):
-                self._event_log.log_event(kind, f"{kind} {i} to {j}", [i, j], links=[[i, j]])
+                self._event_log.log_event(kind, f"{kind} {i} to {j}", [i, j], links=[[i, j], [j, i]])
         self.links = links
         self._on_change(links)
