@@ -23,6 +23,7 @@ export class Data {
     this.capacity = 0;
     this.began = 0;
     this.thresholds = [];
+    this.outages = []; // from `listOutages`, in Unix seconds
     this.watchers = []; // called with (begin, end) when these frames have changed
   }
 
@@ -102,6 +103,7 @@ export class Data {
 
   // The first frame that has data.
   get first() {
+    if (this.tick) return 0; // async agents run whether or not they record
     for (let at = 0; at < this.used * this.agents; at++) {
       if (!Number.isNaN(this.times[at])) return Math.floor(at / this.agents);
     }
@@ -128,6 +130,7 @@ export class Data {
 
   // Return the time at which the last agent completed a frame, in seconds since the start.
   timeOf(frame) {
+    if (this.tick) return this.positionOf(frame);
     for (let k = frame; k >= 0; k--) {
       let newest = -Infinity;
       for (let i = k * this.agents; i < (k + 1) * this.agents; i++) {
@@ -167,6 +170,25 @@ export class Data {
       }
     }
     return found;
+  }
+
+  // Like `asOf`, but without the values that an async agent recorded before its latest restart.
+  currentValues(name, frame) {
+    const values = this.asOf(name, frame);
+    if (!this.tick) return values;
+    const times = this.asOf("", frame);
+    for (const { agent, state, from, to } of this.outages) {
+      const hasRestarted = ["down", "stopped"].includes(state) && to - this.began <= this.timeOf(frame);
+      if (hasRestarted && times[agent] <= from - this.began) values[agent] = NaN;
+    }
+    return values;
+  }
+
+  // Return whether an async agent has an outage at a frame.
+  isAway(i, frame) {
+    if (!this.tick) return false;
+    const time = this.began + this.timeOf(frame);
+    return this.outages.some(({ agent, from, to }) => agent === i && from <= time && time < to);
   }
 
   // Return the 5th and 95th percentiles over the whole run, for a fixed colour scale.

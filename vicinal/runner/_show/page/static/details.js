@@ -1,4 +1,4 @@
-// The details panel: messages and measurements of the selected agent, edge or link in the current round.
+// The details panel: the neighbours and measurements of the selected agent, edge or link in the current round.
 
 import { nameOf, number, titleOf, verbOf, wayOf } from "./data.js";
 import { STATES } from "./states.js";
@@ -44,7 +44,7 @@ export class Details {
     if (last < 0) return "At the start";
     const first = Math.min(last, Math.max(0, frame * data.stride - data.lead));
     const unit = run.synchrony === "free" ? "tick" : "round";
-    return first < last ? `In each of the ${unit}s ${first} to ${last}` : `In ${unit} ${last}`;
+    return first < last ? `In the ${unit}s ${first} to ${last}` : `In ${unit} ${last}`;
   }
 
   // Return whether the agent has a measurement in the current frame.
@@ -62,13 +62,12 @@ export class Details {
     const heard = [...this.hears[i]].map(name);
     const same = told.length === heard.length && told.every((other) => heard.includes(other));
     if (this.unrecorded.has(i)) said.push(this.nothing(`Nothing was recorded for ${name(i)}`));
-    else if (this.states[i] === "left" || this.states[i] === "down") said.push(element("p", `${name(i)} ${this.states[i] === "left" ? "has left" : "is down"} and sends no messages.`));
+    else if (STATES[this.states[i]].sign) said.push(element("p", "Its last values are struck out."));
     else if (!this.measured(i)) said.push(this.nothing(`${this.when} nothing was recorded for ${name(i)}`));
     else if (run.tick) said.push(element("p", `${this.when} the agents had recorded:`));
     else {
-      const whom = same ? `${listed(told)}, and received one from ${told.length > 1 ? "each" : "it"}`
-        : `${listed(told)}, and received one from ${listed(heard)}`;
-      said.push(element("p", `${this.when} ${name(i)} sent one message to ${whom}.`), this.content());
+      const whom = same ? `exchange messages with ${listed(told)}` : `send to ${listed(told)}, and receive from ${listed(heard)}`;
+      said.push(element("p", `${name(i)} can ${whom}.`), this.content());
     }
     const near = [...new Set([...this.tells[i], ...this.hears[i]])];
     said.push(this.table([i, ...near.slice(0, MOST)], i));
@@ -83,10 +82,10 @@ export class Details {
     const said = [];
     const silent = [i, j].filter((k) => !this.measured(k));
     // On a directed edge, j sends to i.
-    const what = this.run.directed ? `${b} sent one message to ${a}.` : `${a} and ${b} sent one message to each other.`;
+    const what = this.run.directed ? `${b} can send to ${a}.` : `${a} and ${b} can send to each other.`;
     if (silent.length) said.push(this.nothing(`${this.when} nothing was recorded for ${listed(silent.map((k) => nameOf(this.run, k)))}`));
     else if (this.run.tick) said.push(element("p", `${this.when} the agents had recorded:`));
-    else said.push(element("p", `${this.when} ${what}`), this.content());
+    else said.push(element("p", what), this.content());
     said.push(this.table([i, j]));
     return { title: this.run.directed ? `${b} → ${a}` : `${a} – ${b}`, said };
   }
@@ -99,10 +98,10 @@ export class Details {
     return { title: name, said };
   }
 
-  // Message contents are never recorded, so show the mechanism's description of them.
+  // Without a trace, only the mechanism's description of its messages is known.
   content() {
     const holds = this.run.says ? `After setup, a message contains ${this.run.says}. ` : "";
-    const made = element("p", `${holds}Messages are not recorded. The agents' measurements in this round:`);
+    const made = element("p", `${holds}To see the messages, run with --trace. ${this.when} the agents recorded:`);
     made.className = "quiet";
     return made;
   }
@@ -117,13 +116,14 @@ export class Details {
   // agent.
   table(agents, of = null) {
     const names = this.data.names.filter((name) => name !== "error").slice(0, 5);
-    const values = names.map((name) => this.data.asOf(name, this.frame));
+    const values = names.map((name) => this.data.currentValues(name, this.frame));
     const table = element("table");
     const head = table.createTHead().insertRow();
     head.append(element("th"), ...names.map((name) => element("th", titleOf(name))));
     const body = table.createTBody();
     for (const i of agents) {
       const row = body.insertRow();
+      row.className = STATES[this.states[i]].sign ? "old" : "";
       const button = element("button", nameOf(this.run, i));
       button.type = "button";
       button.addEventListener("click", () => this.choose({ agent: i }));
@@ -147,7 +147,7 @@ export class Details {
     const edge = this.run.links.find((pair) => pair.includes(i) && pair.includes(j));
     const button = element("button", "⇄");
     button.type = "button";
-    button.title = `messages between ${nameOf(this.run, i)} and ${nameOf(this.run, j)}`;
+    button.title = `the edge between ${nameOf(this.run, i)} and ${nameOf(this.run, j)}`;
     button.ariaLabel = button.title;
     button.addEventListener("click", () => this.choose({ edge }));
     return button;
@@ -175,5 +175,5 @@ function listed(names) {
   if (names.length < 2) return names[0] ?? "nobody";
   const shown = names.slice(0, 6);
   const rest = names.length - shown.length;
-  return rest ? `each of ${shown.join(", ")} and ${rest} more` : `each of ${shown.slice(0, -1).join(", ")} and ${shown.at(-1)}`;
+  return rest ? `${shown.join(", ")} and ${rest} more` : `${shown.slice(0, -1).join(", ")} and ${shown.at(-1)}`;
 }

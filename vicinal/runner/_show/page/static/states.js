@@ -1,64 +1,79 @@
-// Agent states: their labels, their appearance and how they are derived for a frame.
+// Agent states: their labels, their appearance and how they follow from a run's events.
 
+// A state with a `sign` is an outage, during which the agent's last values do not count as current.
 export const STATES = {
   unknown: { title: "no data", variable: "unknown", hollow: true },
   setup: { title: "setting up", variable: "setup", hollow: true },
   playing: { title: "running", variable: "playing", hollow: false },
   rest: { title: "converged", variable: "rest", hollow: false },
   done: { title: "done", variable: "rest", hollow: false },
-  stopped: { title: "stopped, not converged", variable: "setup", hollow: false },
-  down: { title: "down", variable: "down", hollow: true },
-  left: { title: "left", variable: "unknown", hollow: true },
+  unconverged: { title: "ended, not converged", variable: "setup", hollow: false },
+  left: { title: "left", variable: "unknown", hollow: true, sign: "–" },
+  stopped: { title: "stopped", variable: "down", hollow: true, sign: "cross" },
+  down: { title: "down", variable: "down", hollow: true, sign: "cross" },
+  paused: { title: "paused", variable: "setup", hollow: true, sign: "bars" },
+  silent: { title: "silent", variable: "setup", hollow: true, sign: "?" },
   unrecorded: { title: "not recorded", variable: "unknown", hollow: true },
 };
 
-// Return the agents that have left permanently by the given time.
-export function leftBy(events, time, began) {
-  const leaving = events.filter((event) => event.kind === "leave" && event.time - began <= time);
-  return new Set(leaving.flatMap((event) => event.agents));
-}
+// The state into which each kind of event puts its agents, or its links.
+export const AGENT_OUTAGES = {
+  leave: "left", stopped: "stopped", crash: "down", amnesia: "down", down: "down", pause: "paused", stall: "paused", silent: "silent",
+};
+export const LINK_OUTAGES = { cut: "cut", partition: "cut", "broker-kill": "cut", hold: "held" };
+const PRECEDENCE = ["left", "stopped", "down", "paused", "silent"]; // what is known hides what is inferred
 
-// Return the agents that are killed or paused at any time in an interval. The other agents wait during an
-// outage, so a whole outage can fall between two frames.
-export function awayWithin(events, from, to, began) {
-  const away = new Set();
-  const until = new Map();
-  for (const event of events) {
-    const at = event.time - began;
-    if (at > to) break;
-    const forEver = event.kind === "crash" && event.lasts === null;
-    if (event.kind === "down" || forEver) for (const i of event.agents) away.add(i);
-    if (event.kind === "back" && at <= from) for (const i of event.agents) away.delete(i);
-    if (["pause", "crash", "amnesia"].includes(event.kind)) for (const i of event.agents) until.set(i, at + (event.lasts ?? 0));
+// Turn events {time, kind, agents, links, lasts} into outages {from, to, state, agent or link}. One without a
+// duration lasts until "back" or "heal".
+export function listOutages(events) {
+  const outages = [];
+  const open = new Map(); // agent or link -> its outages without an end
+  for (const { time, kind, agents, links = [], lasts } of events.toSorted((a, b) => a.time - b.time)) {
+    const concernsLinks = kind in LINK_OUTAGES || kind === "heal";
+    const state = AGENT_OUTAGES[kind] ?? LINK_OUTAGES[kind];
+    for (const target of concernsLinks ? links : agents) {
+      const key = String(target);
+      if (state !== undefined) {
+        const outage = { from: time, to: time + (lasts ?? Infinity), state, [concernsLinks ? "link" : "agent"]: target };
+        outages.push(outage);
+        if (lasts === null) open.set(key, [...(open.get(key) ?? []), outage]);
+      } else if (["back", "join", "heal"].includes(kind)) {
+        for (const outage of open.get(key) ?? []) outage.to = time;
+        open.delete(key);
+      }
+    }
   }
-  for (const [i, end] of until) if (from < end) away.add(i);
-  return away;
+  return outages;
 }
 
-// Return every agent's state at a frame. Live statuses from the broker apply only to the newest frame.
-export function statesAt(data, sketch, frame, following, unrecorded) {
+// Return the state of each agent that is `away` at some time of an interval, and the `cuts` of links.
+export function outagesWithin(outages, from, to = from) {
+  const current = outages.filter((outage) => outage.from <= to && from < outage.to);
+  const ofAgents = current.filter(({ link }) => !link).sort((a, b) => PRECEDENCE.indexOf(b.state) - PRECEDENCE.indexOf(a.state));
+  return { away: new Map(ofAgents.map(({ agent, state }) => [agent, state])), cuts: current.filter(({ link }) => link) };
+}
+
+// Return every agent's state at a frame. Live statuses from the broker apply only if it is the `newest`.
+export function statesAt(data, sketch, frame, { newest, away, unrecorded }) {
   const residuals = data.asOf("residual", frame);
   const times = data.asOf("", frame);
-  const newest = following && sketch.live;
-  const now = newest ? Date.now() / 1000 - data.began : data.timeOf(frame);
-  const next = newest ? now : frame < data.last ? data.timeOf(frame + 1) : now;
-  const away = awayWithin(sketch.events, now, next, data.began);
-  const left = leftBy(sketch.events, now, data.began);
   const over = !sketch.live && sketch.outcome !== null && sketch.outcome.failed === undefined;
   const ended = over && frame === data.last;
   // If the mechanism has no convergence threshold, the verdict says whether the agents converged.
-  const playing = (limited) => (!ended ? "playing" : !data.tick && (limited || !sketch.verdict?.converged) ? "stopped" : "done");
-  const states = new Array(data.agents);
-  for (let i = 0; i < data.agents; i++) {
-    const heard = sketch.states[i];
-    if (left.has(i)) states[i] = "left";
-    else if (away.has(i) || (newest && heard === "x")) states[i] = "down";
-    else if (!Number.isNaN(times[i])) {
+  const playing = (limited) => (!ended ? "playing" : !data.tick && (limited || !sketch.verdict?.converged) ? "unconverged" : "done");
+  return Array.from(times, (time, i) => {
+    const heard = newest ? sketch.states[i] : "-";
+    if (away.has(i)) return away.get(i);
+    if (heard === "x") return "down";
+    if (data.tick && "dg".includes(heard)) return "done";
+    if (!Number.isNaN(time)) {
       const limit = data.thresholds[i] ?? null;
-      states[i] = limit !== null && residuals[i] <= limit ? "rest" : playing(limit !== null);
-    } else if (newest && heard !== "-") states[i] = "setup";
-    else if (unrecorded.has(i)) states[i] = "unrecorded";
-    else states[i] = ended ? playing(false) : "unknown"; // the agent has no measurements
-  }
-  return states;
+      return limit !== null && residuals[i] <= limit ? "rest" : playing(limit !== null);
+    }
+    // The agent has no measurements.
+    if (data.tick && !newest) return playing(false);
+    if (heard !== "-") return heard === "j" ? "setup" : "playing";
+    if (unrecorded.has(i)) return "unrecorded";
+    return ended ? playing(false) : "unknown";
+  });
 }

@@ -72,7 +72,7 @@ export class Table {
   show(frame, states, chosen) {
     this.states = states;
     this.chosen = chosen;
-    this.values = new Map(this.data.names.map((name) => [name, this.data.asOf(name, frame)]));
+    this.values = new Map(this.data.names.map((name) => [name, this.data.currentValues(name, frame)]));
     this.draw();
   }
 
@@ -117,6 +117,7 @@ export class Table {
     for (const column of this.columns) {
       const cell = row.insertCell();
       cell.className = [column.text ? "text" : "", column.own ? "own" : ""].join(" ").trim();
+      if (column.key === "degree") cell.className = "fact";
       if (column.key === "state") cell.append(document.createElement("i"), "");
     }
     row.tabIndex = 0;
@@ -129,6 +130,7 @@ export class Table {
   fill(row, i) {
     row.dataset.agent = i;
     row.classList.toggle("chosen", i === this.chosen);
+    row.classList.toggle("old", "sign" in STATES[this.states[i]]);
     this.columns.forEach((column, k) => {
       const cell = row.cells[k];
       const text = shown(this.value(i, column));

@@ -4,6 +4,7 @@ import { colour, number } from "./data.js";
 
 const KINDS = {
   crash: "down", amnesia: "down", down: "down", "broker-kill": "down",
+  stopped: "down", silent: "setup", hold: "setup", heal: "rest",
   pause: "setup", leave: "dim", join: "rest", cut: "setup", partition: "setup", back: "rest", warning: "dim",
 };
 
@@ -32,6 +33,7 @@ export class Timeline {
   }
 
   setEvents(events) {
+    if (events.length !== this.events.length) this.rates = null;
     this.events = events;
     this.list.replaceChildren(
       ...events.slice(-60).map((event) => {
@@ -42,7 +44,7 @@ export class Timeline {
         button.type = "button";
         button.append(when, event.text);
         button.title = event.text;
-        button.addEventListener("click", () => this.seek(this.data.frameAt(event.time - this.data.began)));
+        button.addEventListener("click", () => this.seek(this.data.frameAt(event.time - this.data.began), event.time));
         row.append(button);
         return row;
       }),
@@ -60,7 +62,7 @@ export class Timeline {
     const bins = Math.max(10, Math.floor(width / 4));
     const counts = new Float64Array(bins);
     const from = Math.min(0, data.timeOf(data.first), ...this.events.map((event) => event.time - data.began));
-    const to = Math.max(data.timeOf(data.last), from + 0.01);
+    const to = Math.max(data.timeOf(data.last), from + 0.01, ...this.events.map((event) => event.time - data.began));
     const step = (to - from) / bins;
     let before = data.timeOf(data.first);
     let round = data.roundOf(data.first);

@@ -76,8 +76,9 @@ function group({ title, rows }) {
   return table;
 }
 
-export function element(name, text = "") {
+export function element(name, text = "", className = "") {
   const made = document.createElement(name);
   made.textContent = text;
+  if (className) made.className = className;
   return made;
 }

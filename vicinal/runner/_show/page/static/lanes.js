@@ -1,0 +1,50 @@
+// The overview of a trace above its slider: a lane for each agent, in the colours that its node has at each step.
+
+import { colour, nameOf } from "./data.js";
+import { STATES } from "./states.js";
+import { clip } from "./values.js";
+
+const [LANE, MOST_HEIGHT] = [11, 72]; // pixels
+
+export class Lanes {
+  // `agents` are those that get a lane, from the top.
+  constructor(canvas, run, agents) {
+    Object.assign(this, { canvas, run, agents });
+    this.lane = Math.min(LANE, Math.floor(MOST_HEIGHT / agents.length));
+    canvas.style.height = `${Math.max(2 * LANE, this.lane * agents.length)}px`;
+    new ResizeObserver(() => this.draw()).observe(canvas);
+  }
+
+  show(steps, name, colourOf) {
+    Object.assign(this, { steps, name, colourOf });
+    this.draw();
+  }
+
+  draw() {
+    const { canvas, steps, lane } = this;
+    if (steps === undefined) return;
+    const width = canvas.clientWidth;
+    Object.assign(canvas, { width: width * devicePixelRatio, height: canvas.clientHeight * devicePixelRatio });
+    const pen = canvas.getContext("2d");
+    pen.scale(devicePixelRatio, devicePixelRatio);
+    // The slider stands in the middle of its step.
+    const x = (step) => Math.round(width * Math.min(1, (step - 0.5) / Math.max(1, steps.last)));
+    const paint = (from, to, top, height, fill) => {
+      pen.fillStyle = fill;
+      pen.fillRect(x(from), top, Math.max(1, x(to) - x(from)), height);
+    };
+    this.agents.forEach((i, row) => {
+      const [top, height] = [row * lane, lane > 3 ? lane - 1 : lane];
+      steps.histories[i].forEach(({ step, state }, k, history) => {
+        const end = history[k + 1]?.step ?? Infinity;
+        if (x(end) > x(step)) paint(step, end, top, height, this.colourOf(state.get(this.name) ?? ""));
+      });
+      for (const { from, to, state } of steps.outages.filter(({ agent }) => agent === i)) {
+        paint(from, to, top, height, colour("card"));
+        paint(from, to, top + height / 2 - 1, 2, colour(STATES[state].variable));
+      }
+      Object.assign(pen, { font: "600 9px system-ui, sans-serif", fillStyle: "#17202a" });
+      if (lane === LANE) pen.fillText(clip(nameOf(this.run, i), 14), 5, top + 8);
+    });
+  }
+}

@@ -1,0 +1,140 @@
+// The log of a trace: the steps around the one shown, in order of time.
+
+import { nameOf } from "./data.js";
+import { listChanges } from "./steps.js";
+import { contentOf, distinctColour, shortText } from "./values.js";
+import { element } from "./verdict.js";
+
+// The lines before and after the step shown. Laying them out is slow, so a moving log has few.
+const RESTING = [200, 40];
+const MOVING = [20, 0];
+const MAX_STEP_LINES = 150;
+const DIGITS = 6;
+
+// Return whether a message belongs to the selection, which is {agent}, {edge: [i, j]} or null.
+export function concerns(chosen, { from, to }) {
+  return chosen === null || (chosen.edge ?? [chosen.agent]).every((i) => i === from || i === to);
+}
+
+export class Log {
+  constructor(box, run, go) {
+    Object.assign(this, { box, go });
+    this.name = (i) => nameOf(run, i);
+  }
+
+  show(steps, current, { chosen, hasMessages, isMoving, failure }) {
+    Object.assign(this, { steps, chosen, hasMessages, failure });
+    const [before, after] = isMoving ? MOVING : RESTING;
+    const shown = this.describeStep(current, this.rowsOf(current));
+    shown.classList.add("current");
+    this.box.replaceChildren(...this.collect(current, -1, before).reverse(), shown, ...this.collect(current, 1, after));
+    this.box.scrollTop = shown.offsetTop - Math.max(0, this.box.clientHeight - shown.offsetHeight - 30);
+  }
+
+  // Describe the steps on one side of the current one, in about `room` lines.
+  collect(current, way, room) {
+    const blocks = [];
+    let k = current + way;
+    for (; this.steps.list[k] && room > 0; k += way) {
+      const rows = this.rowsOf(k);
+      if (rows.length) blocks.push(this.describeStep(k, rows));
+      room -= rows.length;
+    }
+    if (blocks.length && this.steps.list[k]) blocks.push(this.linkTo(k, way < 0 ? "earlier steps" : "later steps"));
+    return blocks;
+  }
+
+  // Return the rows of a step that pass the filters. Faults always do.
+  rowsOf(k) {
+    const { chosen } = this;
+    return this.steps.list[k].rows.filter(({ messages, agent }) => {
+      if (messages) return this.hasMessages && messages.some((message) => concerns(chosen, message));
+      return agent === undefined || chosen === null || (chosen.edge ?? [chosen.agent]).includes(agent);
+    });
+  }
+
+  linkTo(k, text) {
+    const link = element("button", text);
+    link.addEventListener("click", () => this.go(k));
+    return link;
+  }
+
+  describeStep(k, rows) {
+    const block = element("div", "", "step");
+    const lines = element("div");
+    for (const row of rows.slice(0, MAX_STEP_LINES)) {
+      const line = element("p", "", row.type);
+      line.append(...this.describeRow(row));
+      if (row.messages) line.title = row.messages[0].body;
+      lines.append(line);
+    }
+    if (rows.length > MAX_STEP_LINES) lines.append(element("p", `and ${rows.length - MAX_STEP_LINES} more; choose an agent to see its lines`, "quiet"));
+    if (this.failure && k === this.steps.last) lines.append(element("p", `✗ ${this.failure}`, "fault"));
+    block.append(this.linkTo(k, this.steps.nameStep(k)), lines);
+    return block;
+  }
+
+  describeRow(row) {
+    if (row.agent === undefined) return [row.text];
+    const who = element("b", this.name(row.agent));
+    switch (row.type) {
+      case "start": return [who, " starts"];
+      case "restart": return [who, " starts again"];
+      case "return": return [who, ` returns ${shortText(row.text, DIGITS)}`];
+      case "state": return [who, ...this.describeState(row)];
+      case "send": return [who, ...this.describeSent(row.messages.filter((message) => concerns(this.chosen, message)))];
+      case "arrive": return [who, ...this.describeArrival(row.messages[0])];
+      default: return [who, ` gets a message that ${this.name(row.from)} has not reported`];
+    }
+  }
+
+  describeState(row) {
+    const { before, state, followsRestart } = row;
+    const changed = listChanges(row);
+    const parts = changed.flatMap((name, k) => {
+      const now = state.has(name) ? `${name} = ${shortText(state.get(name), DIGITS)}` : `no ${name}`;
+      const was = before.has(name) ? ` (${followsRestart ? "before the restart:" : "was"} ${shortText(before.get(name), DIGITS)})` : "";
+      const isTelling = followsRestart || was.length < 30; // a long list would bury the line
+      return [k ? ", " : " ", element("mark", now), element("span", isTelling ? was : "", followsRestart ? "bad" : "was")];
+    });
+    const kept = followsRestart ? [...state.keys()].filter((name) => !changed.includes(name)) : [];
+    if (kept.length) parts.push(element("span", `${changed.length ? ";" : ""} as before: ${kept.join(", ")}`, "was"));
+    return parts;
+  }
+
+  describeBody(message) {
+    const content = element("span", contentOf(message, DIGITS), "content");
+    if (!message.kind) return [content];
+    const kind = element("span", message.kind, "kind");
+    kind.style.background = distinctColour(this.steps.kinds.get(message.kind));
+    return [kind, " ", content];
+  }
+
+  describeSent(messages) {
+    const receivers = (some) => some.map(({ to }) => this.name(to)).join(", ");
+    const parts = [` → ${receivers(messages)} `, ...this.describeBody(messages[0])];
+    for (const fate of new Set(messages.map(describeFate).filter(Boolean))) {
+      const some = messages.filter((message) => describeFate(message) === fate);
+      const text = some.length < messages.length ? `to ${receivers(some)}: ${fate}` : fate;
+      parts.push(" ", element("span", text, `note ${some[0].fate}`));
+    }
+    return parts;
+  }
+
+  describeArrival(message) {
+    const parts = [` gets from ${this.name(message.from)} `, ...this.describeBody(message)];
+    const notes = [];
+    if (message.isCopy) notes.push("a duplicate");
+    if (message.wasHeld || message.delay > this.steps.lateAfter) notes.push("late");
+    if (message.isOvertaken) notes.push("overtaken");
+    if (message.restarted !== undefined) notes.push(`from before ${this.name(message.restarted)} restarted`);
+    if (notes.length) parts.push(" ", this.linkTo(message.leaves, `${notes.join(", ")}: sent at ${message.at.toFixed(3)} s`));
+    return parts;
+  }
+}
+
+function describeFate({ fate, why, wasHeld }) {
+  if (fate === "lost") return why ? `✕ lost (${why})` : "✕ lost";
+  if (wasHeld) return "held back";
+  return fate === "unseen" ? "arrival not seen" : "";
+}

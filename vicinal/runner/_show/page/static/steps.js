@@ -1,0 +1,186 @@
+// A trace, divided into steps. A step is one round, or all that one async agent does in reaction to one
+// message or timer.
+
+import { AGENT_OUTAGES, LINK_OUTAGES, listOutages } from "./states.js";
+
+export const RETURNED = "(returned)";
+const SENT = "(last sent)"; // stands in for the state of protocols that record nothing
+const REACTION = 0.005; // seconds within which the events of one agent belong to one step
+// A message is late if it takes this many times the median delay, and longer than a busy machine's jitter.
+const [LATE_FACTOR, LATE_SECONDS] = [4, 0.02];
+
+export class Steps {
+  constructor({ events, timed, returned }, ids) {
+    this.timed = timed;
+    this.index = new Map(ids.map((id, i) => [id, i]));
+    this.list = []; // {at, epoch, rows}; a row is a line of the log, and has a `type`
+    this.messages = []; // {from, to, kind, body, at, fate, and the steps at which it `leaves` and `ends`}
+    this.histories = ids.map(() => [{ step: -1, state: new Map(), status: timed ? "unknown" : "playing" }]);
+    this.values = new Map(); // name in a state -> its texts, in order of appearance
+    this.kinds = new Map(); // kind of message -> its number, likewise
+    this.faults = []; // events for `listOutages`, with steps as their time
+    this.endings = []; // {at, epoch, fault, text} of the faults that have yet to end, soonest first
+    this.byNumber = new Map();
+    this.newestArrived = new Map(); // link -> the rank of the newest message that has arrived
+    this.restarts = ids.map(() => -1); // the step of each agent's latest restart
+    this.showsSent = !timed && !events.some((event) => event[3] === "state");
+    for (const event of events) this.add(event);
+    if (returned) this.addResult(returned);
+    this.outages = listOutages(this.faults);
+    const delays = Float64Array.from(this.messages.filter(({ delay }) => delay >= 0), ({ delay }) => delay).sort();
+    this.lateAfter = Math.max(LATE_SECONDS, LATE_FACTOR * delays[delays.length >> 1]);
+  }
+
+  get last() {
+    return this.list.length - 1;
+  }
+
+  // Return an agent's {state, status} after a step.
+  agentAt(i, k) {
+    return this.histories[i].findLast(({ step }) => step <= k);
+  }
+
+  nameStep(k) {
+    const { at, epoch, isResult } = this.list[k];
+    if (isResult) return "result";
+    return this.timed ? `${at.toFixed(3)} s` : `round ${at}${epoch ? `, epoch ${epoch}` : ""}`;
+  }
+
+  add([id, epoch, at, what, ...rest]) {
+    const agent = this.index.get(id);
+    const place = { at, epoch, agent };
+    this.endFaults(place);
+    if (what === "fault") this.addFault(place, ...rest);
+    else if (agent === undefined) return;
+    else if (what === "start") this.addStart(place);
+    else if (what === "state") this.addState(place, new Map(Object.entries(rest[0])));
+    else if (what === "send") this.addSent(place, ...rest);
+    else this.addFate(place, what, ...rest);
+  }
+
+  // Add a row to the last step if it belongs there, and else to a new one.
+  addRow({ at, epoch, agent }, row) {
+    const step = this.list.at(-1);
+    const reacts = ["send", "state", "return"].includes(row.type) && step?.agent === agent && at - step.at < REACTION;
+    const continues = this.timed ? reacts : step?.at === at && step.epoch === epoch;
+    if (!continues) this.list.push({ at, epoch, agent, rows: [] });
+    this.list.at(-1).rows.push(row);
+  }
+
+  setState(agent, state, more = {}) {
+    this.histories[agent].push({ step: this.last, state, status: "playing", ...more });
+    for (const [name, text] of state) this.values.set(name, (this.values.get(name) ?? new Set()).add(text));
+  }
+
+  addStart(place) {
+    const { agent } = place;
+    const before = this.histories[agent].at(-1);
+    const isRestart = before.step >= 0;
+    this.addRow(place, { type: isRestart ? "restart" : "start", agent });
+    this.setState(agent, new Map(), isRestart ? { beforeRestart: before.beforeRestart ?? before.state } : {});
+    this.faults.push({ time: this.last, kind: "back", agents: [agent] });
+    if (isRestart) this.restarts[agent] = this.last;
+  }
+
+  // The first state after a restart is compared with the last one before it, which shows what was lost.
+  addState(place, state) {
+    const { agent } = place;
+    const { state: previous, beforeRestart, status } = this.histories[agent].at(-1);
+    if (previous.has(RETURNED)) state.set(RETURNED, previous.get(RETURNED));
+    this.addRow(place, { type: "state", agent, before: beforeRestart ?? previous, state, followsRestart: beforeRestart !== undefined });
+    this.setState(agent, state, status === "done" ? { status } : {});
+  }
+
+  addSent(place, receivers, kind, body, number) {
+    const { agent: from, at } = place;
+    const row = { type: "send", agent: from, messages: [] };
+    this.addRow(place, row);
+    if (this.showsSent) this.setState(from, new Map([[SENT, body]]));
+    if (!this.kinds.has(kind)) this.kinds.set(kind, this.kinds.size);
+    for (const id of receivers) {
+      const to = this.index.get(id);
+      if (to === undefined) continue;
+      const fate = this.timed ? "unseen" : "sent";
+      const message = { from, to, kind, body, at, fate, leaves: this.last, ends: this.last, rank: this.messages.length };
+      if (this.timed) this.byNumber.set(`${from} ${to} ${number}`, message);
+      this.messages.push(message);
+      row.messages.push(message);
+    }
+  }
+
+  addFate(place, what, sender, number, why) {
+    const from = this.index.get(sender);
+    const message = this.byNumber.get(`${from} ${place.agent} ${number}`);
+    if (message === undefined) {
+      // The sender has not reported it, or was killed before it could.
+      if (what === "arrive" && from !== undefined) this.addRow(place, { type: "unreported", agent: place.agent, from });
+    } else if (what === "arrive") this.addArrival(place, message);
+    else if (what === "held") message.wasHeld = true;
+    else if (what === "lost") Object.assign(message, { fate: "lost", why, ends: this.last });
+  }
+
+  addArrival(place, sent) {
+    const isCopy = sent.fate === "arrived";
+    const message = isCopy ? { ...sent, isCopy } : sent;
+    if (isCopy) this.messages.push(message);
+    this.addRow(place, { type: "arrive", agent: place.agent, messages: [message] });
+    const link = `${message.from} ${message.to}`;
+    const newest = this.newestArrived.get(link) ?? -1;
+    this.newestArrived.set(link, Math.max(newest, message.rank));
+    Object.assign(message, {
+      fate: "arrived",
+      ends: this.last,
+      delay: place.at - message.at,
+      isOvertaken: message.rank < newest,
+      restarted: [message.from, message.to].find((i) => this.restarts[i] > message.leaves),
+    });
+  }
+
+  addFault(place, kind, text, { lasts = null, links = [], value = "" } = {}) {
+    const { agent, at, epoch } = place;
+    if (kind === "return") return this.addReturn(place, value);
+    const isRecovery = ["back", "heal", "release", "join"].includes(kind);
+    this.addRow({ at, epoch }, { type: isRecovery ? "recovery" : "fault", text });
+    const fault = {
+      time: isRecovery && !this.timed ? this.last + 1 : this.last, // an outage within a round marks that round
+      kind,
+      agents: agent === undefined ? [] : [agent],
+      links: links.map((link) => link.map((id) => this.index.get(id))),
+      lasts: null,
+    };
+    this.faults.push(fault);
+    const endsWithStart = this.timed && AGENT_OUTAGES[kind] !== "paused" && !(kind in LINK_OUTAGES);
+    if (lasts === null || endsWithStart) return;
+    this.endings.push({ at: at + lasts + (this.timed ? 0 : 1), epoch, fault, text });
+    this.endings.sort((a, b) => a.at - b.at);
+  }
+
+  endFaults(now) {
+    while (this.endings.length && (this.endings[0].at <= now.at || this.endings[0].epoch < now.epoch)) {
+      const { at, epoch, fault, text } = this.endings.shift();
+      fault.lasts = this.list.length - fault.time;
+      if (this.timed) this.addRow({ at, epoch }, { type: "recovery", text: `end of ${text}` });
+    }
+  }
+
+  addReturn(place, text) {
+    const { agent } = place;
+    if (agent === undefined || this.histories[agent].at(-1).status === "done") return;
+    this.addRow(place, { type: "return", agent, text });
+    this.setState(agent, new Map([...this.histories[agent].at(-1).state, [RETURNED, text]]), { status: "done" });
+  }
+
+  // `returned` has each agent's return value, or null if it has none.
+  addResult(returned) {
+    const place = { at: Infinity, epoch: 0 };
+    this.endFaults(place);
+    this.list.push({ ...place, isResult: true, rows: [] });
+    returned.forEach((text, agent) => text !== null && this.addReturn({ ...place, agent }, text));
+  }
+}
+
+// Return the names whose values a row of the log changes.
+export function listChanges({ type, before, state }) {
+  if (type !== "state") return [];
+  return [...new Set([...state.keys(), ...before.keys()])].filter((name) => before.get(name) !== state.get(name));
+}
