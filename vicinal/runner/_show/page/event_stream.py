@@ -118,7 +118,7 @@ def frame_bounds(frames: FrameBuffer) -> dict[str, object]:
         **({"held": True} if frames.has_held_errors else {}),
         "began": frames.began or 0.0,
         "epoch": frames.epoch,
-        "round": int(frames.latest.max(initial=-1)) - frames.lead,
+        "round": int(frames.latest.max(initial=frames.blank_rounds - 1)) - frames.lead,
         **({"lead": frames.lead} if frames.lead else {}),
     }
 

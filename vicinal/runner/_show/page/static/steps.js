@@ -10,7 +10,7 @@ const REACTION = 0.005; // seconds within which the events of one agent belong t
 const [LATE_FACTOR, LATE_SECONDS] = [4, 0.02];
 
 export class Steps {
-  constructor({ events, timed, returned }, ids) {
+  constructor({ events, timed, returned, cut }, ids) {
     this.timed = timed;
     this.index = new Map(ids.map((id, i) => [id, i]));
     this.list = []; // {at, epoch, rows}; a row is a line of the log, and has a `type`
@@ -26,6 +26,7 @@ export class Steps {
     this.showsSent = !timed && !events.some((event) => event[3] === "state");
     for (const event of events) this.add(event);
     if (returned) this.addResult(returned);
+    if (cut) this.addCut();
     this.outages = listOutages(this.faults);
     const delays = Float64Array.from(this.messages.filter(({ delay }) => delay >= 0), ({ delay }) => delay).sort();
     this.lateAfter = Math.max(LATE_SECONDS, LATE_FACTOR * delays[delays.length >> 1]);
@@ -41,7 +42,8 @@ export class Steps {
   }
 
   nameStep(k) {
-    const { at, epoch, isResult } = this.list[k];
+    const { at, epoch, isResult, isAfterCut } = this.list[k];
+    if (isAfterCut) return "after the trace";
     if (isResult) return "result";
     return this.timed ? `${at.toFixed(3)} s` : `round ${at}${epoch ? `, epoch ${epoch}` : ""}`;
   }
@@ -168,6 +170,12 @@ export class Steps {
     if (agent === undefined || this.histories[agent].at(-1).status === "done") return;
     this.addRow(place, { type: "return", agent, text });
     this.setState(agent, new Map([...this.histories[agent].at(-1).state, [RETURNED, text]]), { status: "done" });
+  }
+
+  // The run went on after the trace, so the last traced states must not pass for its newest.
+  addCut() {
+    this.list.push({ at: Infinity, epoch: 0, isAfterCut: true, rows: [{ type: "cut", text: "Later messages and states were not traced." }] });
+    this.histories.forEach((_, agent) => this.setState(agent, new Map(), { status: "unknown" }));
   }
 
   // `returned` has each agent's return value, or null if it has none.
