@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._record.timeline import read_virtual_start
@@ -114,3 +114,14 @@ def read_events(directory: Path) -> list[dict[str, Any]]:
             case {"time": int() | float(), "kind": str(), "text": str(), "agents": list(), "lasts": _}:
                 events.append(event)
     return events
+
+
+def list_links(event: Mapping[str, Any], edges: Iterable[tuple[str, str]]) -> list[list[str]]:
+    """Return the [sender, receiver] of each link that an event affects.
+
+    ``edges`` are those of the scenario's graph, each from a receiver to its sender.
+    """
+    if "groups" not in event:
+        return list(event.get("links", ()))
+    group_of = {agent: k for k, group in enumerate(event["groups"]) for agent in group}
+    return [[j, i] for i, j in edges if group_of.get(i) != group_of.get(j)]
