@@ -1,16 +1,18 @@
 """Call an agent by the name that its code sees, wherever people read of it.
 
-``nodes`` maps ids to the nodes of a run with ``native``, and is empty for any other run.
+``nodes`` maps ids to the nodes of a run with ``native``, and is empty for any other run. Only vicinal's own
+words are changed. What the user wrote is kept apart from them: see ``node.protocol._user_text``.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._user_text import UserText, list_user_texts
 from vicinal.topologies._files.naming import replace_control_characters
 
 if TYPE_CHECKING:
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
 
 # A word that may be an id. One in quotes is a value, and one in a path or a dotted key must stay as it is.
 _WORD = re.compile(r"""(?<![\w./\\'"-])[\w-]++(?![/\\]|\.\w)""")
+# A string as `repr` writes it, which is how messages quote the user's values.
+_QUOTATION = r"""(?<!\w)b?(?:'(?:[^'\\\n]|\\.)*+'|"(?:[^"\\\n]|\\.)*+")(?!\w)"""
 # An id that could also be a word or a number of the sentence, such as the 3 of the node "#3".
 _ORDINARY_WORD = re.compile(r"[a-z]+|-?\d+")
 
@@ -27,20 +31,44 @@ def name_agent(agent: str, nodes: Mapping[str, Hashable]) -> str:
     return replace_control_characters(str(nodes[agent])) if agent in nodes else agent
 
 
-def name_agents_in(text: str, nodes: Mapping[str, Hashable]) -> str:
-    """Return a message with nodes for ids. Drivers, hosts and judges word theirs without knowing nodes."""
+def name_agents_in(text: str, nodes: Mapping[str, Hashable], user_texts: Iterable[str] = ()) -> str:
+    """Return a message with nodes for ids. Drivers, hosts and judges word theirs without knowing nodes.
 
+    A ``UserText`` stays as it is, and so do the ``user_texts`` and the quoted values in another message.
+    """
+    if isinstance(text, UserText):
+        return str(text)
+    if not nodes:
+        return text
+    kept = [*map(re.escape, sorted(user_texts, key=len, reverse=True)), _QUOTATION]
+    parts = re.split(f"({'|'.join(kept)})", text)
+    parts[::2] = [_replace_ids(part, nodes) for part in parts[::2]]
+    return "".join(parts)
+
+
+def name_agents_in_event(kind: str, agent: str | None, text: str, nodes: Mapping[str, Hashable]) -> str:
+    """Return the text of a diagram's event with nodes for ids, but with any message as it was sent."""
+    if agent is None or kind == "flood":
+        return name_agents_in(text, nodes)
+    if kind == "hold":  # stored as "BODY to RECEIVER"
+        body, to, receiver = text.rpartition(" to ")
+        return body + to + name_agents_in(receiver, nodes)
+    return text
+
+
+def _replace_ids(text: str, nodes: Mapping[str, Hashable]) -> str:
     def rename(word: re.Match[str]) -> str:
         name = name_agent(word[0], nodes)
         is_ambiguous = _ORDINARY_WORD.fullmatch(word[0]) and not text.endswith("agent ", 0, word.start())
-        return word[0] if is_ambiguous or text.startswith(name, word.start()) else name
+        is_named = word[0] in name and text.startswith(name, max(0, word.start() - name.find(word[0])))
+        return word[0] if is_ambiguous or is_named else name
 
-    return _WORD.sub(rename, text) if nodes else text
+    return _WORD.sub(rename, text)
 
 
 def name_agents_in_check(check: Check, nodes: Mapping[str, Hashable]) -> Check:
     """Apply ``name_agents_in`` to what a check says."""
-    if not nodes:
+    if not nodes and not isinstance(check.flaw, UserText):
         return check
     flaw = check.flaw and name_agents_in(check.flaw, nodes)
     return replace(check, reason=name_agents_in(check.reason, nodes), flaw=flaw)
@@ -52,5 +80,6 @@ def name_agents_in_errors(kind: type[Exception], nodes: Mapping[str, Hashable]) 
     try:
         yield
     except kind as error:
-        error.args = tuple(name_agents_in(x, nodes) if isinstance(x, str) else x for x in error.args)
+        kept = list_user_texts(error) if nodes else []
+        error.args = tuple(name_agents_in(x, nodes, kept) if isinstance(x, str) else x for x in error.args)
         raise

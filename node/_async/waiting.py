@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
 
 _MAX_NAMED_AGENTS = 20  # of those that wait at the same line
 _MAX_NAMED_CALLS = 5
+_MAX_NAMED_TASKS = 8  # of one agent, at different lines
 
 
 def locate_wait(coroutine: object) -> str | None:
@@ -25,11 +26,20 @@ def locate_wait(coroutine: object) -> str | None:
     return ", called from ".join((own_lines or installed_lines)[:_MAX_NAMED_CALLS]) or None
 
 
+def locate_waits(main: object, tasks: Iterable[object]) -> str | None:
+    """Return where an agent's main coroutine waits, with a further line for those of its other tasks."""
+    first = locate_wait(main)
+    others = sorted({place for place in map(locate_wait, tasks) if place and place != first})
+    if len(others) > _MAX_NAMED_TASKS:
+        others[_MAX_NAMED_TASKS:] = [f"each of {len(others) - _MAX_NAMED_TASKS} more places"]
+    return "\n  and a task in ".join([first, *others] if first else others) or None
+
+
 def describe_waits(waits: Mapping[str, object]) -> list[str]:
     """Return a sentence for each place at which agents wait.
 
     Args:
-        waits: agent -> the result of ``locate_wait``.
+        waits: agent -> the result of ``locate_waits``.
     """
     agents_by_place: dict[str, list[str]] = {}
     for agent, place in sorted(waits.items()):

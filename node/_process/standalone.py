@@ -43,6 +43,7 @@ from vicinal.node._process.host import Host
 from vicinal.node._process.outages import describe_outages
 from vicinal.node._process.replay_publisher import ReplayPublisher
 from vicinal.node._process.wait_notices import WaitNotices
+from vicinal.node.protocol._user_text import USER_TEXTS, list_user_texts
 from vicinal.node.protocol._user_traceback import advise_on_breakpoint, format_user_traceback
 from vicinal.node.protocol.errors import AgentError
 
@@ -427,6 +428,8 @@ class StandaloneHost:
         content = {"error": text[:2000] + advise_on_breakpoint(error), **recent}
         if traceback := format_user_traceback(error):
             content["traceback"] = traceback
+        if user_texts := list_user_texts(error):
+            content[USER_TEXTS] = [part for part in user_texts if part in content["error"]]
         failure = report_format.encode_report(report_format.FAILED, content)
         transport.publish(topics.report(self._start["run"], name), failure, retain=True)
         await transport.close()

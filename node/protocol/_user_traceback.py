@@ -55,9 +55,9 @@ def shorten_traceback(error: BaseException) -> None:
     Any other error may be a bug of vicinal. It stays whole, as does every error that it has caused.
     """
     chain = list(_walk_causes(error))
-    if shows_full_traceback() or not (_is_deliberate(error) or hasattr(error, "__notes__")):
+    if shows_full_traceback() or not (is_deliberate(error) or hasattr(error, "__notes__")):
         return
-    if not all(_is_deliberate(link) or _comes_from_user(link) for link in chain):
+    if not all(is_deliberate(link) or _comes_from_user(link) for link in chain):
         return
     entries = [_list_user_entries(link) for link in chain]
     for link, kept in zip(chain, entries, strict=True):
@@ -121,7 +121,7 @@ def _is_own(entry: TracebackType) -> bool:
     return is_vicinal_file(entry.tb_frame.f_code.co_filename)
 
 
-def _is_deliberate(error: BaseException) -> bool:
+def is_deliberate(error: BaseException) -> bool:
     """Return whether an error is of a class of vicinal, or comes from a ``raise`` that refuses a value."""
     if is_bundled(type(error)):
         return True

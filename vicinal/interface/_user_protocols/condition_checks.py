@@ -17,6 +17,7 @@ from vicinal.node._async.conditions import Snapshot, require_conditions
 from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY, GAPS_KEY
 from vicinal.node.protocol._native import Nodes
 from vicinal.node.protocol._native_data import restore_types
+from vicinal.node.protocol._user_text import UserText
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -76,6 +77,7 @@ def judge_return_values(names: list[str], game: Game, reported: Results) -> dict
 
 def condition_to_check(condition: Mapping[str, Any]) -> Check:
     """Return the check for an entry of a result's ``conditions`` that has been evaluated."""
-    name, flaw = condition["name"].partition(":")[2], condition["flaw"]
+    name = condition["name"].partition(":")[2]
+    flaw = condition["flaw"] and UserText(condition["flaw"])
     reason = f"must hold {'after every step' if condition['kind'] == 'always' else 'at the end'}"
     return Check(name, "fail" if flaw else "pass", None, None, reason, flaw, "fails" if flaw else "holds")

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._explore.trace import DELIVERED
-from vicinal.topologies._agent_names import name_agent, name_agents_in
+from vicinal.topologies._agent_names import name_agent, name_agents_in_event
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.trace import TraceEvent
@@ -67,7 +67,7 @@ def _draw_event(
     event: TraceEvent, handles: Mapping[str, str], whole_width: str, nodes: Mapping[str, Hashable]
 ) -> str:
     """Return an arrow for a message, and a note for any other event."""
-    text = _escape(name_agents_in(event.text, nodes))
+    text = _escape(name_agents_in_event(event.kind, event.agent, event.text, nodes))
     if event.agent is not None and event.sender is not None:
         arrow = "->>" if event.kind == DELIVERED else "-x"
         return f"  {handles[event.sender]}{arrow}{handles[event.agent]}: {event.time:.3f} {text}"

@@ -301,6 +301,10 @@ class VirtualLoop(_BaseLoop):
             timer.cancel()
         self.ready.clear()
 
+    def list_coroutines(self) -> list[object]:
+        """Return the coroutines of the tasks that have not ended."""
+        return [task.get_coro() for task in self._tasks]
+
     def list_timer_times(self) -> list[float]:
         """Return the times of the simulation at which the pending timers expire."""
         return [event[0] for event in self._timers.values()]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 import functools
 import inspect
+import re
 from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
@@ -24,6 +25,10 @@ if TYPE_CHECKING:
 
 _QUOTED_INPUT_CHARS = 200  # a longer input is only named
 _QUOTED_GRAPH_CHARS = 1000  # a graph is written out only if no variable holds it
+_NOT_SOURCE = re.compile(
+    r"""(?P<string>'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+")"""  # which stays as it is
+    r"|<(?P<member>\w+\.\w+): [^<>]*>|\b[\w.]++(?<=\.)<locals>\."
+)
 _LITERAL_TYPES = (bool, int, float, str, bytes, type(None))
 
 
@@ -137,8 +142,15 @@ def describe_replay(
         sources: an argument of ``Simulation`` -> its source code.
         data: the arguments to write out instead, if they are short.
     """
-    quoted = {name: text for name, value in data.items() if len(text := repr(value)) <= _QUOTED_INPUT_CHARS}
+    quoted = {
+        name: text for name, value in data.items() if len(text := _write_data(value)) <= _QUOTED_INPUT_CHARS
+    }
     keywords = {"seed": seed, "faults": faults, **sources, **quoted}
     graph, agent = keywords.pop("graph"), keywords.pop("agent")
     arguments = ", ".join(f"{name}={text}" for name, text in keywords.items())
     return f"Simulation({graph}, {agent}, {arguments}).run()"
+
+
+def _write_data(value: object) -> str:
+    """Return a value's ``repr``, but with enums and local classes named as in source code."""
+    return _NOT_SOURCE.sub(lambda match: match["string"] or match["member"] or "", repr(value))

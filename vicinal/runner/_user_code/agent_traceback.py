@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import ParamSpec, TypeVar
 
 from vicinal.node.protocol._user_code import find_cell_label
+from vicinal.node.protocol._user_text import USER_TEXTS, keep_user_texts
 from vicinal.node.protocol._user_traceback import format_user_traceback, shorten_traceback
 
 _Arguments = ParamSpec("_Arguments")
@@ -45,6 +46,8 @@ def attach_traceback(failure: _Error, report: Mapping[str, object]) -> _Error:
     """Make the traceback in an agent's report of a failure, if it has one, the cause of an exception."""
     if isinstance(text := report.get("traceback"), str) and text:
         failure.__cause__ = AgentTraceback(_CELL_FRAME.sub(_add_source_line, text))
+    if isinstance(texts := report.get(USER_TEXTS), list | tuple):
+        keep_user_texts(failure, texts)
     return failure
 
 

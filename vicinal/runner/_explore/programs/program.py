@@ -25,6 +25,7 @@ from vicinal.runner._explore.programs.signals import SIGNAL_STATUS, OwnInterrupt
 from vicinal.runner._explore.programs.threads import Killed, Lock, ProgramThread
 from vicinal.runner._explore.running_thread import RUNNING
 from vicinal.runner._explore.setup import notice_once
+from vicinal.topologies._agent_names import name_agent
 
 # An agent may import this module, and time-machine crashes unless the functions of `time` are compiled ones.
 with restore_real_clocks():
@@ -226,9 +227,9 @@ class Program:
         if any(loop.oversleeps for loop in self.loops):
             lines.append(_OVERSLEEPS)
         lines += list(self._exceptions)[-_SHOWN_EXCEPTIONS:]
-        return f"\nIn the program of agent {self.loop.sockets.host}:" + "".join(
-            f"\n  {line}" for line in lines
-        )
+        nodes = self._world.setup.nodes
+        agent = name_agent(self.loop.sockets.host, nodes.by_id if nodes else {})
+        return f"\nIn the program of agent {agent}:" + "".join(f"\n  {line}" for line in lines)
 
     def advise_on_leftovers(self, latest: Iterable[Program]) -> str:
         """Return a line on the libraries that hold objects of other starts than these, or "" if none does."""
