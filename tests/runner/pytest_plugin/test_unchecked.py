@@ -33,8 +33,8 @@ def test_intended():
 NOTICE = "not checked: a condition reads `results`, but no agent returned"
 
 
-def run_pytest(folder, *options):
-    (folder / "test_user.py").write_text(TESTS)
+def run_pytest(folder, *options, tests=TESTS):
+    (folder / "test_user.py").write_text(tests)
     command = [sys.executable, "-m", "pytest", "-q", "-W", "error", "--strict-markers", "-p", "no:asyncio"]
     done = subprocess.run([*command, *options], cwd=folder, capture_output=True, text=True, timeout=120)
     return done.returncode, done.stdout.splitlines()
@@ -56,3 +56,33 @@ def test_the_strict_option_fails_that_test(tmp_path):
     assert NOTICE in lines
     assert any(line.startswith("FAILED test_user.py::test_empty") for line in lines)
     assert lines[-1].startswith("1 failed, 2 passed")
+
+
+ADVISED_TESTS = """
+import pytest
+from vicinal.agents import Simulation
+
+async def agent(node):
+    node.parse = int
+    node.broadcast("granted")
+    await node.receive()
+
+def total(net):
+    return len(net.states)
+
+def forgets_return(net):
+    total(net) == 7
+
+@pytest.mark.parametrize("seed", [0, 1, pytest.param(2, marks=pytest.mark.vicinal_unchecked)])
+def test_lock(seed):
+    Simulation({"a": ["b"]}, agent, seed=seed, eventually=[forgets_return]).run()
+"""
+
+
+@pytest.mark.extended("starts another program")
+def test_each_advisory_notice_is_listed_once_and_fails_no_strict_test(tmp_path):
+    code, lines = run_pytest(tmp_path, "--vicinal-strict", tests=ADVISED_TESTS)
+    report = "\n".join(lines)
+    assert code == 0
+    assert [report.count(word) for word in ("forgets_return", "node.parse", "not checked")] == [1, 1, 0]
+    assert [report.count(f"test_lock[{seed}]") for seed in range(3)] == [2, 2, 0]
