@@ -1,5 +1,6 @@
 """Test that a worker which retires, as with `dask worker --lifetime`, loses no run and no sweep."""
 
+import asyncio
 import threading
 from pathlib import Path
 from unittest.mock import Mock
@@ -9,6 +10,7 @@ import pytest
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.runner._deploy.dask import worker_tasks
+from vicinal.runner._deploy.dask.scheduler import DaskScheduler
 
 distributed = pytest.importorskip("distributed")
 pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")]
@@ -69,6 +71,17 @@ def test_the_agents_of_a_retired_worker_move(url):
 
 def test_a_sweep_repeats_the_run_of_a_retired_worker(url):
     assert list(vicinal.sweep("swap.toml", {}, seeds=1, lockstep=True, workers=url)["mean"]) == [1.5]
+
+
+def test_a_retiring_worker_is_not_offered_for_a_restart(cluster, monkeypatch):
+    async def list_workers():
+        async with DaskScheduler(cluster.scheduler_address.replace("tcp", "dask"), print) as scheduler:
+            return [set(await scheduler.threads_by_worker(only_running=x)) for x in (False, True)]
+
+    retiring = next(iter(cluster.scheduler.workers.values()))
+    monkeypatch.setattr(retiring, "status", distributed.Status.closing_gracefully)
+    connected, running = asyncio.run(list_workers())
+    assert connected - running == {retiring.address}
 
 
 def test_a_worker_goes_on_while_it_hands_over_its_data():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node._arrays.references import is_reference
 from vicinal.node.protocol._notice import Notice
 
 if TYPE_CHECKING:
@@ -42,7 +43,9 @@ def _returns_only_unsent_infinity(run: FinishedRun, notes: _Notes) -> bool:
 
 
 def _holds_finite_number(value: object) -> bool:
-    """Search a reported value. Infinity is text there, and the reference to a finite array has numbers."""
+    """Search a reported value. Infinity is text there, and only finite arrays become references."""
+    if is_reference(value):
+        return True
     if isinstance(value, Mapping):
         return any(map(_holds_finite_number, value.values()))
     if isinstance(value, list | tuple):
