@@ -1,9 +1,24 @@
 """An async agent with a condition."""
 
+from dataclasses import dataclass
+from typing import assert_type
+
+import vicinal
 from vicinal import agents
 from vicinal.agents import Node, Simulation, Snapshot, explore, search
 
 EDGE = [("a", "b")]
+
+
+@vicinal.message
+@dataclass
+class Vote:
+    term: int
+
+
+async def vote(node: Node) -> None:
+    answer: Vote = await node.call(node.neighbors[0], assert_type(Vote(1), Vote))
+    node.reply(await node.receive(), answer.term)
 
 
 async def greet(node: Node) -> None:
@@ -24,6 +39,8 @@ def main() -> None:
 
 def mistakes(node: Node) -> None:
     node.brodcast("hello")  # type: ignore[attr-defined]
+    Vote("one")  # type: ignore[arg-type]
+    node.reply("a", Vote(1))  # type: ignore[arg-type]
     agents.exlpore(EDGE, greet)  # type: ignore[attr-defined]
     explore(EDGE, all_greeted)  # type: ignore[arg-type]
     explore(EDGE, greet, faults={"loss": 0.1})  # type: ignore[call-arg]

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._message_copies import copy_received
 from vicinal.node._arrays.references import keeps_arrays, load_arrays
+from vicinal.node.protocol._classes import DECLARED, refuse_declared
 from vicinal.node.protocol.agent_config import NO_INPUT
 
 if TYPE_CHECKING:
@@ -42,6 +43,8 @@ class PlainMessages:
 
     def address(self, say: Say) -> Say:
         """Return what the function has yielded, in the form that the drivers take."""
+        if DECLARED:
+            refuse_declared((say.body, say.to))
         return say
 
     def has_hidden_state(self) -> bool:
@@ -53,4 +56,5 @@ class PlainMessages:
 
     def finish(self, returned: object) -> tuple[Any, Any, dict[str, Any]]:
         """Return the function's value, the types that JSON would lose, and any notes for the judge."""
+        refuse_declared(returned)
         return returned, None, {}
