@@ -1,6 +1,7 @@
 """Turn the attributes of a graph into ``topology.attributes``, of which each agent gets its own part.
 
 There, ``nodes`` maps an agent to its attributes, and ``edges`` a sender to a receiver to those of their edge.
+``unmerged`` keeps those of parallel edges apart, so that overrides and sweeps can set ``topology.parallel``.
 """
 
 from __future__ import annotations
@@ -14,6 +15,13 @@ import numpy as np
 
 from vicinal.node.protocol._attribute_values import TAG, leave_out, pack_attribute
 from vicinal.node.protocol._native import ATTRIBUTES
+from vicinal.topologies._parallel_edges import (
+    MergeRules,
+    ParallelEdges,
+    advise_on_merging,
+    expand_rules,
+    merge_attributes,
+)
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -46,26 +54,59 @@ def collect_attributes(
     """
     own = pack_tables({ids[node]: table for node, table in nodes.items() if table})
     edges: dict[str, Any] = {}
+    unmerged: dict[str, Any] = {}
     if any(table or a == b for a, b, table in arcs):
-        for (a, b), table in _merge_parallel_arcs([*arcs], directed).items():
+        for (a, b), group in _group_parallel_arcs([*arcs], directed).items():
+            table = group[0][2] if len(group) == 1 else _keep_common_attributes(group)
+            if table and len(group) > 1:
+                unmerged.setdefault(ids[a], {})[ids[b]] = _split_by_direction(group)
             if table or a == b:
                 edges.setdefault(ids[a], {})[ids[b]] = table
+    if unmerged:
+        return {"nodes": own, "edges": edges, "unmerged": unmerged}
     return {"nodes": own, "edges": edges} if own or edges else {}
 
 
-def _merge_parallel_arcs(arcs: Sequence[Arc], directed: bool) -> dict[tuple[Any, Any], Table]:
+def _group_parallel_arcs(arcs: Sequence[Arc], directed: bool) -> dict[tuple[Any, Any], list[Arc]]:
+    """Return the arcs that make up each edge, with their attributes as JSON data."""
     pairs = {(a, b) for a, b, _ in arcs}
     keeps_directions = directed or all((b, a) in pairs for a, b in pairs)
     tables = pack_tables({k: table for k, (_, _, table) in enumerate(arcs)})
-    merged: dict[tuple[Any, Any], Table] = {}
+    groups: dict[tuple[Any, Any], list[Arc]] = {}
     for (a, b, _), table in zip(arcs, tables.values(), strict=True):
-        pair = (b, a) if (b, a) in merged and not keeps_directions else (a, b)
-        if (earlier := merged.setdefault(pair, table)) != table:
+        pair = (b, a) if (b, a) in groups and not keeps_directions else (a, b)
+        groups.setdefault(pair, []).append((a, b, table))
+    return groups
+
+
+def _split_by_direction(group: Sequence[Arc]) -> ParallelEdges:
+    senders = dict.fromkeys(a for a, _, _ in group)
+    return [[table for a, _, table in group if a == sender] for sender in senders]
+
+
+def _keep_common_attributes(group: Sequence[Arc]) -> Table:
+    """Return the attributes of parallel arcs, and leave out those in which they differ."""
+    has_opposite = len({a for a, _, _ in group}) > 1
+    common = group[0][2]
+    for a, b, table in group[1:]:
+        if table != common:
             reason = f"differs between the parallel edges of {a!r} and {b!r}; merge them first"
-            merged[pair] = {
-                name: value if earlier.get(name) == table.get(name) else leave_out(name, reason)
-                for name, value in {**earlier, **table}.items()
+            differing = [name for name in {**common, **table} if common.get(name) != table.get(name)]
+            common = {**common, **table} | {
+                name: leave_out(name, reason, advise_on_merging(name, has_opposite=has_opposite))
+                for name in differing
             }
+    return common
+
+
+def merge_parallel_edges(edges: Table, unmerged: Table | None, rules: MergeRules | None) -> Table:
+    """Return the attributes of the edges, with those that have a rule computed from the ``unmerged`` ones."""
+    if not (rules and unmerged):
+        return edges
+    merged = {a: dict(row) for a, row in edges.items()}
+    for a, row in merged.items():
+        for b in row.keys() & unmerged.get(a, {}).keys():
+            row[b] = row[b] | merge_attributes(unmerged[a][b], expand_rules(rules), f"{a} and {b}")
     return merged
 
 

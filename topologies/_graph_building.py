@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -18,14 +18,20 @@ from vicinal.interface.errors import (
     format_name_list,
     invalid,
 )
-from vicinal.node.protocol._native import key_from_json
-from vicinal.node.protocol._notice import Notice, name_of
+from vicinal.node.protocol._native import ATTRIBUTES, key_from_json
+from vicinal.node.protocol._notice import Notice, name_of, reword
 from vicinal.topologies._connectivity import HOW_READ, require_connected
 from vicinal.topologies._conventions import STATED, StatedGraph
+from vicinal.topologies._edge_notices import (
+    describe_asymmetric_matrix,
+    describe_directed_comment,
+    describe_unused_rules,
+)
 from vicinal.topologies._files.attributes import list_file_arcs
-from vicinal.topologies._files.graph_data import format_count
+from vicinal.topologies._files.graph_data import GraphData, format_count
 from vicinal.topologies._files.naming import assign_agent_ids as made_ids
 from vicinal.topologies._files.naming import (
+    describe_repeated_edges,
     describe_self_loops,
     group_edges_by_pair,
     replace_control_characters,
@@ -33,7 +39,12 @@ from vicinal.topologies._files.naming import (
 )
 from vicinal.topologies._files.reading import read_graph_file
 from vicinal.topologies._files.table_notices import describe_reading
-from vicinal.topologies._graph_attributes import attach_attributes, collect_attributes
+from vicinal.topologies._graph_attributes import (
+    attach_attributes,
+    collect_attributes,
+    list_arcs,
+    merge_parallel_edges,
+)
 from vicinal.topologies._graphs.generators import CompleteGraph, GraphGenerator, numbered_agent_ids
 from vicinal.topologies._label_notices import describe_file_nodes
 from vicinal.topologies._native_nodes import describe_unusable_node, read_names_as_nodes
@@ -83,14 +94,23 @@ def build_any_graph(
     if isinstance(topology, FileTopology):
         graph, directed = _read_graph_file(topology, folder, native)
         _check_nodes(list(graph), "topology.file")
+        _note_unused_rules(graph, topology, native)
         return graph, directed
     if isinstance(topology, ExplicitTopology):
-        return _copy_listed_graph(topology, native), topology.directed
+        graph = _copy_listed_graph(topology, native)
+        _note_unused_rules(graph, topology, native)
+        return graph, topology.directed
     graph = _generate_graph(topology, seed)
     if native:
         graph.graph["nodes"] = {agent: number for number, agent in enumerate(graph)}
         graph.graph["labels"] = {agent: str(number) for number, agent in enumerate(graph)}
     return graph, topology.is_directed
+
+
+def _note_unused_rules(graph: nx.DiGraph, topology: ExplicitTopology | FileTopology, native: bool) -> None:
+    edges = graph.graph.get(ATTRIBUTES, {}).get("edges", {})
+    for notice in describe_unused_rules(topology.parallel, edges, native=native):
+        graph.graph["notes"] = (*graph.graph.get("notes", ()), notice)
 
 
 def _copy_listed_graph(topology: ExplicitTopology, native: bool) -> nx.DiGraph:
@@ -119,7 +139,14 @@ def _attach_listed_attributes(graph: nx.DiGraph, topology: ExplicitTopology) -> 
     loops = {a: {a: {}, **given.edges.get(a, {})} for a, b in topology.edges if a == b}
     notes = [f"topology.edges: {describe_self_loops(len(loops), native=True)}"] if loops else []
     edges = loops | {a: row for a, row in given.edges.items() if a not in loops}
-    if unused := attach_attributes(graph, given.nodes, edges, directed=topology.directed):
+    if given.unmerged:
+        has_rules = bool(topology.parallel)
+        repeated = describe_repeated_edges(
+            topology.edges, topology.directed, native=True, has_rules=has_rules
+        )
+        notes += (Notice("unused-input", f"topology.edges: {x}", advisory=True) for x in repeated)
+    merged = merge_parallel_edges(edges, given.unmerged, topology.parallel)
+    if unused := attach_attributes(graph, given.nodes, merged, directed=topology.directed):
         text = f"topology.attributes: no agent gets {format_name_list(unused)}, which the graph lacks"
         notes.append(Notice("unused-input", text, advisory=True))
     return tuple(notes)
@@ -213,7 +240,11 @@ def _read_graph_file(topology: FileTopology, folder: Path, native: bool) -> tupl
         columns=topology.columns,
         worksheet=topology.sheet,
     )
-    pairs, directed, notes = group_edges_by_pair(graph_data, topology.directed, native=native)
+    if native and graph_data.is_matrix and not topology.parallel:
+        topology = topology.model_copy(update={"parallel": "sum"})  # as SciPy reads repeated entries
+    pairs, directed, notes = group_edges_by_pair(
+        graph_data, topology.directed, native=native, has_rules=bool(topology.parallel)
+    )
     node_names = unique_node_names(graph_data, topology.names)
     ids = made_ids(node_names.values())
     agents = {node: ids[name] for node, name in node_names.items()}
@@ -239,11 +270,31 @@ def _read_graph_file(topology: FileTopology, folder: Path, native: bool) -> tupl
     graph.graph[STATED] = StatedGraph(nodes, has_arrows=not graph_data.lists_receiver_first)
     graph.graph[HOW_READ] = reading = describe_reading(topology.file, graph_data, notes)
     graph.graph["notes"] = (reading,) if name_of(reading) else ()
+    if topology.directed is None and not directed:
+        graph.graph["notes"] += tuple(describe_directed_comment(topology.file, graph_data))
     if native:
         graph.graph["nodes"] = nodes
-        tables = {node: graph_data.node_attributes.get(node, {}) for node in agents}
-        given = collect_attributes(tables, [*list_file_arcs(graph_data, directed)], agents, directed=directed)
-        attach_attributes(graph, given.get("nodes", {}), given.get("edges", {}), directed=directed)
+        graph.graph["notes"] += _attach_file_attributes(graph, graph_data, topology, agents, directed)
         lost = describe_file_nodes(topology.file, nodes.values(), counts_from_one=graph_data.counts_from_one)
         graph.graph["notes"] += tuple(lost)
     return graph, directed
+
+
+def _attach_file_attributes(
+    graph: nx.DiGraph,
+    graph_data: GraphData,
+    topology: FileTopology,
+    agents: Mapping[str, str],
+    directed: bool,
+) -> tuple[str, ...]:
+    """Give the graph the attributes in its file, and return notices. ``agents`` has each node's id."""
+    doubts: list[str] = []
+    arcs = list(list_file_arcs(graph_data, directed, doubts))
+    tables = {node: graph_data.node_attributes.get(node, {}) for node in agents}
+    given = collect_attributes(tables, arcs, agents, directed=directed)
+    edges = merge_parallel_edges(given.get("edges", {}), given.get("unmerged"), topology.parallel)
+    attach_attributes(graph, given.get("nodes", {}), edges, directed=directed)
+    notices: list[str] = [reword(doubt, f"{topology.file}: {doubt}") for doubt in doubts]
+    if graph_data.is_matrix:
+        notices += describe_asymmetric_matrix(list_arcs(edges), directed=directed, file=topology.file)
+    return tuple(notices)

@@ -86,7 +86,8 @@ def _move_edge_attributes(topology: dict[str, Any]) -> None:
     names = {end: end for arc in arcs for end in arc[:2]}
     directed = bool(topology.get("directed"))
     if collected := collect_attributes({}, arcs, names, directed=directed):
-        topology["attributes"] = attributes | {"edges": collected["edges"]}
+        del collected["nodes"]
+        topology["attributes"] = attributes | collected
 
 
 def drop_edge_attributes(topology: dict[str, Any]) -> None:
@@ -94,6 +95,7 @@ def drop_edge_attributes(topology: dict[str, Any]) -> None:
     match topology:
         case {"edges": list(edges), "attributes": dict(attributes)} if any(map(_has_attributes, edges)):
             attributes.pop("edges", None)
+            attributes.pop("unmerged", None)
 
 
 def _has_attributes(edge: object) -> bool:

@@ -29,6 +29,10 @@ if TYPE_CHECKING:
 _BYTES_PER_AGENT = 800
 _BYTES_PER_EDGE = 300
 _BYTES_PER_NUMBER = 45
+# The same per row and per entry of a matrix, which passes through several graphs of networkx. The peak memory
+# grew by 4,400 bytes per row of a nearly empty matrix, and by 1,300 to 1,900 per entry of a dense one.
+_BYTES_PER_MATRIX_ROW = 4400
+_BYTES_PER_MATRIX_ENTRY = 1900
 _CONTAINERS, _NUMBERS = (dict, list, tuple), (float, int)
 
 _screen: ContextVar[tuple[SizeCheck | None, bool]] = ContextVar("screen", default=(None, False))
@@ -76,11 +80,23 @@ def check_size_before_building(scenario: Scenario, graph: nx.DiGraph | None = No
     needed = estimate_loaded_memory(size if graph is None else ProblemSize(numbers=size.numbers))
     if (size_check := _screen.get()[0]) is not None:
         size_check(scenario, size, needed)
+    _require_memory(
+        f"{size.agents:,} agents with {size.edges:,} directed edges and {size.numbers:,} numbers", needed
+    )
+
+
+def check_matrix_size(rows: int, entries: int) -> None:
+    """Raise ``ScenarioTooLarge`` if the graph of a matrix needs too much memory to load."""
+    needed = _BYTES_PER_MATRIX_ROW * rows + _BYTES_PER_MATRIX_ENTRY * entries
+    _require_memory(f"a matrix with {rows:,} rows (agents) and {entries:,} nonzero entries (edges)", needed)
+
+
+def _require_memory(subject: str, needed: int) -> None:
     for limit in read_memory_limits():
         if memory_lower_bound(needed) > limit.available:
             raise ScenarioTooLarge(
-                f"loading {size.agents:,} agents with {size.edges:,} directed edges and {size.numbers:,} "
-                f"numbers needs about {format_size(needed)} of memory, but {format_size(limit.available)} "
+                f"loading {subject} needs about {format_size(needed)} of memory, "
+                f"but {format_size(limit.available)} "
                 f"is available ({limit.source}); use a smaller problem; to try anyway, set "
                 f"{MEMORY_LIMIT_VARIABLE}=unlimited"
             )

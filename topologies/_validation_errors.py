@@ -137,7 +137,7 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
     if kind == "crossed":
         got = "missing" if context["value"] is None else format_got(context["value"])
         return (*keys, context["key"]), got, context["expected"]
-    if keys == ("environment", "values") and isinstance(value, str):
+    if keys in (("environment", "values"), ("environment", "values", "file")) and isinstance(value, str):
         expected += f"; to read a table, write utilities.file = {format_for_error(value)} instead"
     if keys == ("broker", "url"):
         got = "got a string that is not a broker URL"  # omit the value, which may contain a password

@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 import numpy as np
 
 TAG = "vicinal:attribute"
+ADVICE = "vicinal:advice"  # the key of a text that ends the error of a left-out attribute
 _MAX_JSON_INTEGER = 2**63  # some readers of JSON take no larger integers
 
 
@@ -47,9 +48,13 @@ _BUILDERS: dict[str, Callable[[Any], Any]] = {
 }
 
 
-def leave_out(name: object, reason: str) -> dict[str, Any]:
-    """Return the JSON form of a ``LeftOutAttribute``. ``reason`` continues a sentence about it."""
-    return {TAG: ["left out", f"the graph's attribute {name!r} {reason}"]}
+def leave_out(name: object, reason: str, advice: str = "") -> dict[str, Any]:
+    """Return the JSON form of a ``LeftOutAttribute``. ``reason`` continues a sentence about it.
+
+    Stored sweeps and states have a digest of the reason, so a release may reword only the ``advice``.
+    """
+    packed = {TAG: ["left out", f"the graph's attribute {name!r} {reason}"]}
+    return {**packed, ADVICE: advice} if advice else packed
 
 
 def pack_attribute(value: Any) -> Any:
@@ -87,5 +92,7 @@ def unpack_attribute(value: Any) -> Any:
         return value
     if TAG in value:
         kind, content = value[TAG]
+        if ADVICE in value:
+            content += value[ADVICE]
         return _BUILDERS[kind](unpack_attribute(content))
     return {key: unpack_attribute(item) for key, item in value.items()}

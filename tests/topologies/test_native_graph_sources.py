@@ -52,6 +52,8 @@ def test_the_files_of_networkx_keep_their_attributes(name, write, kind):
     write(graph, name)
     if name == "g.gexf":  # its writer labels each node
         nx.set_node_attributes(graph, {node: str(node) for node in graph}, "label")
+        for _, _, attributes in graph.edges(data=True):
+            attributes.setdefault("weight", 1.0)  # the default of the format
     assert run_file(name, directed=graph.is_directed()).values == as_networkx_has_it(graph)
 
 

@@ -5,14 +5,20 @@ from __future__ import annotations
 import ast
 import contextlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._attribute_values import leave_out
-from vicinal.topologies._files.graph_data import UnreadableFile
+from vicinal.node.protocol._notice import Notice
+from vicinal.topologies._files.graph_data import UnreadableFile, has_all_reverse_edges
 from vicinal.topologies._files.matrix_layouts import FRACTION_PATTERN
-from vicinal.topologies._files.number_formats import detect_table_decimal_mark, is_address, parse_number
+from vicinal.topologies._files.number_formats import (
+    detect_table_decimal_mark,
+    is_address,
+    parse_number,
+    possible_decimal_marks,
+)
 
 if TYPE_CHECKING:
     from vicinal.topologies._files.graph_data import GraphData
@@ -34,6 +40,11 @@ def parse_cell(text: str, decimal_mark: str = ".") -> Any:
     return {"true": True, "false": False}.get(text.casefold(), text)
 
 
+def spells_number(text: str) -> bool:
+    """Return whether a text is a number with either decimal mark, and neither a code nor an address."""
+    return any(type(parse_cell(text, mark)) in (int, float) for mark in ".,")
+
+
 def parse_typed(text: str, kind: str) -> Any:
     """Return a value of GraphML or GEXF with its declared type, or the text if it has another."""
     with contextlib.suppress(ValueError):
@@ -44,16 +55,24 @@ def parse_typed(text: str, kind: str) -> Any:
     return text.strip().casefold() in ("true", "1") if kind == "boolean" else text
 
 
-def list_file_arcs(graph: GraphData, directed: bool) -> Iterator[tuple[str, str, Mapping[str, Any]]]:
+def list_file_arcs(
+    graph: GraphData, directed: bool, notes: list[str]
+) -> Iterator[tuple[str, str, Mapping[str, Any]]]:
     """Yield the sender, the receiver and the attributes of each edge, as ``native`` reads the file."""
-    for link, table in zip(graph.links, graph.edge_attributes or _read_columns(graph), strict=True):
+    tables = graph.edge_attributes or _read_columns(graph, notes)
+    if graph.default_weight is not None and any("weight" in table for table in tables):
+        tables = [
+            table if "weight" in table else table | {"weight": graph.default_weight} for table in tables
+        ]
+    needs_reverse = directed and not (graph.both_named and has_all_reverse_edges(graph.links))
+    for link, table in zip(graph.links, tables, strict=True):
         a, b = (link.b, link.a) if graph.lists_receiver_first else (link.a, link.b)
         yield a, b, table
-        if directed and (graph.directed if link.one_way is None else link.one_way) is False:
+        if needs_reverse and a != b and (graph.directed if link.one_way is None else link.one_way) is False:
             yield b, a, table
 
 
-def _read_columns(graph: GraphData) -> list[dict[str, Any]]:
+def _read_columns(graph: GraphData, notes: list[str]) -> list[dict[str, Any]]:
     """Return the attributes of each edge from the cells beside its ends. Empty cells give none."""
     tables: list[dict[str, Any]] = [{} for _ in graph.links]
     columns = {"weight": [link.capacity or ("1" if graph.is_matrix else "") for link in graph.links]}
@@ -67,20 +86,54 @@ def _read_columns(graph: GraphData) -> list[dict[str, Any]]:
         elif any(len(row) > 2 and row[2].startswith("{") for row in rows):
             lines = graph.table.text.split("\n")
             return [_read_dict(lines[link.line - 1]) for link in graph.links]
+    table_mark = _find_table_mark(columns, graph.separator)
     for name, cells in columns.items():
-        values = _parse_column(name, sorted(set(cells)), graph)
+        values = _parse_column(name, sorted(set(cells)), graph, table_mark, notes)
         for table, cell in zip(tables, cells, strict=True):
             if cell:
                 table[name] = values[cell]
     return tables
 
 
-def _parse_column(name: str, cells: list[str], graph: GraphData) -> dict[str, Any]:
-    """Return the value of each cell. Those of a matrix may also be fractions, or an x for 1."""
+def _detect_mark(cells: Iterable[str], separator: str) -> str:
+    return detect_table_decimal_mark((("", x) for x in cells if not is_address(x)), separator)
+
+
+def _find_table_mark(columns: Mapping[str, list[str]], separator: str) -> str | None:
+    """Return the decimal mark of a table with several columns, or None if they show no single one."""
+    if len(columns) < 2:
+        return None
     try:
-        mark = detect_table_decimal_mark((("", x) for x in cells if not is_address(x)), graph.separator)
+        return _detect_mark({cell for cells in columns.values() for cell in cells}, separator)
+    except UnreadableFile:
+        return None
+
+
+def _describe_doubtful_point(name: str, cells: list[str]) -> Iterator[str]:
+    """Yield a notice if a column with decimal points could be read with the table's decimal comma too."""
+    if cell := next((x for x in cells if "." in x and possible_decimal_marks(x) and not is_address(x)), None):
+        text = (
+            f"{cell} in the column {name!r} is read as {parse_cell(cell)}, although another column seems to "
+            f"have decimal commas; if you mean {cell.replace('.', '')}, write it without the point"
+        )
+        yield Notice("doubtful-file", text, advisory=True)
+
+
+def _parse_column(
+    name: str, cells: list[str], graph: GraphData, table_mark: str | None, notes: list[str]
+) -> dict[str, Any]:
+    """Return the value of each cell. Those of a matrix may also be fractions, or an x for 1.
+
+    ``table_mark`` decides only if the column is unclear, because "4,7" in another may be a list of bus lines.
+    """
+    try:
+        mark = _detect_mark(cells, graph.separator)
     except UnreadableFile as error:
-        return dict.fromkeys(cells, leave_out(name, f"is unclear: {error}; write numbers as in 1234.5"))
+        if table_mark is None:
+            return dict.fromkeys(cells, leave_out(name, f"is unclear: {error}; write numbers as in 1234.5"))
+        mark = table_mark
+    if mark == "." and table_mark == ",":
+        notes += _describe_doubtful_point(name, cells)
     values = {cell: parse_cell(cell, mark) for cell in cells}
     if graph.is_matrix:
         values |= {"x": 1, "X": 1}

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.broker.topics import LEVEL
-from vicinal.topologies._files.graph_data import format_count, has_all_reverse_edges
+from vicinal.topologies._files.graph_data import DIRECTED_ADVICE, format_count, has_all_reverse_edges
 
 if TYPE_CHECKING:
     from vicinal.topologies._files.graph_data import FileEdge, GraphData
@@ -80,14 +80,15 @@ def replace_control_characters(text: str) -> str:
 
 
 def group_edges_by_pair(
-    sheet: GraphData, directed: bool | None, *, native: bool = False
+    sheet: GraphData, directed: bool | None, *, native: bool = False, has_rules: bool = False
 ) -> tuple[Pairs, bool, list[str]]:
     """Group a file's edges by pair of nodes, dropping self-loops.
 
     Args:
         sheet: the parsed file.
         directed: the scenario's setting; None follows the file.
-        native: whether agents see their self-loops, which changes only the notice.
+        native: whether agents see their self-loops and attributes, which changes only the notices.
+        has_rules: whether ``topology.parallel`` says how to merge parallel edges, so they need no notice.
 
     Returns:
         The edges of each pair in file order, whether the graph is directed, and notices about merged or
@@ -117,14 +118,43 @@ def group_edges_by_pair(
         if not _is_directed_edge(sheet, link) and (sheet.directed is not None or link.one_way is not None):
             pairs.setdefault((b, a), []).append(link)
     notes = []
-    if parallel:
-        notes.append(f"{format_count(parallel, 'parallel edge')} merged with the first one")
+    if parallel and not has_rules:
+        notes.append(_describe_parallel_edges(parallel, native=native))
     # If all edges are given in both directions, the graph is the same whether it is directed or not.
     if bidirectional and not (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
-        notes.append(f"{format_count(bidirectional, 'edge')} given in both directions taken as one")
+        notes.append(_describe_opposite_edges(bidirectional, may_be_directed=native and directed is None))
     if loops:
         notes.append(describe_self_loops(loops, native=native))
     return pairs, one_way, notes
+
+
+def describe_repeated_edges(
+    edges: Iterable[tuple[object, object]], directed: bool, *, native: bool, has_rules: bool
+) -> list[str]:
+    """Return the notices of ``group_edges_by_pair`` on parallel and opposite edges that are in no file."""
+    listed = [(a, b) for a, b in edges if a != b]
+    pairs = set(listed)
+    notes = []
+    if len(listed) > len(pairs) and not has_rules:
+        notes.append(_describe_parallel_edges(len(listed) - len(pairs), native=native))
+    opposite = sum((b, a) in pairs for a, b in pairs)
+    if not directed and 0 < opposite < len(pairs):  # if every edge has its opposite, both stay
+        notes.append(_describe_opposite_edges(opposite // 2, may_be_directed=native))
+    return notes
+
+
+def _describe_parallel_edges(count: int, *, native: bool) -> str:
+    """Return the notice about edges that repeat an earlier one."""
+    text = f"{format_count(count, 'parallel edge')} merged with the first one"
+    if native:
+        text += ": equal attributes count once and others are refused, unless you set topology.parallel"
+    return text
+
+
+def _describe_opposite_edges(count: int, *, may_be_directed: bool) -> str:
+    """Return the notice about an undirected graph in which only some edges are given in both directions."""
+    text = f"{format_count(count, 'edge')} given in both directions taken as one"
+    return f"{text} ({DIRECTED_ADVICE})" if may_be_directed else text
 
 
 def describe_self_loops(count: int, *, native: bool) -> str:

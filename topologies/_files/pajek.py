@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import takewhile
 
-from vicinal.topologies._files.attributes import parse_cell
+from vicinal.topologies._files.attributes import parse_cell, spells_number
 from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile, check_node_count
 
 _WORD = re.compile(r'"([^"]*)"|(\S+)')
@@ -22,7 +23,7 @@ def read_pajek(text: str) -> GraphData:
     Raises:
         UnreadableFile: naming the line.
     """
-    graph = GraphData(by_label=True)
+    graph = GraphData(by_label=True, default_weight=1)
     for section, head, line, rows in _split_sections(text):
         match section:
             case "network" | "partition" | "vector" | "permutation":
@@ -46,12 +47,16 @@ def read_pajek(text: str) -> GraphData:
             if section.endswith("list"):
                 graph.links += [FileEdge(words[0], other, None, one_way, k) for other in words[1:]]
             else:
-                graph.links.append(
-                    FileEdge(words[0], words[1], words[2] if len(words) > 2 else None, one_way, k)
-                )
+                weight = next(iter(_take_numbers(words[2:])), None)
+                graph.links.append(FileEdge(words[0], words[1], weight, one_way, k))
     if not graph.nodes:
         raise UnreadableFile("no *Vertices in it")
     return graph
+
+
+def _take_numbers(words: list[str]) -> list[str]:
+    """Return the words before the first option for drawing, such as ``c Red``, whose names are letters."""
+    return list(takewhile(lambda word: spells_number(word) or not word.isidentifier(), words))
 
 
 def _split_sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
@@ -91,7 +96,7 @@ def _add_vertices(graph: GraphData, head: list[str], line: int, rows: Lines) -> 
     if len(rows) > count:
         raise UnreadableFile(f"line {line}: {len(rows)} vertices below *Vertices {count}")
     for _, words in rows:
-        position = dict(zip("xy", map(parse_cell, words[2:]), strict=False))
+        position = dict(zip("xy", map(parse_cell, _take_numbers(words[2:])), strict=False))
         graph.add_node(words[0], words[1] if len(words) > 1 else None, position)
     for number in map(str, range(1, count + 1) if len(rows) < count else ()):
         if number not in graph.nodes:

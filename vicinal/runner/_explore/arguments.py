@@ -14,18 +14,21 @@ from vicinal.node._async.agent_function import require_agent, require_seconds
 from vicinal.node._async.conditions import require_conditions
 from vicinal.node.protocol._data_limits import describe_excess, list_if_graph
 from vicinal.node.protocol._native import Nodes, key_to_json, tell_nodes
+from vicinal.node.protocol._notice import is_advisory
 from vicinal.node.protocol._wire_format import wire_format_from_arguments
 from vicinal.runner._explore.replay_line import CallerNames, describe_replay
 from vicinal.runner._explore.setup import Setup, log_notice
 from vicinal.runner._virtual.graph_configs import parts_of, to_directed_graph
 from vicinal.topologies._connectivity import describe_missing_paths
 from vicinal.topologies._conventions import StatedGraph, describe_conventions
+from vicinal.topologies._edge_notices import describe_doubtful_attributes
 from vicinal.topologies._graph_attributes import add_reverse_edges, read_graph_attributes
 from vicinal.topologies._native_inputs import index_rows_by_node
 from vicinal.topologies._native_nodes import describe_unusable_node
 from vicinal.topologies._node_names import describe_names_for_ids
 from vicinal.topologies._python_api.edge_sources import graph_from_edge_data, is_matrix
 from vicinal.topologies._python_api.sources import make_graph_reusable
+from vicinal.topologies._sizes import ScenarioTooLarge
 
 if TYPE_CHECKING:
     from vicinal.node._async.agent_function import Agent
@@ -164,13 +167,19 @@ def _configure_agents(
 
 
 def _read_native_graph(graph: object, directed: bool) -> nx.Graph:
+    notes: list[str] = []
     try:
-        return graph_from_edge_data(make_graph_reusable(graph), [], directed=directed, native=True)
+        given = graph_from_edge_data(make_graph_reusable(graph), notes, directed=directed, native=True)
+    except ScenarioTooLarge as error:
+        raise ValueError(f"graph: {error}") from None
     except (nx.NetworkXError, TypeError, ValueError) as error:
         raise ValueError(
             f"edges: got {graph!r:.100} ({error}); expected a networkx graph, a dict of neighbours, a list "
             "of edges, or a matrix as np.array"
         ) from None
+    for notice in filter(is_advisory, notes):
+        log_notice(notice)
+    return given
 
 
 def _list_senders(graph: nx.Graph) -> nx.DiGraph:
@@ -183,6 +192,8 @@ def _tell_own_parts(
     configs: Mapping[str, AgentConfig], graph: nx.Graph, ids: Mapping[Hashable, str]
 ) -> dict[str, AgentConfig]:
     attributes = read_graph_attributes(graph, ids)
+    for notice in describe_doubtful_attributes(attributes.get("edges", {})):
+        log_notice(notice)
     if attributes and not graph.is_directed():
         attributes["edges"] = add_reverse_edges(attributes["edges"])
     return tell_nodes(configs, {agent: node for node, agent in ids.items()}, attributes)

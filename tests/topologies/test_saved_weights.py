@@ -1,0 +1,148 @@
+"""Weights as people save them are read rightly, or get a notice or an error whose remedy works."""
+
+from pathlib import Path
+
+import networkx as nx
+import numpy as np
+import pytest
+
+import vicinal
+from tests.topologies.test_graph_attributes import as_networkx_has_it, run
+from tests.topologies.test_native_graph_sources import report_async
+from tests.topologies.test_parallel_edges import read_weights
+from vicinal.agents import Simulation
+from vicinal.broker._system.memory import MEMORY_LIMIT_VARIABLE
+from vicinal.topologies import ScenarioError
+
+HILL = nx.DiGraph([(0, 1, {"weight": 1.0}), (1, 0, {"weight": 10.0})])
+
+
+def save(name, text):
+    Path(name).write_text(text)
+    return name
+
+
+def list_notices(source, **keys):
+    """Return the names of a strict run's notices, which must not fail it."""
+    overrides = {f"topology.{key}": value for key, value in keys.items()}
+    result = run(source, overrides=overrides | {"notices.strict": True})
+    assert result.passed
+    return [notice.name for notice in result.notices]
+
+
+def test_a_matrix_of_networkx_gets_a_notice_and_its_transpose_is_the_graph(caplog):
+    matrix = nx.to_numpy_array(HILL)
+    Simulation(matrix, report_async, native=True).run()
+    assert "matrix.T" in caplog.text
+    assert list_notices(matrix) == list_notices(matrix, directed=True) == ["matrix-direction"]
+    assert run(matrix.T).values == as_networkx_has_it(HILL)
+
+
+@pytest.mark.parametrize(
+    ("text", "names"),
+    [
+        (",a,b,c\na,0,1,0\nb,0,0,1\nc,1,0,0\n", ["matrix-direction"]),
+        (",a,b\na,0,1\nb,2,0\n", ["matrix-direction"]),
+        (",a,b\na,0,0.3\nb,0.30000000000000004,0\n", []),
+        ("Source,Target,Weight\na,b,5\n", ["edge-attributes"]),
+        ("from,to,weight\na,b,n/a\nb,c,7\n", ["edge-attributes"]),
+        ("from,to,weight,road,code\na,b,1,A1,007\nb,c,7,B2,008\nc,a,2,66,009\n", []),
+        ("# Undirected graph\na,b\nb,c\n", []),
+        ("# Directed graph\na,b\nb,a\n", []),
+    ],
+)
+def test_a_table_gets_a_notice_only_if_it_can_mislead(text, names):
+    assert list_notices(save("g.csv", text)) == names
+
+
+def test_a_matrix_that_is_stated_to_be_directed_keeps_each_entry():
+    result = run(save("g.csv", ",a,b\na,0,1\nb,2,0\n"), read_weights, overrides={"topology.directed": True})
+    assert result.values == {"a": [1], "b": [2]}
+
+
+@pytest.mark.parametrize("comment", ["# Directed graph", "% asym posweighted", None])
+def test_a_sign_of_directions_gets_a_notice_until_they_are_stated(comment):
+    rows = [{"Source": a, "Target": b, "Type": "Directed"} for a, b in ("ab", "bc", "ca")]
+    source = save("g.txt", f"{comment}\na b\nb c\nc a\n") if comment else rows
+    assert list_notices(source) == ["one-way-edges"]
+    assert list_notices(source, directed=True) == list_notices(source, directed=False) == []
+
+
+def test_lengths_that_are_text_are_quoted():
+    nx.write_graphml(nx.Graph([("a", "b", {"length": "95.5"})]), "g.graphml")
+    [notice] = run("g.graphml").notices
+    assert "'length' (such as '95.5')" in notice
+
+
+@pytest.mark.parametrize(
+    ("edges", "advice"),
+    [
+        ([(0, 1, {"Weight": 2})], "have the attributes 'Weight'"),
+        ([(0, 1)], "have no attributes"),
+        ([(0, 1, {"weight": 2}), (0, 2)], "only some"),
+    ],
+)
+def test_a_key_error_says_which_attributes_the_edges_have(edges, advice):
+    with pytest.raises(vicinal.RunFailed, match=advice):
+        run(edges, read_weights)
+
+
+@pytest.mark.parametrize(("weight", "edge"), [("4", {"weight": 1}), ("", {})])
+def test_an_omitted_weight_is_1_if_another_edge_has_one(weight, edge):
+    pajek = f'*Vertices 3\n1 "a" ic Red\n2 "b"\n3 "c"\n*Edges\n1 2 c Red\n2 3 {weight}\n'
+    stated = f'weight="{weight}"' if weight else ""
+    gexf = f'<gexf><graph><edge source="a" target="b"/><edge source="b" target="c" {stated}/></graph></gexf>'
+    for name in (save("g.net", pajek), save("g.gexf", gexf)):
+        assert run(name).values["a"] == ({"b": edge}, {"b": edge}, {})
+
+
+@pytest.mark.parametrize("gap", [np.inf, np.nan])
+def test_an_entry_that_is_not_finite_stays_an_edge_with_a_notice(gap):
+    def count_neighbours(config):
+        yield vicinal.Say(0)
+        return len(config.neighbours)
+
+    matrix = np.array([[0, 1, gap], [1, 0, 2], [gap, 2, 0]])
+    result = run(matrix, count_neighbours)
+    assert (result.values[0], [x.name for x in result.notices]) == (2, ["edge-attributes"])
+    matrix[~np.isfinite(matrix)] = 0
+    assert list_notices(matrix) == []
+
+
+@pytest.mark.extended("imports SciPy")
+def test_repeated_sparse_entries_add_up_as_in_scipy():
+    matrix = pytest.importorskip("scipy.sparse").coo_array(([1, 2, 4], ([1, 1, 0], [0, 0, 1])))
+    assert run(matrix, read_weights).values == {0: [4], 1: [3]}
+    assert matrix.nnz == 3
+    text = "%%MatrixMarket matrix coordinate real general\n2 2 3\n2 1 1\n2 1 2\n1 2 4\n"
+    assert run(save("g.mtx", text), read_weights).values == {1: [4], 2: [3]}
+
+
+@pytest.mark.parametrize(
+    ("separator", "cell", "other", "weight", "names"),
+    [
+        ("\t", "1,250", "0,5", 1.25, []),
+        ("\t", "1,250", "0.5", 1250, []),
+        (";", "1.250", "0,5", 1250, []),
+        ("\t", "1.250", "0,5", 1.25, ["doubtful-file"]),
+        (",", "1.250", '"4,7"', 1.25, ["doubtful-file"]),
+    ],
+)
+def test_another_column_settles_only_an_unclear_decimal_mark(separator, cell, other, weight, names):
+    text = f"from to weight other\na b {cell} {other}\n".replace(" ", separator)
+    result = run(save("g.csv", text), read_weights, overrides={"notices.strict": True})
+    assert (result.values["a"], [x.name for x in result.notices], result.passed) == ([weight], names, True)
+
+
+def test_a_matrix_that_cannot_fit_is_refused_before_it_is_converted(monkeypatch):
+    monkeypatch.setenv(MEMORY_LIMIT_VARIABLE, "2GB")
+    with pytest.raises(ScenarioError, match="4,000,000 nonzero entries"):
+        run(np.ones((2000, 2000), bool))
+    sparse = pytest.importorskip("scipy.sparse")
+    with pytest.raises(ScenarioError, match="20,000,000 rows"):
+        run(sparse.coo_array(([1, 1], ([0, 1], [1, 0])), shape=(20_000_000, 20_000_000)))
+
+
+def test_a_file_as_the_values_of_consensus_names_the_key_for_tables():
+    with pytest.raises(ScenarioError, match=r'utilities\.file = "v\.csv"'):
+        vicinal.run("consensus-ratio-er-31", overrides={"environment.values": {"file": "v.csv"}})
