@@ -183,9 +183,9 @@ def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
 
 
 def _save_page(run_dir: Path, file: Path) -> int:
-    from vicinal.runner._show.page.html_export import save_page
+    from vicinal.runner._show.saved_page import save_run_page
 
-    save_page(run_dir, file)
+    save_run_page(run_dir, file)
     sys.stdout.write(f"{file}\n")
     return 0
 

@@ -173,6 +173,7 @@ def _format_report(report: _Report) -> str:
         "",
         failure.diagram,
         "",
+        "to watch it: add --trace to the replay, and then open its run with `vicinal page`",
         f"replay: {report.replay}",
     ]
     return "\n".join(lines)

@@ -13,11 +13,13 @@ class SearchDefaults:
 
     Attributes:
         is_thorough: whether those of ``THOROUGH_OPTIONS`` that apply to a search are on.
+        is_traced: the default for ``trace`` of ``Simulation`` and ``launch``.
     """
 
     seed: int = 0
     seconds: float | None = None
     is_thorough: bool = False
+    is_traced: bool = False
 
 
 SEARCH_DEFAULTS = SearchDefaults()

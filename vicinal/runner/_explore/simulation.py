@@ -5,11 +5,13 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, Self, Unpack
 
 from vicinal.broker._faults.virtual_links import LinkOutage
 from vicinal.node._async.agent_function import require_seconds
 from vicinal.node._async.conditions import require_conditions
+from vicinal.node._driver.tracer import share_trace
 from vicinal.runner._explore.arguments import DEFAULT_DURATION, build_setup, to_seed
 from vicinal.runner._explore.audit import needs_audit
 from vicinal.runner._explore.errors import is_verdict
@@ -19,14 +21,17 @@ from vicinal.runner._explore.run_log import RUN_LOG
 from vicinal.runner._explore.seed_search import count_conditions, find_failing_run
 from vicinal.runner._explore.seeded_run import DIAGRAM_EVENTS, World, describe_groups
 from vicinal.runner._explore.setup import list_edges, parse_faults, require_whole_number
+from vicinal.runner._explore.traced_run import resolve_trace
 from vicinal.runner._user_code.agent_traceback import with_short_traceback
 from vicinal.topologies._node_names import find_agent_id, number_groups
 from vicinal.topologies.faults import NO_COPY_WITH_FIFO
 
 if TYPE_CHECKING:
+    import os
+
     from vicinal.node._async.agent_function import Agent
     from vicinal.node._async.conditions import Condition, Snapshot
-    from vicinal.runner._request.keywords import SearchKeywords
+    from vicinal.runner._request.keywords import FrameLibrary, SearchKeywords
     from vicinal.topologies.faults import FaultsSection
 
 __tracebackhide__ = is_verdict
@@ -83,6 +88,8 @@ class Simulation:
             also answers ``select`` and ``poll``, which connection pools need in order to reuse a connection.
         datagram_kind: with ``intercept``, a function that takes the bytes of a datagram or of a write to a
             connection, and returns a word such as ``"vote"`` for ``hold`` and the diagram, or None.
+        trace: whether to keep the messages and states for ``to_frame`` and ``save_page``, or the most entries
+            to keep; True keeps 100,000. By default, only ``pytest --vicinal-pages`` turns it on.
 
     Raises:
         TypeError: if ``agent`` returns no coroutine, or a condition is not a plain function.
@@ -128,6 +135,7 @@ class Simulation:
         step_timeout: float | None = None,
         intercept: bool | Literal["full"] = False,
         datagram_kind: Callable[[bytes], str | None] | None = None,
+        trace: bool | int | None = None,
     ) -> None:
         setup, self._ids = build_setup(
             graph,
@@ -148,6 +156,8 @@ class Simulation:
             intercept=intercept,
             datagram_kind=datagram_kind,
         )
+        if entries := resolve_trace(trace):
+            setup = replace(setup, configs=share_trace(setup.configs, entries))
         audit = audit or needs_audit(setup)
         self._world = World(
             setup,
@@ -194,7 +204,7 @@ class Simulation:
         """
         final = self._world.run()
         self._world.count_evidence().report()
-        return final._as_seen()
+        return final._as_seen()._with_trace(self._world.traced)
 
     @with_short_traceback
     def advance(self, seconds: float) -> None:
@@ -237,8 +247,7 @@ class Simulation:
         listed = [
             sorted(name for name in group_of if group_of[name] == number) for number in range(len(groups))
         ]
-        self._changed_world().links.outages.append(LinkOutage(self.now, math.inf, side=group_of))
-        self._world.note("partition", None, describe_groups(listed))
+        self._block_links("partition", describe_groups(listed), LinkOutage(self.now, math.inf, side=group_of))
 
     def cut(self, a: Hashable, b: Hashable) -> None:
         """Lose all messages sent between two neighbours, in both directions, until ``heal``."""
@@ -246,13 +255,17 @@ class Simulation:
         config = self._world.members[i].config
         if j not in (*config.in_neighbours, *config.out_neighbours):
             raise ValueError(f"cut: agents {a!r} and {b!r} are not neighbours")
-        self._changed_world().links.outages.append(LinkOutage(self.now, math.inf, {(i, j), (j, i)}))
-        self._world.note("cut", None, f"between {i} and {j}")
+        self._block_links("cut", f"between {i} and {j}", LinkOutage(self.now, math.inf, {(i, j), (j, i)}))
+
+    def _block_links(self, kind: str, text: str, outage: LinkOutage) -> None:
+        self._changed_world().links.outages.append(outage)
+        self._world.note(kind, None, text, outages=[outage])
 
     def heal(self) -> None:
         """Undo every ``partition`` and ``cut``. Those in ``faults`` keep their schedule."""
-        self._changed_world().links.outages.clear()
-        self._world.note("heal", None)
+        outages = self._changed_world().links.outages
+        self._world.note("heal", None, outages=outages)
+        outages.clear()
 
     def hold(
         self,
@@ -295,6 +308,18 @@ class Simulation:
         """Return the ``last`` messages and faults, at most 1,000, as a Mermaid sequence diagram."""
         require_whole_number("last", last, minimum=0)
         return self._world.diagram(last)
+
+    def to_frame(self, library: FrameLibrary | None = None, *, of: str = "messages") -> Any:
+        """With ``trace=True``, return the messages so far, as ``Result.to_frame`` does."""
+        from vicinal.runner._explore.trace_page import trace_to_frame
+
+        return trace_to_frame(self._world.traced, library, of)
+
+    def save_page(self, file: str | os.PathLike[str]) -> None:
+        """With ``trace=True``, save one HTML file in which to step through the run so far."""
+        from vicinal.runner._explore.trace_page import save_trace_page
+
+        save_trace_page(self._world.traced, file)
 
     def _changed_world(self) -> World:
         self._world.require_open()
@@ -363,7 +388,7 @@ def search(
         >>> search([(0, 1)], greet, native=True, seeds=range(10), faults=lossy, eventually=[all_greeted])
         10
     """
-    known = inspect.signature(Simulation).parameters.keys() - {"graph", "agent", "seed", "faults"}
+    known = inspect.signature(Simulation).parameters.keys() - {"graph", "agent", "seed", "faults", "trace"}
     if unknown := sorted(options.keys() - known):
         expected = ", ".join(sorted({*known, "seeds", "faults", "shrink"}))
         raise TypeError(f"search: unknown argument {unknown[0]!r}; expected one of {expected}")

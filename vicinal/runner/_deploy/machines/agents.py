@@ -134,6 +134,8 @@ def _play_run(folder: Path, turn: folders.Turn, announce: Callable[[str], None])
         state.mkdir(exist_ok=True)
         start["life"] = standalone.increment_start_count(state / "starts")
         announce(f"{folder}: {'rejoins' if start['life'] else 'joins'} the run {name}")
+        if any(entry["part"].get("_trace") for entry in start["agents"]):
+            announce(f"{folder}: is traced, so the recorder gets its messages, states and stored values")
         machine = MachineLog(
             state / "machine.json",
             folder / SECRETS_FOLDER,

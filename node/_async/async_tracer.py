@@ -1,0 +1,131 @@
+"""Write an async agent's lines of ``trace.jsonl``."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable, Mapping
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import codec
+from vicinal.node._async.port import MESSAGE_KIND
+from vicinal.node._driver.trace_text import (
+    NAME_CHARS,
+    TEXT_CHARS,
+    describe,
+    describe_in_state,
+    guess_kind,
+    list_fields,
+)
+from vicinal.node._driver.tracer import Tracer, describe_state
+from vicinal.node.protocol._native import unpack_keys
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol import AgentConfig
+
+STORED_KEYS = 8
+_MAX_DECODED_BYTES = 1 << 14  # a larger value of the store is shown by its size
+
+
+class AsyncTracer(Tracer):
+    """The tracer of an async agent. A message's number holds its sender's restarts and earlier messages.
+
+    Args:
+        clock: the run's seconds.
+    """
+
+    def __init__(self, config: AgentConfig, write: Callable[[str], None], clock: Callable[[], float]) -> None:
+        super().__init__(config, write)
+        self._clock = clock
+        self._stored: dict[str, tuple[bytes, str]] = {}  # key -> its latest value, encoded and as text
+        # Messages to oneself carry no number of their own, but they keep their order.
+        self._sent_to_self = self._received_from_self = 0
+
+    def add_start(self, unix_time: float | None = None) -> None:
+        """Trace that the agent starts, with an empty state."""
+        self._state = {}
+        self._sent_to_self = self._received_from_self = 0
+        self._add_event("start", unix_time)
+
+    def add_return(self, value: object) -> None:
+        """Trace that the agent has returned this value."""
+        details = {"lasts": None, "links": (), "value": describe(value)}
+        self._add_event("fault", "return", f"return {self.config.agent}", details)
+
+    def _add_event(self, *fields: object) -> None:
+        if self._use_entries(now := self._clock(), 1):
+            self._write(f"{self._head}{now},{json.dumps(fields)[1:]}")
+
+    def add_step(self, state: object, measurements: Mapping[str, Any], stored: Mapping[str, bytes]) -> None:
+        """Trace the state, the measurements and the store that the agent has after a step."""
+        if self._room < 0:
+            return
+        texts = describe_state(state.items() if isinstance(state, dict) else list_fields(state) or ())
+        if measurements:
+            texts |= describe_state(item for item in measurements.items() if item[0] not in texts)
+        for key, encoded in islice(stored.items(), STORED_KEYS):
+            texts[f"store.{key:.{NAME_CHARS}}"] = self._describe_stored(key, encoded)
+        if texts != self._state:
+            self._add_state(self._clock(), texts)
+
+    def _describe_stored(self, key: str, encoded: bytes) -> str:
+        if len(encoded) > _MAX_DECODED_BYTES:
+            return f"<{len(encoded):,} bytes>"
+        if key not in self._stored or self._stored[key][0] != encoded:
+            value = self._unpack(codec.unpack(encoded, typed_arrays=True))
+            self._stored[key] = encoded, describe_in_state(value) or describe(value)
+        return self._stored[key][1]
+
+    def _unpack(self, data: object) -> object:
+        if self.config._nodes:
+            with contextlib.suppress(ValueError):  # an unknown class, which fails the agent that reads it
+                return unpack_keys(data)
+        return data
+
+    def add_sent(self, receiver: str | None, payload: bytes) -> None:
+        """Trace a message as its receiver will see it, or without ``receiver`` a broadcast."""
+        if self._room < 0:
+            return
+        message = codec.decode_checked(payload)
+        number = f"{message.incarnation}.{message.round}"
+        if receiver == self.config.agent:
+            self._sent_to_self += 1
+            number = f"{message.incarnation}.self.{self._sent_to_self}"
+        body = self._unpack(message.body)
+        match message.told:
+            case (_, bool(is_reply)):
+                word = "reply" if is_reply else "call"
+                kind = guess_kind(body) or word
+                text = f"{word} {describe(body, TEXT_CHARS - len(word) - 1)}"
+            case _:
+                kind = guess_kind(body)
+                text = describe(body)
+        receivers = self.config.heard_by if receiver is None else (receiver,)
+        self._add_message(self._clock(), receivers, kind, text, f'"{number}"')
+
+    def add_arrival(self, sender: str, payload: bytes) -> None:
+        """Trace a message that enters the inbox, or answers a call."""
+        self._add_outcome("arrive", sender, payload)
+
+    def add_loss(self, sender: str, payload: bytes, reason: str) -> None:
+        """Trace that a message to this agent, or one copy of it, will never reach its code."""
+        self._add_outcome("lost", sender, payload, f',"{reason}"')
+
+    def add_hold(self, sender: str, payload: bytes) -> None:
+        """Trace that a simulation keeps back a message to this agent."""
+        self._add_outcome("held", sender, payload)
+
+    def _add_outcome(self, what: str, sender: str, payload: bytes, ending: str = "") -> None:
+        # After a cut this goes on for another share, for the messages that are still on their way.
+        if self._room <= -self.config._trace:
+            return
+        message = codec.decode_checked(payload)
+        if message.kind != MESSAGE_KIND:
+            return
+        number = f"{message.incarnation}.{message.round}"
+        if sender == self.config.agent:
+            self._received_from_self += 1
+            number = f"{message.incarnation}.self.{self._received_from_self}"
+        self._use_entries(now := self._clock(), 1)
+        self._write(f'{self._head}{now},"{what}",{json.dumps(sender)},"{number}"{ending}]')

@@ -1,0 +1,44 @@
+"""The lines of a simulated run's trace: those of its agents, and what only the simulator knows."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING
+
+from vicinal.node._async.async_tracer import AsyncTracer
+from vicinal.runner._explore.setup import list_edges
+
+if TYPE_CHECKING:
+    from vicinal.broker._faults.virtual_links import LinkOutage
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+
+_TRACED_BY_AGENTS = ("restart", "return")
+
+
+class SimulationTracer:
+    """Collects the lines of ``trace.jsonl`` in memory.
+
+    Attributes:
+        agents: each agent's tracer, which outlives its crashes.
+    """
+
+    def __init__(self, configs: Mapping[AgentId, AgentConfig], clock: Callable[[], float]) -> None:
+        self.lines: list[str] = []
+        self.agents = {i: AsyncTracer(config, self.lines.append, clock) for i, config in configs.items()}
+        self._links = [(sender, receiver) for receiver, sender in list_edges(configs)]
+        self._clock = clock
+
+    def add_fault(
+        self, kind: str, agent: AgentId | None, text: str, lasts: float, outages: Iterable[LinkOutage]
+    ) -> None:
+        """Trace a fault of an agent, or of the links that ``outages`` block."""
+        if kind in _TRACED_BY_AGENTS:
+            return
+        links = [link for outage in outages for link in self._links if outage.blocks_link(*link)]
+        if kind == "broker-kill":
+            links = self._links
+        details = {"lasts": lasts if lasts < math.inf else None, "links": links}
+        words = " ".join(filter(None, (kind, agent, text)))
+        self.lines.append(json.dumps([agent, 0, self._clock(), "fault", kind, words, details]))

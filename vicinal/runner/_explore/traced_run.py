@@ -1,0 +1,53 @@
+"""What a snapshot or a failure keeps of a traced run. It holds no code, so it can be pickled."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._async.agent_function import function_name
+from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
+
+if TYPE_CHECKING:
+    from vicinal.runner._explore.setup import Setup
+    from vicinal.runner._record.run_trace import RunTrace
+
+
+@dataclass(frozen=True)
+class TracedRun:
+    """A trace, or the lines of one, with the graph on which to draw it.
+
+    Attributes:
+        nodes, senders: each agent's node as the user's code sees it, and its in-neighbours.
+        attributes: those of the graph's ``nodes`` and ``edges``, by id.
+    """
+
+    trace: RunTrace | Sequence[str]
+    title: str
+    nodes: Mapping[str, Any]
+    senders: Mapping[str, Sequence[str]]
+    attributes: Mapping[str, Any]
+    has_sockets: bool
+
+    @classmethod
+    def from_setup(cls, setup: Setup, trace: RunTrace | Sequence[str]) -> TracedRun:
+        """Join a trace with the graph of the run that it comes from."""
+        own = {i: config._own_graph for i, config in setup.configs.items() if config._own_graph}
+        return cls(
+            trace,
+            title=function_name(setup.agent),
+            nodes=dict(setup.nodes.by_id) if setup.nodes else {i: i for i in setup.configs},
+            senders={i: config.in_neighbours for i, config in setup.configs.items()},
+            attributes={"nodes": {i: own[i]["node"] for i in own}, "edges": {i: own[i]["out"] for i in own}},
+            has_sockets=bool(setup.intercept),
+        )
+
+
+def resolve_trace(trace: object) -> bool | int:
+    """Return the argument ``trace``, or for None pytest's default. Raise ``ValueError`` if it is invalid."""
+    if trace is None:
+        return SEARCH_DEFAULTS.is_traced
+    if not isinstance(trace, int) or trace < 0:
+        raise ValueError(f"trace: got {trace!r:.100}; expected True, False, or the most entries to keep")
+    return trace
