@@ -113,7 +113,7 @@ def _writes_file(function: Any) -> bool:
         if owner.closed or not owner.writable() or owner in (sys.stdout, sys.stderr):
             return False
         name = getattr(owner, "name", None)
-        return isinstance(name, str | os.PathLike) and os.path.isfile(name)
+        return isinstance(name, str | bytes | os.PathLike) and os.path.isfile(name)
     if (sqlite := sys.modules.get("sqlite3")) and isinstance(owner, sqlite.Connection):
         with contextlib.suppress(sqlite.Error):  # it is closed, which the agent's own call will report
             return any(file for _, _, file in sqlite.Cursor(owner).execute("PRAGMA database_list"))

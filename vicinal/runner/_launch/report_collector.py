@@ -263,7 +263,7 @@ class ReportCollector:
         if agent not in self._results:
             if self._async_rules is not None:
                 for warning in report.get("floods", ()):
-                    self._warn(str(warning))
+                    self._warn(Notice("flood", str(warning)))
             self.moved = time.monotonic()
             last = self._latest_progress.get(agent, {"kind": "", "record": {}})
             self._progress(agent, {**last, "state": "lingering", "round": report["rounds"] - 1})
