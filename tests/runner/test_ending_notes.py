@@ -96,7 +96,7 @@ def test_a_wait_includes_the_rounds_that_lockstep_skips(mode):
 def test_a_sweep_shows_constant_time_as_constant(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("rings.toml").write_text(f"""
-        topology = {{ generator = "ring", nodes = 8 }}
+        topology = {{ generator = "ring", agents = 8 }}
         record.plot = false
         [mechanism]
         name = "protocol"
@@ -104,14 +104,14 @@ def test_a_sweep_shows_constant_time_as_constant(tmp_path, monkeypatch, capsys):
         native = true
         rules.limit = 30
     """)
-    command = ["sweep", "rings.toml", "--grid", "topology.nodes=8,16,24", "--seeds", "0", "--lockstep"]
+    command = ["sweep", "rings.toml", "--grid", "topology.agents=8,16,24", "--seeds", "0", "--lockstep"]
     command += ["--jobs", "1", "--out", "sizes"]
     for options in ([], ["--metric", "rounds_without_waits"]):
         assert main([*command, *options]) == 0
         printed = capsys.readouterr()
         assert "rounds_without_waits" in printed.out
         assert "a loop was left" in printed.err
-    table = vicinal.sweep("rings.toml", {"topology.nodes": [8, 16]}, lockstep=True)
+    table = vicinal.sweep("rings.toml", {"topology.agents": [8, 16]}, lockstep=True)
     assert list(table["rounds"]) == [12, 24]  # three diameters
     assert list(table["rounds_without_waits"]) == [3, 3]
 
