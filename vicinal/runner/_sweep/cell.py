@@ -166,7 +166,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             row[SAMPLE_COLUMN] = sample[0]
         # The verdict names what the run has not checked.
         label_notices(row, [x for x in result.list_notices() if x not in loaded.notes])
-        gaps = [notice for notice in result.list_notices() if notice.startswith(NOT_CHECKED)]
+        gaps = [notice for notice in result.list_notices() if name_of(notice) == "not-checked"]
         notices = [notice for notice in notices if notice not in gaps]
         is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
         if is_function and (by_subject := collect_convergence_notices(result.numbers)):
@@ -247,7 +247,7 @@ def list_labelled_notices(row: MetricsRow) -> list[Notice]:
 
 def _require_whole_record(result: Result) -> None:
     """Raise ``UserError`` if the run could not write the temporary record from which some metrics come."""
-    if any(notice.startswith("the record is incomplete") for notice in result.list_notices()):
+    if any(name_of(notice) == "incomplete-record" for notice in result.list_notices()):
         raise UserError(
             f"the run's record could not be written in {tempfile.gettempdir()}; free some space there or set "
             "TMPDIR, and repeat the sweep with --again"
