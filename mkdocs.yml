@@ -118,6 +118,7 @@ nav:
       - Examples:
           - examples/index.md
       - Recipes: recipes.md
+      - What becomes of your data: reference/data.md
       - Algorithms in rounds:
           - Write and test a protocol in rounds: guides/protocol.md
           - Debug your algorithm: guides/debug.md
