@@ -6,9 +6,14 @@ from collections.abc import Mapping
 from typing import Any
 
 # The loader adds these keys to such a utility: the most that its agent can get, which is None for a public
-# good, and a typical share for the price search. Neither depends on the other agents' utilities.
+# good, and a typical share for the price search. Neither depends on the other agents' utilities. With
+# several goods, both are lists.
 MOST = "_most"
 TYPICAL = "_typical"
+# It adds these only to a function that it would otherwise refuse: the floor below which the function is not
+# used, and the level of a public good above which it is not concave.
+START = "_start"
+END = "_end"
 
 
 def find_code_names(utility: Mapping[str, Any]) -> dict[str, str]:
@@ -19,7 +24,7 @@ def find_code_names(utility: Mapping[str, Any]) -> dict[str, str]:
 
 def without_range(utility: Mapping[str, Any], *others: str) -> dict[str, Any]:
     """Return a utility without the keys that the loader added, and without these others."""
-    return {key: value for key, value in utility.items() if key not in (MOST, TYPICAL, *others)}
+    return {key: value for key, value in utility.items() if key not in (MOST, TYPICAL, START, END, *others)}
 
 
 def negate_utility(cost: Mapping[str, Any]) -> dict[str, Any]:

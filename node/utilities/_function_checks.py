@@ -35,11 +35,22 @@ def require_concave(valuation: FunctionValuation, most: float, shape: str = "con
         for piece in reversed(pieces):
             _require_matching_gradient(valuation, piece, most)
     if (x := _find_convex_amount(valuation, pieces, most)) is not None:
-        raise ValueError(f"is not {shape} at x = {x:.3g}; expected a {shape} function from 0 to {most:.6g}")
+        expected = f"a {shape} function from {valuation.start:.6g} to {most:.6g}"
+        raise ValueError(f"is not {shape} at x = {x:.3g}; expected {expected}")
+
+
+def find_end_of_concavity(valuation: FunctionValuation) -> float | None:
+    """Return an amount just below the first at which the fitted slope rises, or None if it never does."""
+    for piece in valuation.pieces:
+        amounts = np.linspace(piece.low, piece.high, 257).tolist()
+        rises = np.diff(list(map(piece.slope, amounts))) > _MARGIN * piece.error
+        if rises.any():
+            return float(amounts[max(int(rises.argmax()) - 1, 0)])
+    return None
 
 
 def _find_convex_amount(valuation: FunctionValuation, pieces: list[Piece], most: float) -> float | None:
-    amounts = np.linspace(0.0, most, _SAMPLES + 1)[1:].tolist()
+    amounts = np.linspace(valuation.start, most, _SAMPLES + 1)[1:].tolist()
     values = np.array(list(map(valuation.evaluate, amounts)))
     bends = np.diff(values, 2)
     if bends.max() > 1e-9 * np.abs(values[_SAMPLES // 2 :]).max():
@@ -78,7 +89,7 @@ def measure_slope(valuation: Valuation, x: float) -> tuple[float, float, float]:
     hidden = 0.0
     if isinstance(valuation, FunctionValuation):
         piece = valuation.piece_at(x)
-        if x > 1.001 * piece.high:  # no value of the user's supports the slope here
+        if not (1.0 - 1e-9) * valuation.start <= x <= 1.001 * piece.high:  # no value supports the slope here
             return 1.0, 0.0, 1.0
         hidden = piece.error
         noise = max(noise, piece.noise * (piece.high if valuation.has_gradient else 1.0))

@@ -76,6 +76,27 @@ def test_a_function_may_end_beyond_the_best_level():
     assert_amounts(run([log, log, lambda x: log(9 - x)], mechanism="public-goods"), [6] * 3)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
+def test_a_function_that_turns_convex_well_above_the_best_level_is_cut_off_with_a_notice():
+    def cubic(x):  # its slope is 1 + (10 - x)^2, which rises from 10 on
+        return x - (10 - x) ** 3 / 3
+
+    result = run([cubic, cubic, lambda x: -100 * x], mechanism="public-goods")
+    assert_amounts(result, [3] * 3)
+    assert [notice.name for notice in result.notices] == ["interpreted-input"]
+    with pytest.raises(ScenarioError, match="agent 0: is not concave"):  # the level 9 is too near
+        run([cubic, cubic, lambda x: -4 * x], mechanism="public-goods")
+
+
+@pytest.mark.extended("takes over a quarter of a second")
+@pytest.mark.parametrize(("floor", "expected"), [(1, [2, 3, 4]), (1.5, [2, 3, 4]), (2.5, [2.5, 2.8, 3.7])])
+def test_a_function_need_not_be_defined_below_its_floor(floor, expected):
+    functions = [lambda x, w=w: w * log(x - 1) for w in (1, 2, 3)]  # what exceeds 1 is in proportion to w
+    result = run(functions, 9, environment={"floor": floor})
+    assert_amounts(result, expected)
+    assert not verify_run_directory(Path(result.run_dir)).failed
+
+
 def test_what_an_agent_is_told_does_not_depend_on_the_others_costs():
     cheap, costly = (
         scenario_from_arguments(TRIANGLE, utilities={0: log, 1: log, 2: cost}, mechanism="public-goods")
@@ -107,7 +128,7 @@ def test_a_flawed_function_is_refused_with_agent_and_amount(mechanism, function,
         (log1p, {"mechanism": "public-goods"}, "never falls"),
         (lambda x: -3 * x, {"mechanism": "public-goods"}, "level 0, so the answer is not to provide"),
         (lambda x: -x / 2, {"mechanism": {"name": "public-goods", "payments": "vcg"}}, "without 2 never"),
-        (log, {"capacities": [1, 2]}, "one good"),
+        (log, {"capacities": [1, 2]}, "of 2 arguments"),
         (log, {"capacity": 1, "environment": {"floor": -1}}, "no negative floor"),
         (log, {"capacity": 1, "mechanism": {"solver": "best-response"}}, "bounded curvature"),
         ({"w": {"uniform": [1, 2]}}, {"capacity": 1}, "cannot be sampled"),

@@ -27,6 +27,7 @@ class GoodsRules(TypedDict, total=False):
     at_most: bool
     solver: str
     unscaled_level: bool
+    joint_prices: bool
     variant: str
     cap: float
     detect_stall: bool

@@ -55,6 +55,7 @@ def common_goods_rules(spec: Scenario) -> Rules:
         **({"at_most": True} if getattr(environment, "at_most", None) else {}),
         **({"solver": solver} if solver else {}),
         **({"unscaled_level": True} if public and solver_settings.list_scalar_utilities(spec) else {}),
+        **({"joint_prices": True} if solver_settings.needs_joint_prices(spec) else {}),
         **({"detect_stall": True} if unproved and spec.defaults > 1 else {}),
         "eta": solver_settings.curvature_bound(spec),
         "learning": dynamics if len(dynamics) > 1 else learning.dynamics,

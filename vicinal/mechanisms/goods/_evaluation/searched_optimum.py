@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._protocol.scales import ProblemScales
     from vicinal.mechanisms.goods._protocol.schema import StoredAllocationResult
-    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
 
@@ -67,13 +67,20 @@ class PriceSearchProblem(GoodsProblem):
             # the share is optimal at its price.
             step = (utility.gradient(share) - paid) / np.maximum(price / amount, utility.curvature[1])
             errors.append((np.clip(share + step, low, high) - share) / amount)
+        return float(np.abs(errors + self._list_total_errors(x, p, amount, price)).max())
+
+    def explain_violation(self, results: Mapping[str, StoredAllocationResult]) -> tuple[float, str | None]:
+        """Return ``optimality_violation``, and its cause if it exceeds the tolerance for a known reason."""
+        return self.optimality_violation(results), None
+
+    def _list_total_errors(self, x: Matrix, p: Matrix, amount: Vector, price: Vector) -> list[Vector]:
+        """Return the errors in what must be equal or add up, relative to ``amount`` and ``price``."""
         if self._public:
-            errors += [np.ptp(x, axis=0) / amount, p.sum(axis=0) / price]
-        else:
-            spare = (self._rules["capacities"] - np.array(list(map(math.fsum, x.T)))) / amount
-            errors.append(np.minimum(spare, p[0] / price) if self._rules.get("at_most") else spare)
-            errors.append(np.ptp(p, axis=0) / price)
-        return float(np.abs(errors).max())
+            return [np.ptp(x, axis=0) / amount, p.sum(axis=0) / price]
+        spare = (self._rules["capacities"] - np.array(list(map(math.fsum, x.T)))) / amount
+        if self._rules.get("at_most"):
+            spare = np.minimum(spare, p[0] / price)
+        return [spare, np.ptp(p, axis=0) / price]
 
     def _replies(self, candidates: Matrix) -> list[Matrix]:
         return self._evaluate_each_agent(

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 if TYPE_CHECKING:
+    from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
 LEVELS = [4.0**k for k in range(-16, 23)]  # from 2e-10 to 2e13, a plain choice
@@ -32,6 +33,12 @@ def list_mean_slopes(utility: Utility) -> list[float]:
                 values[k] = evaluate(level)
             except ValueError:
                 break
+    return mean_slopes_between(values)
+
+
+def mean_slopes_between(values: Vector) -> list[float]:
+    """Return the mean slopes of a function that has these values, or NaN, at ``LEVELS``."""
+    with np.errstate(all="ignore"):
         slopes = np.nan_to_num(np.diff(values) / np.diff(LEVELS), nan=-_STEEPEST)
     return list(np.clip(slopes, -_STEEPEST, _STEEPEST).tolist())
 

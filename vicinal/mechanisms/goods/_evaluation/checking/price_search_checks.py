@@ -16,6 +16,7 @@ from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import Check, inapplicable, measured
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.goods._evaluation.bundle_optimum import BundleProblem
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner, reported_outcomes
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import find_best_deviation
 from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import rebuildable_mechanism
@@ -64,7 +65,7 @@ def contracts_with_finite_responses(
     contracts = {i: copy.copy(participant.contract) for i, participant in participants.items()}
     for i, contract in contracts.items():
         utility = contract.utility
-        if not participants[i].public and not utility.curvature[0].all():
+        if not participants[i].public and utility.separable and not utility.curvature[0].all():
             reach = _MAX_DEMAND_RATIO * np.maximum(
                 np.abs(results[i]["allocation"]), participants[i].scales.amount
             )
@@ -98,7 +99,8 @@ class _OutcomeChecks:
         self.limit = self.rules["stopping"]["tolerance"]
         self.utilities = {i: build(self.game.private[i]) for i in run.agents}
         self.allocation, self.taxes = reported_outcomes.read_allocations_and_taxes(run, len(self.share))
-        self.problem = PriceSearchProblem(self.rules, self.utilities, self.scales)
+        problem_class = BundleProblem if self.rules.get("joint_prices") else PriceSearchProblem
+        self.problem = problem_class(self.rules, self.utilities, self.scales)
         self.optimum = optimum = self.problem.optimum()
         self.amount = np.abs([self.scales.amount, *optimum.allocation.values()]).max(axis=0)
         price = np.abs([self.scales.price_error_floor, *optimum.prices.values()]).max(axis=0)
@@ -145,6 +147,11 @@ class _OutcomeChecks:
         """Check that the reported allocation is optimal. Optimal shares need not be unique, so the comparison
         with cvxpy's solution uses total welfare instead of shares.
         """
+        if isinstance(self.problem, BundleProblem):
+            worst, cause = self.problem.explain_violation(self.results)
+            worst = max(worst, self.problem.measure_welfare_error(self.allocation, self.optimum))
+            reason = "relative error in welfare, or in the optimality conditions by the functions' values"
+            return measured(checks.EFFICIENCY, worst, self.limit, reason, cause)
         errors = [(self.allocation[i] - x) / self.amount for i, x in self.optimum.allocation.items()]
         worst, reason = float(np.abs(errors).max()), "largest |x - x*| relative to the largest share"
         try:
@@ -213,7 +220,7 @@ class _PriceSearchChecks(_OutcomeChecks):
         )
 
     def check_equilibrium(self) -> Check:
-        worst, flaw = self.problem.optimality_violation(self.results), None
+        worst, flaw = self.problem.explain_violation(self.results)
         for i, participant in self.participants.items():
             message = self.messages[i]
             error = float(

@@ -61,6 +61,8 @@ class _AgentPriceSearch:
         Return None on success, or the reason if the search finds no solution.
         """
         participant, contract = self.participant, self.participant.contract
+        if participant.rules.get("joint_prices"):
+            return (yield from self._search_jointly())
         search = RootSearch(participant.rules, participant.scales)
         while not search.done:
             candidates = search.candidates()
@@ -70,12 +72,42 @@ class _AgentPriceSearch:
             search.narrow(candidates, (yield from participant.total(replies)), replies)
             root, response = search.estimate()
             amount, price = (root, response) if participant.public else (response, root)
-            self.outcome = Outcome(amount, price, float((price * (amount - participant.share)).sum()))
+            self._set_estimate(amount, price)
             self.residual = search.allocation_uncertainty()
         if search.stalled:
             return search.stalled
+        yield from self._announce(search.used_capacities())
+        return None
+
+    def _search_jointly(self) -> Generator[Say, Heard, str | None]:
+        from vicinal.mechanisms.goods._protocol.joint_prices import create_joint_search
+
+        if type(self.behaviour) is not HonestSearchBehaviour:
+            raise ValueError("functions of several goods take no strategies; vary the key times instead")
+        participant = self.participant
+        search = create_joint_search(participant.contract.utility, participant.rules)
+        steps = search.run()
+        own: Matrix | None = next(steps)
+        while own is not None:
+            total = yield from participant.total(own)
+            try:
+                own = steps.send(total)
+            except StopIteration:
+                own = None
+            self._set_estimate(search.x, search.price)
+            self.residual = search.last_change or self.residual
+        if not search.stalled:
+            yield from self._announce(participant.agents * participant.share)
+        return search.stalled
+
+    def _set_estimate(self, amount: Vector, price: Vector) -> None:
+        self.outcome = Outcome(amount, price, float((price * (amount - self.participant.share)).sum()))
+
+    def _announce(self, used: Vector) -> Generator[Say, Heard, None]:
+        """Exchange the equilibrium messages. ``used`` is the total amount allocated to all agents."""
+        participant, contract = self.participant, self.participant.contract
         outcome = self.outcome
-        demand = participant.equilibrium_demand(outcome.allocation, outcome.price, search.used_capacities())
+        demand = participant.equilibrium_demand(outcome.allocation, outcome.price, used)
         next_message = contract.opening()
         next_message[0] = demand
         # Every demand reaches every agent within `diameter` rounds. One more round delivers the final
@@ -89,7 +121,6 @@ class _AgentPriceSearch:
             )
         self.outcome = _snap_to_bounds(participant, contract.outcome(self.message, view))
         self.residual = contract.residual(next_message, self.message, view)
-        return None
 
 
 def _snap_to_bounds(participant: SearchParticipant, outcome: Outcome) -> Outcome:

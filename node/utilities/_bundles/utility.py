@@ -1,0 +1,172 @@
+"""An adapter that lets the mechanisms for goods use a plain function of several goods."""
+
+from __future__ import annotations
+
+import inspect
+import math
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node.protocol._utility_tables import MOST, TYPICAL, without_range
+from vicinal.node.utilities._bundles.differences import REACH, differentiate, measure_noise
+from vicinal.node.utilities._bundles.newton import LevelSearch, run_centrally
+from vicinal.node.utilities._function import import_functions
+from vicinal.node.utilities._valuations import build_valuation
+from vicinal.node.utilities.bounded import BoundedUtility
+from vicinal.node.utilities.errors import NotFinite, format_vector
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.node.utilities.utility import Utility
+
+# At a bound, a function such as x log x has only a limit. It is taken at the first of these fractions of the
+# way to a typical share at which the function is defined.
+_TOWARDS_TYPICAL = (1e-100, 1e-30, 1e-12, 1e-6)
+
+
+class BundleUtility:
+    """A ``Utility`` that rests on values alone.
+
+    Args:
+        ordinary: the agent's utility if it is a quadratic or a class, beside the others' functions.
+    Attributes:
+        low, high: the agent's floors and ceilings.
+        most: the most that it can get, which is infinite for a public good.
+        typical: amounts strictly between the bounds; 1 for a public good.
+    """
+
+    separable = False
+
+    def __init__(self, spec: Mapping[str, Any], ordinary: Utility | None = None) -> None:
+        self.goods = len(spec[MOST])
+        self.low = np.array(spec.get("floor", [0.0] * self.goods), dtype=np.float64)
+        self.high = np.array(spec.get("ceiling", [math.inf] * self.goods), dtype=np.float64)
+        self.most = np.array([amount or math.inf for amount in spec[MOST]])
+        self.typical = np.array(spec.get(TYPICAL, [1.0] * self.goods))
+        self.curvature = np.zeros(self.goods), np.full(self.goods, math.inf)
+        self._function = _build_function(without_range(spec, "floor", "ceiling"), self.goods, ordinary)
+
+    def evaluate(self, amounts: list[float]) -> float:
+        """Return the function's own value, or raise ``NotFinite``."""
+        try:
+            value = float(self._function(amounts))
+        except Exception as error:  # the user's code may raise anything
+            where = format_vector(np.array(amounts))
+            location = format_user_error_location(error)
+            raise NotFinite(f"raised {type(error).__name__} at x = {where}: {error}{location}") from error
+        if not math.isfinite(value):
+            raise NotFinite(f"is {value} at x = {format_vector(np.array(amounts))}")
+        return value
+
+    def _evaluate_or_approach(self, amounts: list[float]) -> float:
+        """Return the function's value, or its limit at a bound."""
+        try:
+            return self.evaluate(amounts)
+        except NotFinite:
+            x = np.array(amounts)
+            inwards = np.where((x == self.low) | (x == self.high), self.typical - x, 0.0)
+            if inwards.any():
+                for fraction in _TOWARDS_TYPICAL:
+                    with suppress(NotFinite):
+                        return self.evaluate((x + fraction * inwards).tolist())
+            raise
+
+    def values(self, points: Matrix) -> Vector:
+        """Return the value of each row, or NaN where the function is undefined, which searches avoid."""
+        values = []
+        with np.errstate(all="ignore"):
+            for amounts in points.tolist():
+                try:
+                    values.append(self._evaluate_or_approach(amounts))
+                except NotFinite:
+                    values.append(math.nan)
+        return np.array(values)
+
+    def value(self, x: Vector) -> float:
+        is_public = math.isinf(self.most[0])
+        # A share has a floor, which its own check enforces. A level has none, except for rounding.
+        if (x > REACH * self.most).any() or (is_public and x.min() < -1e-12 * x.max()):
+            raise NotFinite(f"has no value at x = {format_vector(x)}, which the agent cannot get")
+        with np.errstate(all="ignore"):
+            return self._evaluate_or_approach(np.clip(x, self.low, self.high).tolist())
+
+    def _differentiate(self, x: Vector) -> tuple[Vector, Vector]:
+        """Return each good's slope, and by how much it would change on the way to the nearer bound."""
+        x = np.where((x <= self.low) | (x >= self.high), x + 1e-7 * (self.typical - x), x)
+        unit = np.minimum(x - self.low, self.high - x)
+        slope, curvature = differentiate(self.values, x, unit, measure_noise(self.values, x, self.low))
+        return slope / unit, np.diag(curvature) / unit
+
+    def gradient(self, x: Vector) -> Vector:
+        return self._differentiate(x)[0]
+
+    def price_scale(self, x: Vector) -> Vector:
+        """Return the size of each good's slopes around x. It is positive also at a peak."""
+        return np.asarray(np.abs(self._differentiate(x)).sum(axis=0))
+
+    def search_demand(self, price: Vector, ridge: Vector | float = 0.0) -> LevelSearch:
+        """Return a search for ``demand`` that has not begun."""
+
+        def payoffs(points: Matrix) -> Vector:
+            return np.asarray(self.values(points) - ((price + 0.5 * ridge * points) * points).sum(axis=1))
+
+        return LevelSearch(payoffs, self.low, self.most)
+
+    def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
+        search = self.search_demand(price, ridge)
+        run_centrally([search.run()])
+        return search.x
+
+
+class BoundedBundleUtility(BoundedUtility):
+    """A ``BundleUtility`` of private goods. It need not be separable, as its own demand obeys the bounds."""
+
+    def __post_init__(self) -> None:
+        """Accept the bounds, which were validated with the scenario."""
+
+    @property
+    def separable(self) -> bool:
+        return False
+
+
+def unwrap_bundle(utility: Utility) -> BundleUtility:
+    """Return the ``BundleUtility`` that every agent has if any has a function of several goods."""
+    inner = utility.inner if isinstance(utility, BoundedUtility) else utility
+    assert isinstance(inner, BundleUtility)
+    return inner
+
+
+def list_amount_parameters(function: Callable[..., Any]) -> list[str]:
+    """Return the positional parameters that have no value yet. That of ``f(*x)`` keeps its star."""
+    try:
+        parameters = inspect.signature(function).parameters.values()
+    except ValueError:  # some built-in functions have no signature
+        return []
+    return [
+        f"*{parameter.name}" if parameter.kind is parameter.VAR_POSITIONAL else parameter.name
+        for parameter in parameters
+        if parameter.default is parameter.empty and parameter.kind <= parameter.VAR_POSITIONAL
+    ]
+
+
+def _build_function(
+    spec: Mapping[str, Any], goods: int, ordinary: Utility | None
+) -> Callable[[list[float]], Any]:
+    if ordinary is not None:
+        return lambda amounts: ordinary.value(np.array(amounts))
+    if "function" not in spec:
+        valuations = [
+            build_valuation({key: x[good] if isinstance(x, list | tuple) else x for key, x in spec.items()})
+            for good in range(goods)
+        ]
+        return lambda amounts: math.fsum(v.value(x) for v, x in zip(valuations, amounts, strict=True))
+    function: Callable[..., Any] = import_functions(spec)[0]
+    times = spec["times"]
+    parameters = list_amount_parameters(function)
+    if len(parameters) > 1 or any(name.startswith("*") for name in parameters):
+        return lambda amounts: times * function(*amounts)
+    return lambda amounts: times * function(np.array(amounts))

@@ -1,0 +1,86 @@
+"""The central optimum for functions of several goods, and the verdict on the agents' bundles."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.goods._evaluation.bundle_regret import BundleRegret
+from vicinal.mechanisms.goods._evaluation.optimum import Optimum
+from vicinal.mechanisms.goods._evaluation.searched_optimum import PriceSearchProblem
+from vicinal.mechanisms.goods._protocol.joint_prices import create_joint_search
+from vicinal.node.utilities._bundles.newton import run_centrally
+from vicinal.node.utilities._bundles.shape import format_bundle
+from vicinal.node.utilities._bundles.utility import unwrap_bundle
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.goods._protocol.schema import StoredAllocationResult
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+class BundleProblem(PriceSearchProblem):
+    """An allocation problem whose prices are searched together. If optima tie, rounding picks one."""
+
+    def optimum(self) -> Optimum:
+        """Compute the optimum by running the agents' search centrally."""
+        searches = {i: create_joint_search(utility, self._rules) for i, utility in self.utilities.items()}
+        run_centrally([search.run() for search in searches.values()])
+        allocation = {i: search.x for i, search in searches.items()}
+        prices = {i: search.price for i, search in searches.items()}
+        multiplier = np.empty(0) if self._public else next(iter(prices.values()))
+        return Optimum(allocation, prices, self.welfare(allocation), multiplier)
+
+    def measure_welfare_error(self, allocation: Mapping[str, Vector], optimum: Optimum) -> float:
+        """Return by how much welfare differs from the optimum, relative to the cost of all bundles.
+
+        Agents without a result count with their optimal bundle.
+        """
+        x = np.array(list(optimum.allocation.values()))
+        _, price = self._find_scales(x, np.array(list(optimum.prices.values())))
+        welfare = self.welfare({**optimum.allocation, **allocation})
+        return abs(welfare - optimum.welfare) / (float(x.sum(axis=0) @ price) or 1.0)
+
+    def optimality_violation(self, results: Mapping[str, StoredAllocationResult]) -> float:
+        return self.explain_violation(results)[0]
+
+    def explain_violation(self, results: Mapping[str, StoredAllocationResult]) -> tuple[float, str | None]:
+        x = np.array([results[i]["allocation"] for i in self.utilities])
+        p = np.array([results[i]["price"] for i in self.utilities])
+        amount, price = self._find_scales(x, p)
+        regrets = {
+            i: BundleRegret(unwrap_bundle(utility), bundle, paid, amount, price)
+            for (i, utility), bundle, paid in zip(self.utilities.items(), x, p, strict=True)
+        }
+        tolerance = self._rules["stopping"]["tolerance"]
+        errors = {i: regret.measure_error(tolerance) for i, regret in regrets.items()}
+        worst = max(errors, key=errors.__getitem__)
+        cause = _explain_regret(regrets, worst, tolerance) if errors[worst] > tolerance else None
+        return max(errors[worst], float(np.abs(self._list_total_errors(x, p, amount, price)).max())), cause
+
+    def _find_scales(self, x: Matrix, p: Matrix) -> tuple[Vector, Vector]:
+        """Return the amount and the price of each good to which errors are relative."""
+        amount = np.abs(x).max(axis=0)
+        price = np.maximum(np.abs(p).max(axis=0), self._scales.price_error_floor)
+        if self._public:  # the agents' scales are only rough, and all personal prices may be 0
+            price = np.max(self._evaluate_each_agent(lambda _, u: unwrap_bundle(u).price_scale(amount)), 0)
+        return np.where(amount > 0.0, amount, 1.0), np.where(price > 0.0, price, 1.0)
+
+
+def _explain_regret(regrets: Mapping[str, BundleRegret], worst: str, tolerance: float) -> str:
+    """Name the agent and the cause. One agent's kink or rounding may spoil the bundles of all."""
+    for agent, regret in regrets.items():
+        if flaw := regret.find_flaw():
+            return f"the utility of agent {agent} {flaw}"
+    noisiest = max(regrets, key=lambda agent: regrets[agent].relative_noise)
+    # Chords show a slope only to about the root of the rounding error.
+    resolution = 10.0 * math.sqrt(regrets[noisiest].relative_noise)
+    if resolution > max(tolerance, regrets[worst].measure_slope_error(tolerance)):
+        return (
+            f"rounding hides the slopes of agent {noisiest} at x = {format_bundle(regrets[noisiest].x)}, "
+            "so the result is not confirmed; remove any constant from its utility, as in -exp(-x) for "
+            f"1 - exp(-x), or set stopping.tolerance = {resolution:.0e}"
+        )
+    return f"at these prices, agent {worst} may gain by another bundle than {format_bundle(regrets[worst].x)}"

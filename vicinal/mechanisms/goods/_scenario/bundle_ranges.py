@@ -1,0 +1,158 @@
+"""Find the amounts for which functions of several goods must hold, and validate them there."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._masking import is_masked, masking_conflict
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.goods._scenario import solver_settings
+from vicinal.node.protocol._utility_tables import MOST, TYPICAL, without_range
+from vicinal.node.utilities import NotFinite, build
+from vicinal.node.utilities._bundles.differences import REACH
+from vicinal.node.utilities._bundles.newton import HIGHEST_LEVEL, LevelSearch, run_centrally
+from vicinal.node.utilities._bundles.shape import require_smooth_and_concave
+from vicinal.node.utilities._bundles.utility import BundleUtility, list_amount_parameters, unwrap_bundle
+from vicinal.node.utilities._function import import_functions
+from vicinal.topologies._scalar_utilities import blame_utility
+
+if TYPE_CHECKING:
+    from vicinal.interface.game import PrivateInput
+    from vicinal.topologies.model import Scenario
+
+# The most goods or features of a utility that is a function. The work of a step grows with their square.
+MAX_FUNCTION_GOODS = 5
+# A public good's utilities must be concave up to this multiple of the best levels. A plain choice.
+_CONCAVE_BEYOND = 4.0
+_SEPARATELY = "one run for each good if the utilities are sums over the goods"
+
+
+def add_bundle_ranges(spec: Scenario, own: Mapping[str, PrivateInput]) -> None:
+    """Write the largest possible amounts into every agent's utility, or raise ``Invalid``."""
+    _require_supported_settings(spec)
+    environment = spec.environment
+    is_public = not hasattr(environment, "capacities")
+    names = getattr(environment, "names", None) or [str(good) for good in range(environment.goods)]
+    if is_public:
+        for table in own.values():
+            table[MOST] = [None] * environment.goods
+    else:
+        _add_share_ranges(own, environment.capacities, names)
+    utilities = {}
+    for agent, table in own.items():
+        with blame_utility(agent):
+            if table["family"] == "function":
+                _require_matching_parameters(table, names)
+            utilities[agent] = unwrap_bundle(build(table))
+    if is_public:
+        _validate_public_good(utilities)
+    else:
+        _validate_private_goods(utilities, names)
+
+
+def _require_supported_settings(spec: Scenario) -> None:
+    goods = spec.environment.goods
+    got = f"agent {next(iter(solver_settings.list_scalar_utilities(spec)))} has a function of {goods} goods"
+    if goods > MAX_FUNCTION_GOODS:
+        expected = f"at most {MAX_FUNCTION_GOODS}, a class with bounded curvature, or {_SEPARATELY}"
+        raise invalid("utilities", got, expected)
+    if getattr(spec.environment, "at_most", None):
+        expected = "false, and a further agent with the utility lambda x: 0, which takes what is left"
+        raise invalid("environment.at_most", f"got true, and {got}", expected)
+    if getattr(spec.mechanism, "payments", None) not in (None, "market"):
+        raise invalid("mechanism.payments", f"VCG payments, and {got}", f'"market", or {_SEPARATELY}')
+    if is_masked(spec):
+        raise masking_conflict("utilities", got, _SEPARATELY)
+    solver_settings.require_price_search(spec, "utilities", got)
+
+
+def _add_share_ranges(
+    own: Mapping[str, PrivateInput], capacities: Sequence[float], names: Sequence[str]
+) -> None:
+    floors = np.array([table.get("floor", [-math.inf] * len(names)) for table in own.values()])
+    ceilings = np.array([table.get("ceiling", [math.inf] * len(names)) for table in own.values()])
+    for name, capacity, low, high in zip(names, capacities, floors.T, ceilings.T, strict=True):
+        if low.min() < 0.0:
+            got = f"agent {list(own)[low.argmin()]} may get less than 0 of good {name}"
+            raise invalid("environment.floor", got, "no negative floor with functions, or a class")
+        if (is_fixed := low >= high).any():
+            got = f"the bounds of agent {list(own)[is_fixed.argmax()]} leave no choice of good {name}"
+            expected = "a ceiling above the floor; a function may ignore a good that its agent cannot use"
+            raise invalid("environment.ceiling", got, expected)
+        if not low.sum() < capacity < high.sum():
+            got = f"the capacity {capacity:g} and the bounds fix every share of good {name}"
+            raise invalid("environment.capacities", got, "that good left out, and its shares as constants")
+    for table, low, high in zip(own.values(), floors, ceilings, strict=True):
+        most = np.minimum(high, capacities)
+        table[MOST] = most.tolist()
+        table[TYPICAL] = (low + np.minimum(0.5 * (most - low), np.divide(capacities, len(own)))).tolist()
+
+
+def _require_matching_parameters(table: PrivateInput, names: Sequence[str]) -> None:
+    if "gradient" in table:
+        raise ValueError("has a gradient; expected only the function, whose values suffice for several goods")
+    function, _ = import_functions(without_range(table, "floor", "ceiling"))
+    parameters = list_amount_parameters(function)
+    if len(parameters) > 1 and any(p in names and p != n for p, n in zip(parameters, names, strict=False)):
+        raise ValueError(f"takes {', '.join(parameters)}; expected the goods in the order {', '.join(names)}")
+
+
+@contextmanager
+def _blame_undefined(agent: str, goods: int, domain: str) -> Iterator[None]:
+    """Turn a flaw of an agent's function into an error in the scenario. ``domain`` is where it must work."""
+    with blame_utility(agent), np.errstate(all="ignore"):
+        try:
+            yield
+        except NotFinite as error:
+            if isinstance(error.__cause__, TypeError | IndexError):
+                domain = f"of {goods} arguments, or of one array of {goods} amounts, that returns one number"
+            raise ValueError(f"{error}; expected a function {domain}") from None
+
+
+def _validate_private_goods(utilities: Mapping[str, BundleUtility], names: Sequence[str]) -> None:
+    domain = (
+        "that is defined from above its floors up to its ceilings, or to 7 % over the capacities. Set "
+        "environment.floor or ceiling where it ends, such as a floor of 1 for log(x - 1)"
+    )
+    is_valued = np.zeros(len(names), dtype=bool)
+    for agent, utility in utilities.items():
+        with _blame_undefined(agent, len(names), domain):
+            for corner in (utility.typical, utility.low, np.minimum(utility.high, REACH * utility.most)):
+                utility.value(corner)
+            require_smooth_and_concave(utility, utility.most)
+            is_valued |= utility.price_scale(utility.typical) > 0.0
+    if not is_valued.all():
+        got = f"nobody values more of good {names[is_valued.argmin()]} than an equal share"
+        raise invalid("utilities", got, "a smaller capacity, or that good left out")
+
+
+def _validate_public_good(utilities: Mapping[str, BundleUtility]) -> None:
+    """Require concave functions and positive, finite best levels. The agents learn nothing of this."""
+    domain = "that is defined from above 0 to beyond the best levels"
+    searches = {}
+    for agent, utility in utilities.items():
+        with _blame_undefined(agent, utility.goods, domain):
+            utility.value(utility.low)
+        searches[agent] = LevelSearch(utility.values, utility.low, utility.high)
+    try:
+        run_centrally([search.run() for search in searches.values()])
+    except NotFinite as error:
+        raise invalid(
+            "utilities", f"their sum {error}", f"functions {domain.replace(' is ', ' are ')}"
+        ) from None
+    levels = searches[agent].x
+    is_proper = (levels > 0.0) & (levels < HIGHEST_LEVEL)
+    for agent, utility in utilities.items():
+        with _blame_undefined(agent, utility.goods, domain):
+            require_smooth_and_concave(utility, _CONCAVE_BEYOND * np.where(is_proper, levels, 1.0))
+    if levels.max() >= HIGHEST_LEVEL:
+        expected = "a cost: subtract a share of it in each function, or add a provider that bears it"
+        raise invalid("utilities", f"their sum never falls in feature {levels.argmax()}", expected)
+    if not levels.all():
+        got = f"their sum is largest at the level 0 of feature {levels.argmin()}"
+        raise invalid("utilities", got, "that feature left out, as its first unit is not worth its cost")
