@@ -19,6 +19,7 @@ PARTS = {
     "launchers": "launchers",
     "long": "long_runs",
     "own": "own_protocol",
+    "trace": "trace_cost",
     "data": "real_data",
     "scale": "scale",
     "groups": "host_groups",

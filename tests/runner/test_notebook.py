@@ -23,6 +23,7 @@ def image(path, width):
 
 display = types.ModuleType("IPython.display")
 display.Image = image
+display.HTML = lambda text: print("page with messages:", "&quot;send&quot;,[" in text.replace(" ", ""))
 ipython = types.ModuleType("IPython")
 ipython.version_info = (9, 0)  # which matplotlib asks for
 sys.modules["IPython"], sys.modules["IPython.display"] = ipython, display
@@ -58,6 +59,7 @@ def test_the_notebook_runs(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     assert "image compared.png" in done.stdout
     assert "image graph.png" in done.stdout
+    assert "page with messages: True" in done.stdout
     assert "sum of taxes" in done.stdout
 
 

@@ -15,6 +15,7 @@ import pytest
 
 from tests.runner import native_protocols
 from tests.runner.launch import held
+from tests.runner.record import noting_agents
 from vicinal._cli.entry_point import main
 from vicinal.runner import api
 from vicinal.runner._deploy.dask import run as placing
@@ -209,3 +210,30 @@ def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, m
     assert result["values"] == {"a": 1, "b": 1}
     assert "agent a sent a message to 'nobody'" in " ".join(printed.err.split())
     assert read_costs(Path(result["run_dir"])).bytes.tolist() == [9, 9]
+
+
+@pytest.mark.extended("starts real processes")
+@pytest.mark.parametrize("name", ["protocol", "async"])
+def test_the_trace_from_workers_is_what_the_agents_noted(url, tmp_path, name):
+    shutil.copy(noting_agents.__file__, tmp_path / f"noting_{name}.py")
+    mechanism = {
+        "name": name,
+        "function": f"noting_{name}:note_rounds",
+        "native": True,
+        "rules": {"rounds": 6},
+    }
+    if name == "async":
+        mechanism = noting_agents.ASYNC_MECHANISM | {"function": f"noting_{name}:note_messages"}
+    topology = {"edges": list(noting_agents.GRAPH.edges)}
+    (tmp_path / "noting.json").write_text(json.dumps({"topology": topology, "mechanism": mechanism}))
+    assert (
+        main(
+            ["run", "noting.json", "--workers", url, "--hosts", "2", "--trace", "--set", "record.plot=false"]
+        )
+        == 0
+    )
+    result = api.open_run("runs")
+    if name == "async":
+        noting_agents.check_messages(result, result.values, is_simulated=False)
+    else:
+        noting_agents.check_rounds(result)

@@ -155,3 +155,36 @@ def test_the_thorough_option_turns_on_what_a_search_does_not_set_and_a_failure_s
     assert "Found by explore with seed=0, hold=True, stall=True.\n" in output
     assert "turns them on" not in output
     assert not SEARCH_DEFAULTS.is_thorough
+
+
+FAILURES = """
+import pytest
+from vicinal.agents import Simulation, search
+
+async def greet(node): node.broadcast("hello"); await node.receive()
+def all_done(net): return len(net.results) == 2
+def find(): search([(0, 1)], greet, native=True, faults={"loss": 0.5}, eventually=[all_done])
+
+@pytest.mark.parametrize("name", ["a/b", "a:b"])
+def test_search(name): find()
+def test_story():
+    sim = Simulation([(0, 1)], greet, native=True, eventually=[all_done])
+    sim.cut(0, 1)
+    sim.run()
+@pytest.mark.xfail
+def test_known(): find()
+def test_other(): assert False
+"""
+
+
+@pytest.mark.extended("several searches")
+def test_each_failure_gets_a_page_of_its_own(run_pytest, tmp_path):
+    output = run_pytest(FAILURES, "--vicinal-pages", "new/pages")
+    pages = sorted((tmp_path / "new/pages").iterdir())
+    assert [page.name.rpartition("-")[0] for page in pages] == [
+        "test_search-a-b",
+        "test_search-a-b",
+        "test_story",
+    ]
+    assert all(str(page) in output and "all_done at " in page.read_text("utf-8") for page in pages)
+    assert "test_story: no page: " in run_pytest(FAILURES, "-kstory", "--vicinal-pages=test_inner.py")

@@ -244,7 +244,14 @@ class RunTrace:
             texts.append(f"{TRACE_FILE} is missing or cut off, so later messages are not shown")
         if self._damaged_lines:
             texts.append(f"{TRACE_FILE} is damaged; {self._damaged_lines:,} of its lines could not be read")
+        elif self._has_end and self.cut is None and (count := self._count_unreported()):
+            texts.append(
+                f"the trace lacks {count:,} of the messages that arrived; a sender ended before it reported them"
+            )
         return [Notice("cut-trace", text, advisory=True) for text in texts]
+
+    def _count_unreported(self) -> int:
+        return sum((sender, number) not in self._sent for sender, number, _ in self._arrived)
 
     def as_dict(self) -> dict[str, Any]:
         """Return what the page needs."""
