@@ -54,6 +54,7 @@ from vicinal.runner._sweep.recorded_columns import (
     COUNT_PREFIXES,
     CURVE_PREFIXES,
     LAST_PREFIXES,
+    RETURNED_PREFIX,
     is_curve_column,
 )
 from vicinal.runner._sweep.released_hashes import RESTATED_SCENARIO_HASHES
@@ -541,6 +542,7 @@ class FinishedCells:
         if EXPECTED_COLUMN not in extra_columns:
             # Consensus has gained this column, and programs may rely on the positions of the others.
             schema.sort(key=lambda column: column[0] == "rounds_to_tolerance")
+        schema.sort(key=lambda column: column[0].startswith(RETURNED_PREFIX))
         requested = SENT_METRICS.keys() if "sent.bytes" in extra_columns else ()
         schema.sort(key=lambda column: column[0] in PARTIAL_COUNTS and column[0] not in requested)
         columns = {name: nullable_column([row.get(name) for row in rows], kind) for name, kind in schema}

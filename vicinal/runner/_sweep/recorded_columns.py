@@ -21,7 +21,9 @@ PLACES_PREFIX = "curve.places."
 GAPS_PREFIX = "curve.gaps_from."
 # These columns follow all others, because programs for version 0.10 may rely on the positions of those.
 LAST_PREFIXES = (STEPS_PREFIX, EXTREMES_PREFIX, PLACES_PREFIX, GAPS_PREFIX)
-CURVE_PREFIXES = (VALUES_PREFIX, "curve.seconds.", *LAST_PREFIXES, *COUNT_PREFIXES)
+# This is followed by an axis. Its columns come later still, for the programs of version 0.12.
+RETURNED_PREFIX = "curve.returned."
+CURVE_PREFIXES = (VALUES_PREFIX, RETURNED_PREFIX, "curve.seconds.", *LAST_PREFIXES, *COUNT_PREFIXES)
 
 
 def is_curve_column(column: str) -> bool:
