@@ -7,7 +7,7 @@
 ``time`` is in Unix seconds on the runner's clock. ``kind`` is a fault kind (``crash``, ``pause``, ...), or
 one of ``stopped``, ``down``, ``silent`` and ``back``. ``lasts`` is a duration in seconds, or null. A fault on
 links also has its ``links`` or ``groups``, as in the scenario. A silence is noticed only after some seconds,
-so the lines are not sorted by time.
+so the lines are not sorted by time. A scenario's fault has the ``second`` of the run for which it was set.
 """
 
 from __future__ import annotations
@@ -90,6 +90,7 @@ class RunEventLog:
         if virtual_suffix and at is None and lasts is not None:
             lasts = 0.0
         details = {key: data[key] for key in ("links", "groups") if key in data}
+        details["second"] = event.at
         self.log_event(event.kind, text + duration_text + virtual_suffix, agents, lasts, at, **details)
 
 

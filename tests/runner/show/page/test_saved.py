@@ -38,15 +38,15 @@ def test_saved_page_opens_from_disk_without_network_requests(
 
     # Select an agent with the keyboard and read its details.
     page.focus("#graph")
-    page.keyboard.press("ArrowRight")
+    page.keyboard.press("Shift+ArrowRight")
     page.keyboard.press("Enter")
     eyes.until("document.querySelector('#details h2').innerText === 'a00'")
     said = page.inner_text("#details .said")
-    assert "sent one message to each of a01, a02, a03, a04, a05, a06 and 2 more" in said
-    assert "Messages are not recorded" in said
-    page.click("#details button[aria-label='messages between a00 and a03']")
+    assert "can exchange messages with a01, a02, a03, a04, a05, a06 and 2 more" in said
+    assert "run with --trace" in said
+    page.click("#details button[aria-label='the edge between a00 and a03']")
     assert page.inner_text("#details h2") == "a00 – a03"
-    assert "a00 and a03 sent one message to each other" in page.inner_text("#details .said")
+    assert "a00 and a03 can send to each other" in page.inner_text("#details .said")
     page.keyboard.press("Escape")
     assert page.is_hidden("#details")
     assert eyes.complaints == []

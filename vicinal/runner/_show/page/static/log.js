@@ -2,7 +2,7 @@
 
 import { nameOf } from "./data.js";
 import { listChanges } from "./steps.js";
-import { contentOf, distinctColour, shortText } from "./values.js";
+import { compareNames, contentOf, distinctColour, shortText, titleOfMessage } from "./values.js";
 import { element } from "./verdict.js";
 
 // The lines before and after the step shown. Laying them out is slow, so a moving log has few.
@@ -103,15 +103,14 @@ export class Log {
   }
 
   describeBody(message) {
-    const content = element("span", contentOf(message, DIGITS), "content");
-    if (!message.kind) return [content];
-    const kind = element("span", message.kind, "kind");
-    kind.style.background = distinctColour(this.steps.kinds.get(message.kind));
-    return [kind, " ", content];
+    const [first = "", rest = ""] = [titleOfMessage(message), contentOf(message, DIGITS)].filter(Boolean);
+    const tag = element("span", first, "kind");
+    tag.style.background = distinctColour(this.steps.kinds.get(message.kind));
+    return [tag, ` ${rest}`];
   }
 
   describeSent(messages) {
-    const receivers = (some) => some.map(({ to }) => this.name(to)).join(", ");
+    const receivers = (some) => some.map(({ to }) => this.name(to)).sort(compareNames).join(", ");
     const parts = [` → ${receivers(messages)} `, ...this.describeBody(messages[0])];
     for (const fate of new Set(messages.map(describeFate).filter(Boolean))) {
       const some = messages.filter((message) => describeFate(message) === fate);

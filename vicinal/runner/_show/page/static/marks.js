@@ -17,7 +17,7 @@ function write(pen, text, [x, y], { size, ink, halo, width = Infinity }) {
   setFont(pen, size);
   setFont(pen, Math.max(LEAST_FONT, Math.min(size, (size * width) / (pen.measureText(text).width + 1))));
   while (text.length > 2 && pen.measureText(text).width > 1.25 * width) text = clip(text, text.length - 1);
-  Object.assign(pen, { fillStyle: ink, strokeStyle: halo, lineWidth: 5, lineJoin: "round" });
+  Object.assign(pen, { fillStyle: ink, strokeStyle: halo, lineWidth: 3.5, lineJoin: "round" });
   if (halo) pen.strokeText(text, x, y, Math.min(width, pen.canvas.width));
   pen.fillText(text, x, y, Math.min(width, pen.canvas.width));
 }
@@ -37,19 +37,22 @@ export function drawSign(pen, sign, [x, y], arm, ink) {
   else write(pen, sign, [x, y + 1], { size: 2.8 * arm, ink });
 }
 
+const inkWithin = (graph, i) => (STATES[graph.states[i]].hollow || graph.fills === null ? graph.palette.text : INK);
+
 // Write an agent's value into its node, or the outage that hides it.
 export function drawValue(pen, graph, i) {
-  const [x, y] = graph.points[i];
   const radius = graph.radius(i);
+  const x = graph.points[i][0];
+  const y = graph.points[i][1] + (graph.hasNamesInside ? 0.25 * radius : 0);
   const look = STATES[graph.states[i]];
   const width = 1.7 * radius;
   if (look.sign) {
     const ink = graph.palette[look.variable];
-    if (radius < 22) return drawSign(pen, look.sign, [x, y], 0.4 * radius, ink);
+    if (radius < 22 || graph.hasNamesInside) return drawSign(pen, look.sign, [x, y], 0.3 * radius, ink);
     drawSign(pen, look.sign, [x, y - 0.28 * radius], 0.24 * radius, ink);
     return write(pen, look.title, [x, y + 0.34 * radius], { size: 0.34 * radius, ink, width });
   }
-  const ink = look.hollow || graph.fills === null ? graph.palette.text : INK;
+  const ink = inkWithin(graph, i);
   write(pen, shortText(graph.texts[i], radius < 22 ? 3 : 4), [x, y + 1], { size: Math.max(12, 0.6 * radius), ink, width });
 }
 
@@ -73,6 +76,11 @@ export function placeName(pen, graph, i) {
 }
 
 export function drawName(pen, graph, i) {
+  if (graph.hasNamesInside) {
+    const [x, y] = graph.points[i];
+    const ink = `${inkWithin(graph, i)}a0`; // fainter than the value
+    return write(pen, nameOf(graph.run, i), [x, y - 0.45 * graph.largest], { size: 0.4 * graph.largest, ink });
+  }
   const { x, y, width, height } = graph.nameBoxes[i];
   write(pen, nameOf(graph.run, i), [x, y], { size: height, ink: graph.palette.text, halo: graph.palette.card, width });
 }
@@ -91,13 +99,12 @@ function wayBetween(graph, from, to) {
   };
 }
 
-// Write the weights on the edges, and return their boxes.
-export function drawWeights(pen, graph) {
+// Write the weights on the edges, where they avoid the `boxes`, to which their own are added.
+function drawWeights(pen, graph, boxes) {
   const { links, weights = [] } = graph.run;
   const weightOf = new Map(links.map((link, k) => [String(link), weights[k] ?? null]));
   const selected = graph.chosen?.edge ?? [graph.chosen?.agent];
   const size = Math.max(11, 0.32 * graph.largest);
-  const boxes = [];
   for (const [to, from] of links) {
     const [weight, reverse] = [weightOf.get(String([to, from])), weightOf.get(String([from, to]))];
     if (weight === null || (weight === reverse && to > from)) continue;
@@ -110,7 +117,6 @@ export function drawWeights(pen, graph) {
     boxes.push(box);
     write(pen, text, [box.x, box.y], { size, ink: graph.palette.dim, halo: graph.palette.card });
   }
-  return boxes;
 }
 
 // Draw cut and held links as dashes, with a bar in front of each receiver that gets nothing.
@@ -129,8 +135,8 @@ export function drawCuts(pen, graph) {
   }
 }
 
-// Draw each message as an arrow on its own side of the edge. Captions avoid the `taken` boxes.
-export function drawMessages(pen, graph, taken) {
+// Draw each message as an arrow on its own side of the edge. Weights and captions lie on top.
+export function drawMessagesAndWeights(pen, graph) {
   const { messages, palette } = graph;
   const head = Math.max(5, Math.min(13, 0.36 * graph.largest));
   const captions = [];
@@ -138,7 +144,7 @@ export function drawMessages(pen, graph, taken) {
   for (const message of messages) {
     const way = wayBetween(graph, message.from, message.to);
     const tip = head + message.part * (way.length - head);
-    const at = (ahead, aside = 0) => way.at(ahead, aside + 0.55 * head);
+    const at = (ahead, aside = 0) => way.at(ahead, aside + 0.7 * head);
     const ink = { lost: palette.down, unseen: palette.dim }[message.fate] ?? palette.playing;
     stroke(pen, `M${at(0)}L${at(tip - head / 2)}`, ink, head / 4.5, message.fate === "unseen" ? [5, 4] : []);
     pen.fillStyle = ink;
@@ -147,8 +153,10 @@ export function drawMessages(pen, graph, taken) {
     captions.push({ message, way, tip, head });
   }
   pen.globalAlpha = 1;
-  if (!graph.isLarge || messages.length > MAX_CAPTIONS) return;
-  const boxes = [...taken, ...graph.nameBoxes, ...listNodeBoxes(graph)];
+  if (!graph.isLarge) return;
+  const boxes = [...graph.nameBoxes, ...listNodeBoxes(graph)];
+  drawWeights(pen, graph, boxes);
+  if (messages.length > MAX_CAPTIONS) return;
   for (const caption of captions) drawCaption(pen, graph, caption, boxes);
 }
 

@@ -3,6 +3,7 @@
 // A state with a `sign` is an outage, during which the agent's last values do not count as current.
 export const STATES = {
   unknown: { title: "no data", variable: "unknown", hollow: true },
+  unstarted: { title: "not started", variable: "unknown", hollow: true },
   setup: { title: "setting up", variable: "setup", hollow: true },
   playing: { title: "running", variable: "playing", hollow: false },
   rest: { title: "converged", variable: "rest", hollow: false },
@@ -38,6 +39,7 @@ export function listOutages(events) {
         outages.push(outage);
         if (lasts === null) open.set(key, [...(open.get(key) ?? []), outage]);
       } else if (["back", "join", "heal"].includes(kind)) {
+        if (kind === "join" && !open.has(key)) outages.push({ from: -Infinity, to: time, state: "unstarted", agent: target });
         for (const outage of open.get(key) ?? []) outage.to = time;
         open.delete(key);
       }

@@ -15,7 +15,7 @@ export class Steps {
     this.index = new Map(ids.map((id, i) => [id, i]));
     this.list = []; // {at, epoch, rows}; a row is a line of the log, and has a `type`
     this.messages = []; // {from, to, kind, body, at, fate, and the steps at which it `leaves` and `ends`}
-    this.histories = ids.map(() => [{ step: -1, state: new Map(), status: timed ? "unknown" : "playing" }]);
+    this.histories = ids.map(() => [{ step: -1, state: new Map(), status: timed ? "unstarted" : "playing" }]);
     this.values = new Map(); // name in a state -> its texts, in order of appearance
     this.kinds = new Map(); // kind of message -> its number, likewise
     this.faults = []; // events for `listOutages`, with steps as their time

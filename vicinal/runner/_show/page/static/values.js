@@ -9,6 +9,7 @@ const STRING_OR_FLOAT = new RegExp(`${STRING}|\\d+\\.\\d+(?![\\d…])|\\binf\\b`
 const STRING_OR_KEY = new RegExp(`(?:${STRING})(: )?`, "g");
 
 export const distinctColour = (k) => DISTINCT[k % DISTINCT.length];
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 export const clip = (text, most) => (text.length > most ? `${text.slice(0, most - 1)}…` : text);
 
 // Round the decimals in a text to some significant digits. Strings within it stay as they are.
@@ -25,9 +26,15 @@ export function shortText(text, digits = 4) {
   return /^'[^']+'$/.test(text) ? text.slice(1, -1) : roundFloats(text, digits);
 }
 
+// Return a message's kind, which says so if it is a call or a reply.
+export function titleOfMessage({ kind, body }) {
+  return `${body.match(/^(call|reply) /)?.[0] ?? ""}${kind === "reply" && body.startsWith("reply ") ? "" : kind}`.trim();
+}
+
 // Return a message's body without the word that gave it its kind, and without the quotes of its keys.
 export function contentOf({ kind, body }, digits = 4) {
   if (body === `'${kind}'`) return "";
+  body = body.replace(/^(call|reply) /, "");
   const starts = [`('${kind}'`, `['${kind}'`, `{'type': '${kind}'`, `{'kind': '${kind}'`, `${kind}(`];
   const start = kind && starts.find((text) => body.startsWith(text));
   const rest = start ? body.slice(start.length).replace(/^, ?|[)\]}]$/g, "") : body;
@@ -42,7 +49,7 @@ export function chooseColours(all) {
     const [low, high] = [numbers[0], numbers.at(-1)];
     return (text) => {
       const part = (parseFloat(text) - low) / (high - low || 1);
-      return Number.isFinite(part) ? `hsl(${50 + 165 * Math.max(0, Math.min(1, part))} 72% 73%)` : BLANK;
+      return Number.isFinite(part) ? `oklch(${93 - 22 * part}% 0.11 ${95 + 175 * part})` : BLANK; // from yellow to blue
     };
   }
   const isFlag = numbers.every((value) => value === 0 || value === 1);
