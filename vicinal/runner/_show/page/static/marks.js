@@ -145,7 +145,7 @@ export function drawMessagesAndWeights(pen, graph) {
     const way = wayBetween(graph, message.from, message.to);
     const tip = head + message.part * (way.length - head);
     const at = (ahead, aside = 0) => way.at(ahead, aside + 0.7 * head);
-    const ink = { lost: palette.down, unseen: palette.dim }[message.fate] ?? palette.playing;
+    const ink = { lost: palette.down, unseen: palette.dim, held: palette.setup }[message.fate] ?? palette.playing;
     stroke(pen, `M${at(0)}L${at(tip - head / 2)}`, ink, head / 4.5, message.fate === "unseen" ? [5, 4] : []);
     pen.fillStyle = ink;
     if (message.fate === "lost") drawSign(pen, "cross", at(tip), 0.55 * head, ink);
