@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from vicinal.node._async.port import Port
 
 _WATCHED_COPIES = 16  # of one key. They are compared together, which needs only one more read
+_MAX_WATCHED_DEFAULTS = 1000  # a plain choice; the size of the store does not limit the keys that it lacks
 _MAX_NOTICES = 3  # a plain choice; one line of code may lose changes to any number of keys
 _IMMUTABLE_TYPES = frozenset({int, float, str, bytes, bool, type(None)})
 
@@ -36,6 +37,7 @@ class NativeStore(MutableMapping[Any, Any]):
         self._notify = port.notify
         self._typed_arrays = port.wire.typed_arrays
         self._copies: dict[str, list[Any]] = {}
+        self._default_types: dict[str, type] = {}  # of the missing keys whose defaults are among the copies
         self._noticed: set[str] = set()
 
     def __contains__(self, key: Any) -> bool:
@@ -57,6 +59,18 @@ class NativeStore(MutableMapping[Any, Any]):
             ) from None
         self._watch(name, value)
         return value
+
+    def get(self, key: Hashable, default: Any = None) -> Any:
+        if (name := _name_key(key)) in self._encoded:
+            return self[key]
+        kind = type(default)
+        # `store.get("log", []).append(entry)` is lost too.
+        is_watched = (
+            kind in (list, dict, set) and not default and len(self._default_types) < _MAX_WATCHED_DEFAULTS
+        )
+        if is_watched and self._default_types.setdefault(name, kind) is kind:
+            self._watch(name, default)
+        return default
 
     def setdefault(self, key: Hashable, default: Any = None) -> Any:
         if key in self:
@@ -104,7 +118,7 @@ class NativeStore(MutableMapping[Any, Any]):
         copies.append(value)
 
     def _select_changed(self, name: str, copies: list[Any]) -> list[Any]:
-        saved = unpack_keys(self._store[name])
+        saved = unpack_keys(self._store[name]) if name in self._encoded else self._default_types[name]()
         with contextlib.suppress(Exception):  # a shortcut; arrays, for one, have no plain `==`
             copies = [value for value in copies if value != saved]
         return [value for value in copies if _encode(value) != _encode(saved)]
@@ -116,7 +130,7 @@ class NativeStore(MutableMapping[Any, Any]):
         if _count_fewest_references(changed) <= _count_fewest_references([object()]):
             self._noticed.add(name)
             text = _describe_unsaved(name)
-            is_plain = OBJECT_TAG.encode() not in self._encoded[name]
+            is_plain = OBJECT_TAG.encode() not in self._encoded.get(name, b"")
             self._notify(text, Notice("unsaved-change", text, advisory=is_plain))
 
 

@@ -123,6 +123,17 @@ def test_a_class_inside_an_agent_is_refused():
         run_alone(declare)
 
 
+def test_a_subclass_inside_an_agent_is_refused():
+    async def agent(node):
+        class Parcel(Box):
+            pass
+
+        node.broadcast(Parcel(1))
+
+    with pytest.raises(Failure, match="Parcel; define it outside"):
+        Simulation(PAIR, agent, native=True).run()
+
+
 def test_parse_validates_plain_data_whatever_the_class():
     right = Bid(price=1, days=[date(2024, 2, 29)])
     bodies = (Bid.model_construct(price=-1), right, UNKNOWN, (OBJECT_TAG,), Vote(1))
@@ -141,6 +152,7 @@ def test_without_parse_an_unknown_class_is_named():
         prepare_sending(UNKNOWN).run()
 
 
+@pytest.mark.extended("a search")
 def test_a_search_goes_past_an_unknown_class_that_parse_accepts():
     async def agent(node):
         node.parse = Bid.model_validate
@@ -150,7 +162,7 @@ def test_a_search_goes_past_an_unknown_class_that_parse_accepts():
     def is_parsed(net):
         return set(net.results.values()) <= {2}
 
-    assert explore(PAIR, agent, native=True, hold=True, duration=1, steps=100, always=[is_parsed]).runs > 1
+    assert explore(PAIR, agent, native=True, hold=True, duration=1, steps=1000, always=[is_parsed]).runs > 1
 
 
 def test_hidden_fields_get_a_notice_when_they_are_sent_but_not_when_stored(caplog):
@@ -217,6 +229,18 @@ def test_each_key_with_a_lost_change_is_named(later_reads, caplog):
     assert plain.advisory
     assert "node.store[7]" in declared
     assert not declared.advisory
+
+
+def test_a_lost_change_of_a_default_is_named(caplog):
+    run_alone(lambda store: store.get("log", []).append(len(store.get("unchanged", {}))))
+    (notice,) = list_notices(caplog, "unsaved-change")
+    assert "node.store['log']" in notice
+
+
+@pytest.mark.parametrize("use", [lambda voters: voters | {2}, lambda voters: voters.discard(1)])
+def test_using_a_stored_set_as_one_gets_the_remedy(use):
+    with pytest.raises(Failure, match=r"convert it with set\("):
+        run_alone(lambda store: store.update(voters={1}) or use(store["voters"]))
 
 
 def test_a_saved_change_gets_no_notice(caplog):

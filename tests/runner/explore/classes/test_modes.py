@@ -91,7 +91,7 @@ def test_rounds_need_native():
 
 
 SCRIPT = """
-import enum
+import enum, logging, sys
 from dataclasses import dataclass
 import networkx as nx
 from pydantic import BaseModel
@@ -130,6 +130,7 @@ def is_served(net):
     return net.results.get(0) in (None, Receipt(order=order))
 
 if __name__ == "__main__":
+    logging.basicConfig(stream=sys.stdout)  # so that any notice shows there
     assert launch(graph, shop, duration=40, **options).results[0] == Receipt(order=order)
     assert vicinal.run(graph, protocol=swap, out="run", plot=False, **options).values[0] == order
     assert explore(graph, shop, jobs=2, steps=2000, duration=1, always=[is_served], **options).runs > 2
@@ -141,5 +142,5 @@ if __name__ == "__main__":
 def test_the_classes_of_a_script_reach_its_processes_and_its_run_opens_without_them(tmp_path):
     (tmp_path / "script.py").write_text(SCRIPT)
     done = subprocess.run([sys.executable, "script.py"], cwd=tmp_path, capture_output=True, text=True)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stdout) == (0, ""), done.stderr
     assert vicinal.open_run(tmp_path / "run").values[0] == {"sizes": [1]}
