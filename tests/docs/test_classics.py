@@ -47,13 +47,14 @@ def count(result):
 def test_a_classic_has_one_result(name, monkeypatch, virtual_network, process_network, tmp_path):
     monkeypatch.chdir(tmp_path)
     first, graph, problem = run_script(name, "lockstep", monkeypatch)
-    assert not first.notices
+    usual = {"slow", "interpreted-input"} if name == "pagerank" else {"slow"}  # its graph has self-loops
+    assert {notice.name for notice in first.notices} <= usual
     for mode in ("virtual", "processes", "groups"):
         result, _, _ = run_script(name, mode, monkeypatch)
         np.testing.assert_equal(result.values, first.values)
         assert count(result) == count(first)
         assert result.numbers.get("rounds_without_waits") == first.numbers.get("rounds_without_waits")
-        assert {notice.name for notice in result.notices} <= {"faults", "slow"}
+        assert {notice.name for notice in result.notices} <= {"faults", *usual}
         assert result.passed
         assert result.restarts == 2 if mode == "virtual" else result.messages == first.messages
 
