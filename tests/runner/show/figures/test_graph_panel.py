@@ -111,7 +111,7 @@ def test_crowded_nodes_shrink_so_as_not_to_overlap_and_lose_their_labels(monkeyp
     assert len(axes.texts) == 2
 
 
-@pytest.mark.parametrize(("values", "stated"), [([2.5] * 3, 2.5), ([], [])])
+@pytest.mark.parametrize(("values", "stated"), [([2.5] * 3, [2.5]), ([], [])])
 def test_equal_values_are_stated_once_without_a_colour_bar_or_extremes(monkeypatch, values, stated):
     monkeypatch.setattr(graph, "MAX_LABELLED_NODES", 2)
     [axes] = draw("graph", with_values(*values)).figure.axes
