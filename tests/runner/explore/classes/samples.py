@@ -96,6 +96,15 @@ async def echo(node):
     return op.result
 
 
+@dataclass
+class Undeclared:
+    pass
+
+
+def send_undeclared(config):
+    yield vicinal.Say(Undeclared())
+
+
 def swap(config):
     (other,) = config.neighbours
     heard = yield vicinal.Say(config.private, to={other: config.rules["box"]})

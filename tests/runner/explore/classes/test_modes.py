@@ -8,7 +8,18 @@ import networkx as nx
 import pytest
 
 import vicinal
-from tests.runner.explore.classes.samples import PAIR, Bid, Box, Entry, Vote, echo, fill_box, spell, swap
+from tests.runner.explore.classes.samples import (
+    PAIR,
+    Bid,
+    Box,
+    Entry,
+    Vote,
+    echo,
+    fill_box,
+    send_undeclared,
+    spell,
+    swap,
+)
 from vicinal.agents import Simulation, launch
 
 PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts real processes")]
@@ -80,6 +91,12 @@ def test_rounds_name_the_undeclared_classes_that_are_sent_or_returned(caplog):
     result = vicinal.run(nx.Graph(PAIR), protocol=protocol, native=True, lockstep=True)
     assert result.values[0] == {"x": {"x": 1}}
     assert [caplog.text.count(name) for name in ("Sent", "Returned")] == [1, 1]
+
+
+@pytest.mark.extended("a sweep")
+def test_a_sweep_names_an_undeclared_class(caplog):
+    vicinal.sweep(nx.Graph(PAIR), protocol=send_undeclared, native=True, seeds=1, lockstep=True)
+    assert caplog.text.count("Undeclared") == 1
 
 
 def test_rounds_need_native():
