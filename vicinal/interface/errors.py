@@ -33,6 +33,15 @@ class Problem:
     def __str__(self) -> str:
         return f"{self.key}: {self.got}; expected {self.expected}"
 
+    @classmethod
+    def _from_message(cls, key: str, message: str, fallback: str) -> Problem:
+        """Return the problem that an exception's message states, with ``fallback`` if it expects nothing.
+
+        Users' classes and plugins raise a plain ``ValueError``, so the message is all there is.
+        """
+        got, separator, expected = message.rpartition("; expected ")
+        return cls(key, got, expected) if separator else cls(key, message, fallback)
+
     def blaming(self, origin: Mapping[str, str]) -> Problem:
         """Add "(from OPTION)" to this problem if a command-line option set the offending key. Otherwise
         return the problem unchanged.
@@ -72,6 +81,11 @@ class Invalid(VicinalError):
 def invalid(key: str, got: str, expected: str) -> Invalid:
     """Return an ``Invalid`` exception for a single error."""
     return Invalid(Problem(key, got, expected))
+
+
+def invalid_from_message(key: str, message: str, fallback: str = "another value") -> Invalid:
+    """Return an ``Invalid`` exception for the message of another exception."""
+    return Invalid(Problem._from_message(key, message, fallback))
 
 
 def format_key_path(keys: Iterable[str | int]) -> str:

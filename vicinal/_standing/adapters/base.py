@@ -18,7 +18,14 @@ from vicinal._standing.adapters.bids import RepeatedMechanismRun
 from vicinal.interface import plugins
 from vicinal.interface._payment_rules import VCG_RULES, load_scenario_mechanism
 from vicinal.interface._utility_parameters import infer_utility_family
-from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_key_path, invalid
+from vicinal.interface.errors import (
+    did_you_mean,
+    format_for_error,
+    format_got,
+    format_key_path,
+    invalid,
+    invalid_from_message,
+)
 from vicinal.interface.game import Game
 from vicinal.interface.registry import select_protocol
 from vicinal.node.consensus.sealed import derive_secret
@@ -317,8 +324,7 @@ class StandingAdapter:
         precheck = self.mechanism.precheck_game(Game(self.rules, private_inputs, self.network.graph))
         if precheck is not None and precheck.refuse is not None:
             key, _, rest = precheck.refuse.partition(": ")
-            got, _, expected = rest.partition("; expected ")
-            raise invalid(key, got, expected or "another value")
+            raise invalid_from_message(key, rest)
         if (
             precheck is not None
             and precheck.doubt

@@ -29,6 +29,7 @@ from vicinal.interface.errors import (
     format_got,
     format_name_list,
     invalid,
+    invalid_from_message,
 )
 from vicinal.interface.suggestions import closest_name
 from vicinal.topologies._files.table_loading import (
@@ -435,8 +436,7 @@ class _MemberInputHistory:
             yield
         except (InputError, ScenarioError, Invalid) as error:
             text = str(error).removeprefix(f"input of {self.member}: ")
-            got, _, expected = text.partition("; expected ")
-            raise invalid(f"{place}, agent {self.member}", got, expected or "a valid input") from None
+            raise invalid_from_message(f"{place}, agent {self.member}", text, "a valid input") from None
         except ValueError as error:
             got = f"{error} is both a column and a prefix of other columns"
             raise invalid(f"{place}, agent {self.member}", got, "one of them") from None

@@ -14,7 +14,13 @@ import numpy as np
 
 from vicinal.interface._agent_dict import AgentDict
 from vicinal.interface._user_protocols import answer_forms
-from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_got, invalid
+from vicinal.interface.errors import (
+    Invalid,
+    find_agent_entry_problems,
+    format_got,
+    invalid,
+    invalid_from_message,
+)
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node._arrays.references import load_arrays
@@ -168,8 +174,7 @@ class ExpectedAnswer:
         try:
             function = import_object(str(self.given)) if names_function(self.given) else self.given
         except ValueError as error:
-            problem, _, expected = str(error).partition("; expected ")
-            raise invalid(KEY, problem, expected or '"module:function"') from None
+            raise invalid_from_message(KEY, str(error), '"module:function"') from None
         if not callable(function):
             return self._copy_with_arrays(function)
         answer = self._call(function)

@@ -10,7 +10,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface._former_keywords import accept_former_keyword
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.claims import Claims
-from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
+from vicinal.interface.errors import (
+    format_for_error,
+    format_got,
+    format_name_list,
+    invalid,
+    invalid_from_message,
+)
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import ALL_GUARANTEES, Mechanism
@@ -130,8 +136,7 @@ class ApexMechanismBase(Mechanism):
         try:
             create_bidder(spec.mechanism.rule)
         except ValueError as error:
-            got, _, expected = str(error).rpartition("; expected ")
-            raise invalid("mechanism.rule", got, expected) from None
+            raise invalid_from_message("mechanism.rule", str(error)) from None
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules: the ``[mechanism]`` settings and the seed for sampling the outcome."""

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal._standing.adapters.base import StandingAdapter
-from vicinal.interface.errors import invalid
+from vicinal.interface.errors import invalid, invalid_from_message
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
 from vicinal.mechanisms.network._scenario.valuations import resolve_valuations
 from vicinal.mechanisms.network._standing.pooled_links import LinksBid
@@ -67,8 +67,7 @@ class LinksAdapter(StandingAdapter):
         try:
             build_contract(member, cast("NetworkRules", self.rules), cast("NetworkInput", private_input))
         except ValueError as error:
-            description, _, expected = str(error).partition("; expected ")
-            raise invalid("input", description, expected or "another utility") from None
+            raise invalid_from_message("input", str(error), "another utility") from None
         if (
             self.vcg_rule is not None
             and private_input["valuation"].get("s") == 0.0
