@@ -1,7 +1,7 @@
 """Take the screenshots of the page in headless Chromium: ``python docs/pictures/page.py``.
 
 page-network.png shows the links of a backbone and the route of a flow, and page-gossip.png an average that is
-under way. Requires Chromium and the extras `page` and `test`.
+under way. page-failure.png shows a counterexample. Requires Chromium and the extras `page` and `test`.
 """
 
 from __future__ import annotations
@@ -9,16 +9,19 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import runpy
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
+import tomllib
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from playwright.sync_api import sync_playwright
 
+from vicinal.agents import Failure, search
 from vicinal.runner import run
 
 if TYPE_CHECKING:
@@ -42,6 +45,32 @@ def main() -> None:
             run(scenario, lockstep=name == "network", out=Path(folder) / name, plot=False)
             with served(Path(folder) / name) as url:
                 take_screenshot(url, HERE / f"page-{name}.png", prepare)
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder) / "failure.html"
+        find_double_vote().save_page(file)
+        take_screenshot(file.as_uri(), HERE / "page-failure.png", lambda page: None)
+
+
+def find_double_vote() -> Failure:
+    """Return a counterexample to the election of the examples."""
+    example = HERE.parent / "examples" / "agents" / "election.py"
+    code = runpy.run_path(str(example))
+    faults = tomllib.loads(example.with_suffix(".toml").read_text("utf-8"))["faults"]
+    always = [code["one_leader_per_term"]]
+    triangle = [(0, 1), (1, 2), (0, 2)]
+    try:
+        search(
+            triangle,
+            code["election"],
+            native=True,
+            seeds=range(1000),
+            duration=4,
+            faults=faults,
+            always=always,
+        )
+    except Failure as failure:
+        return failure
+    raise SystemExit("the search has not found the election's bug")
 
 
 def select_first_agent(page: Page) -> None:
@@ -52,7 +81,7 @@ def select_first_agent(page: Page) -> None:
 def show_early_estimates(page: Page) -> None:
     """Colour the agents by their estimates, in a round in which those still differ."""
     page.select_option("#colour", "estimate")
-    page.locator("input[type=range]").fill("18")
+    page.locator("#slider").fill("18")
 
 
 @contextlib.contextmanager
@@ -88,7 +117,7 @@ def take_screenshot(url: str, path: Path, prepare: Callable[[Page], None]) -> No
         page.wait_for_selector("body[data-ready]")
         prepare(page)
         page.evaluate("scrollTo(0, 0)")
-        page.wait_for_timeout(120)  # catch the message animation in mid-flight
+        page.wait_for_timeout(600)  # the charts and the legend follow the graph
         page.screenshot(path=path)
         context.close()
     sys.stdout.write(f"{path}: {path.stat().st_size / 1000:.0f} kB\n")

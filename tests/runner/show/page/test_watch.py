@@ -1,4 +1,4 @@
-"""Tests that step through traced runs and counterexamples in Chromium, and of the outages that a page shows."""
+"""Tests that step through traced runs and counterexamples in Chromium, and tests of outages on the page."""
 
 import asyncio
 import json
