@@ -113,6 +113,7 @@ nav:
           - Install: install.md
           - Launch a network: guides/running.md
           - Run your own algorithm: guides/your-algorithm.md
+          - Watch a run: guides/watch.md
           - Run in containers with Docker Compose: operation/docker.md
           - Test an async protocol: guides/async-agents.md
       - Examples:
