@@ -104,7 +104,7 @@ def test_what_the_caller_can_name_is_reproduced(arguments):
         {"always": [Service.is_small]},
         {"always": [wrap(is_small, -1)]},
         {"eventually": [linearizable(Constant(1))]},
-        {"graph": [(1, 2)]},
+        {"graph": [(1, 2)] * 200},
     ],
 )
 def test_anything_else_gets_a_variable_that_is_yet_to_be_defined(arguments):

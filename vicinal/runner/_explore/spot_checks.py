@@ -24,9 +24,10 @@ if TYPE_CHECKING:
     from vicinal.runner._explore.loop import VirtualLoop
     from vicinal.runner._explore.setup import Setup
 
-# Watching about doubles the time of a step. These plain choices keep it to a small share of a search.
+# Watching slows a step down. These plain choices keep it to a small share of a search.
 _FIRST_RUNS = 8  # and after these, the runs whose number is a power of two
-_FIRST_CALLBACKS = 100  # after each start of an agent
+_LONGEST_GAP = 64  # in runs
+_FIRST_CALLBACKS = 20  # after each start of an agent
 _STRIDE = 7  # among the later steps; a prime, so that it seldom keeps pace with a protocol's cycle
 
 # The names of the built-in functions that deserve a closer look.
@@ -61,7 +62,7 @@ class SpotCheck:
     @classmethod
     def for_run(cls, setup: Setup, number: int) -> SpotCheck | None:
         """Return the watch over a search's run with this number, from 1, or None if it gets none."""
-        is_due = number <= _FIRST_RUNS or number.bit_count() == 1
+        is_due = number <= _FIRST_RUNS or number.bit_count() == 1 or number % _LONGEST_GAP == 0
         # A whole program has simulated clocks, and no store. Python allows only one profiler.
         if not is_due or RAN_PROGRAM in setup.noticed or sys.getprofile() is not None:
             return None
