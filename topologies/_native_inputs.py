@@ -10,7 +10,10 @@ from vicinal.interface.errors import ScenarioError, format_got, invalid
 from vicinal.node.protocol._native_data import find_tag, is_json_data, pack_input
 
 _USERS_DATA = (("mechanism", "rules"), ("mechanism", "expected"), ("environment", "values"))
-_ALLOWED = "numbers other than NaN, text, arrays, lists, tuples, sets, tables, graphs or classes with @vicinal.message"
+_ALLOWED = (
+    "numbers other than NaN, text, arrays, lists, tuples, sets, tables, graphs "
+    "or classes with @vicinal.message"
+)
 
 
 def index_rows_by_node(private: Any) -> Any:
