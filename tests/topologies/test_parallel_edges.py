@@ -41,6 +41,7 @@ SOURCES = {
     "list": list,
     "tables": with_tables,
     "multigraph": lambda edges: nx.MultiGraph(with_tables(edges)),
+    "view": lambda edges: nx.MultiGraph(with_tables(edges)).edges(data=True),
     "file": save,
     "named file": lambda edges: {"topology": {"file": save(edges)}},
     "scenario": lambda edges: {"topology": {"edges": edges}},

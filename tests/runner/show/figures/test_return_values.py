@@ -98,3 +98,9 @@ def test_a_notice_and_the_figure_say_that_a_function_started_again(down, value, 
     assert result.values[1] == value
     assert any(x.name == "faults" and x.advisory for x in result.notices) == starts_again
     assert ("started again" in result.plot().get_supxlabel()) == starts_again
+
+
+def test_nodes_that_are_tuples_are_labels_and_no_vectors():
+    grid = nx.grid_2d_graph(1, 3)
+    [axes] = run(grid, echo, private={node: min(node, (0, 1)) for node in grid}).plot("graph").axes
+    assert [text.get_text() for text in axes.get_legend().get_texts()] == ["(0, 0)", "(0, 1)"]

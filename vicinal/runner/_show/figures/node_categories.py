@@ -5,7 +5,7 @@ from __future__ import annotations
 import colorsys
 import math
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
@@ -31,10 +31,12 @@ def find_returned_categories(runs: Sequence[PlottedRun]) -> Categories:
     """Return the agents' values if they are texts, truth values, nodes or a few repeated whole numbers."""
     returned = [_read_return_values(run) for run in runs]
     values = [value for by_agent in returned for value in by_agent.values()]
-    tuple_nodes = {repr(x) for run in runs for x in run.loaded._native_nodes.values() if isinstance(x, tuple)}
+    if any(type(value) is int and abs(value) >= 10**_MAX_NAME_LENGTH for value in values):
+        return []
+    nodes = {node for run in runs for node in run.loaded._native_nodes.values()}
     others = [value for value in values if type(value) not in (int, float)]
     if others:
-        are_names = all(isinstance(x, str | bool | Enum) or repr(x) in tuple_nodes for x in others)
+        are_names = all(isinstance(x, str | bool | Enum) or _is_tuple_node(x, nodes) for x in others)
         numbers = {value for value in values if type(value) in (int, float)}
         return returned if are_names and len(numbers) <= MAX_CATEGORIES else []
     are_whole = all(type(value) is int or math.isinf(value) for value in values)
@@ -58,6 +60,13 @@ def _read_return_values(run: PlottedRun) -> dict[str, Any]:
         return {}
     ids = {node: agent for agent, node in run.loaded._native_nodes.items()}
     return {ids.get(node, node): x for node, x in run.result.values.items() if x is not None}
+
+
+def _is_tuple_node(value: object, nodes: Collection[object]) -> bool:
+    try:
+        return isinstance(value, tuple) and value in nodes
+    except TypeError:  # it holds a list or the like, so it has no hash
+        return False
 
 
 def _are_few_and_repeated(categories: Categories) -> bool:
