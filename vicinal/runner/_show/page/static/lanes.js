@@ -34,17 +34,20 @@ export class Lanes {
       pen.fillRect(x(from), top, Math.max(1, x(to) - x(from)), height);
     };
     this.agents.forEach((i, row) => {
-      const [top, height] = [row * lane, lane > 3 ? lane - 1 : lane];
+      const [top, height] = [row * lane, lane > 7 ? lane - 1 : lane];
       steps.histories[i].forEach(({ step, state }, k, history) => {
         const end = history[k + 1]?.step ?? Infinity;
-        if (x(end) > x(step)) paint(step, end, top, height, this.colourOf(state.get(this.name) ?? ""));
+        if (x(end) > x(step) && state.has(this.name)) paint(step, end, top, height, this.colourOf(state.get(this.name)));
       });
       for (const { from, to, state } of steps.outages.filter(({ agent }) => agent === i)) {
         paint(from, to, top, height, colour("card"));
         paint(from, to, top + height / 2 - 1, 2, colour(STATES[state].variable));
       }
-      Object.assign(pen, { font: "600 9px system-ui, sans-serif", fillStyle: "#17202a" });
-      if (lane === LANE) pen.fillText(clip(nameOf(this.run, i), 14), 5, top + 8);
+      if (lane < LANE) return;
+      const name = clip(nameOf(this.run, i), 14);
+      Object.assign(pen, { font: "600 9px system-ui, sans-serif", fillStyle: colour("text"), strokeStyle: colour("grid"), lineWidth: 3, lineJoin: "round" });
+      pen.strokeText(name, 7, top + 8);
+      pen.fillText(name, 7, top + 8);
     });
   }
 }
