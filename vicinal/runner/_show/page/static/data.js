@@ -177,9 +177,9 @@ export class Data {
     const values = this.asOf(name, frame);
     if (!this.tick) return values;
     const times = this.asOf("", frame);
-    for (const { agent, state, from, to } of this.outages) {
+    for (const { agent, state, to } of this.outages) {
       const hasRestarted = ["down", "stopped"].includes(state) && to - this.began <= this.timeOf(frame);
-      if (hasRestarted && times[agent] <= from - this.began) values[agent] = NaN;
+      if (hasRestarted && times[agent] < to - this.began) values[agent] = NaN;
     }
     return values;
   }

@@ -6,7 +6,7 @@ import { compareNames, contentOf, distinctColour, shortText, titleOfMessage } fr
 import { element } from "./verdict.js";
 
 // The lines before and after the step shown. Laying them out is slow, so a moving log has few.
-const RESTING = [200, 40];
+const RESTING = [200, 100];
 const MOVING = [20, 0];
 const MAX_STEP_LINES = 150;
 const DIGITS = 6;
@@ -23,12 +23,19 @@ export class Log {
   }
 
   show(steps, current, { chosen, hasMessages, isMoving, failure }) {
-    Object.assign(this, { steps, chosen, hasMessages, failure });
-    const [before, after] = isMoving ? MOVING : RESTING;
-    const shown = this.describeStep(current, this.rowsOf(current));
+    const isSameView = !isMoving && !this.isMoving && chosen === this.chosen && hasMessages === this.hasMessages;
+    const stays = isSameView && current === this.current; // a live trace has grown while the reader scrolls
+    const { scrollTop } = this.box;
+    let shown = isSameView && steps === this.steps ? this.box.querySelector(`.step + [data-step="${current}"]:has(+ .step)`) : null;
+    Object.assign(this, { steps, current, chosen, hasMessages, isMoving, failure });
+    if (shown === null) {
+      const [before, after] = isMoving ? MOVING : RESTING;
+      shown = this.describeStep(current, this.rowsOf(current));
+      this.box.replaceChildren(...this.collect(current, -1, before).reverse(), shown, ...this.collect(current, 1, after));
+    }
+    this.box.querySelector(".current")?.classList.remove("current");
     shown.classList.add("current");
-    this.box.replaceChildren(...this.collect(current, -1, before).reverse(), shown, ...this.collect(current, 1, after));
-    this.box.scrollTop = shown.offsetTop - Math.max(0, this.box.clientHeight - shown.offsetHeight - 30);
+    this.box.scrollTop = stays ? scrollTop : shown.offsetTop - Math.max(0, this.box.clientHeight - shown.offsetHeight - 30);
   }
 
   // Describe the steps on one side of the current one, in about `room` lines.
@@ -61,6 +68,7 @@ export class Log {
 
   describeStep(k, rows) {
     const block = element("div", "", "step");
+    block.dataset.step = k;
     const lines = element("div");
     for (const row of rows.slice(0, MAX_STEP_LINES)) {
       const line = element("p", "", row.type);
