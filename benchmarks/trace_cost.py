@@ -1,4 +1,4 @@
-"""Measure the CPU time of runs without and with a trace, and of reading and saving a trace at its limit.
+"""Measure the CPU time of runs without and with a trace, and of saving the traced page.
 
 Each run has a process of its own. Its time includes the agents, the broker and the recorder, but not the
 caller's imports. The variants take turns, and each figure is the least of its repetitions.
@@ -73,7 +73,7 @@ def measure_here(function: str, mode: str, messages: int, trace: int) -> dict[st
         "rules": {"steps": steps},
     }
     if function == "average_freely":
-        mechanism |= {"name": "async", "duration": 600}
+        mechanism |= {"name": "async", "duration": 300}
     options: dict[str, Any] = {} if mode == "processes" else {mode: True}
     if trace:
         options["trace"] = trace
@@ -102,14 +102,17 @@ def measure(python: str, case: tuple[str, str, int], trace: int) -> dict[str, fl
 def main() -> None:
     """Print a row for each case."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--repeats", type=int, default=5)
+    parser.add_argument("--repeats", type=int, default=3)
+    parser.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of messages")
     parser.add_argument(
         "--before", metavar="PYTHON", help="a Python with another version, to run untraced too"
     )
     arguments = parser.parse_args()
     print("| agents | mode | messages | before | untraced | traced | ratio | saving the page |")
     print("|---|---|--:|--:|--:|--:|--:|--:|")
-    for case in CASES:
+    for function, mode, usual in CASES:
+        messages = round(usual * arguments.scale / (2 * AGENTS)) * 2 * AGENTS
+        case = (function, mode, messages)
         before, plain, traced = [], [], []
         for _ in range(arguments.repeats):
             if arguments.before:
@@ -117,7 +120,6 @@ def main() -> None:
             plain.append(measure(sys.executable, case, 0)["run"])
             traced.append(measure(sys.executable, case, ALL_ENTRIES))
         best = {name: min(figures[name] for figures in traced) for name in traced[0]}
-        function, mode, messages = case
         cells = [
             "async" if function == "average_freely" else "in rounds",
             mode,

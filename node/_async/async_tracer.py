@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import operator
 from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -33,11 +34,19 @@ class AsyncTracer(Tracer):
 
     Args:
         clock: the run's seconds.
+        defer: calls a function with arguments, now or later, but in the order given.
     """
 
-    def __init__(self, config: AgentConfig, write: Callable[[str], None], clock: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        config: AgentConfig,
+        write: Callable[[str], None],
+        clock: Callable[[], float],
+        defer: Callable[..., None] = operator.call,
+    ) -> None:
         super().__init__(config, write)
         self._clock = clock
+        self._defer = defer
         self._stored: dict[str, tuple[bytes, str]] = {}  # key -> its latest value, encoded and as text
         # Messages to oneself carry no number of their own, but they keep their order.
         self._sent_to_self = self._received_from_self = 0
@@ -46,15 +55,17 @@ class AsyncTracer(Tracer):
         """Trace that the agent starts, with an empty state."""
         self._state = {}
         self._sent_to_self = self._received_from_self = 0
-        self._add_event("start", unix_time)
+        self._defer(self._write_event, self._clock(), "start", unix_time)
 
     def add_return(self, value: object) -> None:
         """Trace that the agent has returned this value."""
         details = {"lasts": None, "links": (), "value": describe(value)}
-        self._add_event("fault", "return", f"return {self.config.agent}", details)
+        self._defer(
+            self._write_event, self._clock(), "fault", "return", f"return {self.config.agent}", details
+        )
 
-    def _add_event(self, *fields: object) -> None:
-        if self._use_entries(now := self._clock(), 1):
+    def _write_event(self, now: float, *fields: object) -> None:
+        if self._use_entries(now, 1):
             self._write(f"{self._head}{now},{json.dumps(fields)[1:]}")
 
     def add_step(self, state: object, measurements: Mapping[str, Any], stored: Mapping[str, bytes]) -> None:
@@ -67,7 +78,8 @@ class AsyncTracer(Tracer):
         for key, encoded in islice(stored.items(), STORED_KEYS):
             texts[f"store.{key:.{NAME_CHARS}}"] = self._describe_stored(key, encoded)
         if texts != self._state:
-            self._add_state(self._clock(), texts)
+            self._state = texts
+            self._defer(self._add_state, self._clock(), texts)
 
     def _describe_stored(self, key: str, encoded: bytes) -> str:
         if len(encoded) > _MAX_DECODED_BYTES:
@@ -85,8 +97,10 @@ class AsyncTracer(Tracer):
 
     def add_sent(self, receiver: str | None, payload: bytes) -> None:
         """Trace a message as its receiver will see it, or without ``receiver`` a broadcast."""
-        if self._room < 0:
-            return
+        if self._room >= 0:
+            self._defer(self._write_sent, self._clock(), receiver, payload)
+
+    def _write_sent(self, now: float, receiver: str | None, payload: bytes) -> None:
         message = codec.decode_checked(payload)
         number = f"{message.incarnation}.{message.round}"
         if receiver == self.config.agent:
@@ -102,7 +116,7 @@ class AsyncTracer(Tracer):
                 kind = guess_kind(body)
                 text = describe(body)
         receivers = self.config.heard_by if receiver is None else (receiver,)
-        self._add_message(self._clock(), receivers, kind, text, f'"{number}"')
+        self._add_message(now, receivers, kind, text, f'"{number}"')
 
     def add_arrival(self, sender: str, payload: bytes) -> None:
         """Trace a message that enters the inbox, or answers a call."""
@@ -118,8 +132,10 @@ class AsyncTracer(Tracer):
 
     def _add_outcome(self, what: str, sender: str, payload: bytes, ending: str = "") -> None:
         # After a cut this goes on for another share, for the messages that are still on their way.
-        if self._room <= -self.config._trace:
-            return
+        if self._room > -self.config._trace:
+            self._defer(self._write_outcome, self._clock(), what, sender, payload, ending)
+
+    def _write_outcome(self, now: float, what: str, sender: str, payload: bytes, ending: str) -> None:
         message = codec.decode_checked(payload)
         if message.kind != MESSAGE_KIND:
             return
@@ -127,5 +143,5 @@ class AsyncTracer(Tracer):
         if sender == self.config.agent:
             self._received_from_self += 1
             number = f"{message.incarnation}.self.{self._received_from_self}"
-        self._use_entries(now := self._clock(), 1)
+        self._use_entries(now, 1)
         self._write(f'{self._head}{now},"{what}",{json.dumps(sender)},"{number}"{ending}]')

@@ -166,7 +166,7 @@ class RunTrace:
             if what == "lost" and (sender, number, receiver) in self._arrived:
                 continue
             # A receiver's clock may be behind, or may not have started yet.
-            sent = self._sent.get((sender, number), at)
+            sent = self._sent.get((sender, number), 0.0)
             yield event if at >= sent else [receiver, epoch, math.nextafter(sent, math.inf), *event[3:]]
 
     def _place_faults_in_time(self) -> Iterator[Event]:
@@ -246,7 +246,7 @@ class RunTrace:
             texts.append(f"{TRACE_FILE} is damaged; {self._damaged_lines:,} of its lines could not be read")
         elif self._has_end and self.cut is None and (count := self._count_unreported()):
             texts.append(
-                f"the trace lacks {count:,} of the messages that arrived; a sender ended before it reported them"
+                f"the trace lacks {count:,} of the messages that arrived; no sender has reported them"
             )
         return [Notice("cut-trace", text, advisory=True) for text in texts]
 
