@@ -30,6 +30,15 @@ def test_the_examples_print_the_output_shown(page, tmp_path, monkeypatch):
         reader.work_through(block)
 
 
+@pytest.mark.parametrize(
+    "page", ["apex", "dynamic-games", "fair-sharing", "goods", "networks", "trading", "two-sided-markets"]
+)
+def test_the_page_of_a_papers_mechanism_begins_with_a_short_call(page):
+    first = blocks(DOCS / f"mechanisms/{page}.md")[0]
+    assert "vicinal.run(" in first.text
+    assert len(first.text.splitlines()) <= 15
+
+
 @pytest.mark.parametrize("page", ALL_PAGES, ids=lambda p: p.name)
 def test_a_linked_file_defines_the_name_in_the_link(page):
     for name, file in CODE_LINK.findall(page.read_text("utf-8")):
