@@ -26,6 +26,7 @@ PARTS = {
     "gossip": "random_peers",
     "central": "beside_central",
     "utilities": "utility_functions",
+    "goods": "several_goods",
     "meters": "meter_files",
     "decisions": "decisions",
     "attributes": "graph_attributes",

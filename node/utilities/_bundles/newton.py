@@ -84,9 +84,12 @@ class NewtonSearch(abc.ABC):
             return
         # The distance from a bound that binds shrinks with the weight, or with its root if it only just does.
         binds = (self._room < 0.2 * earlier_room) & (self._room < 1e-3 * self._extent())
-        self.x = np.select(list(binds), [self._low, self._high], self.x)
+        self._move_to_bounds(np.select(list(binds), [self._low, self._high], self.x))
         for _ in range(2):  # the second time removes the error of the first step
             yield from self._converge(0.1, is_final=True)
+
+    def _move_to_bounds(self, x: Vector) -> None:
+        self.x = x
 
     def _extent(self) -> Vector:
         """Return the typical distance from a floor, which is infinite if no amount is typical."""
@@ -213,6 +216,11 @@ class DivisionSearch(NewtonSearch):
 
     def _cost(self, change: Vector) -> float:
         return float(self.price @ change)
+
+    def _move_to_bounds(self, x: Vector) -> None:
+        before, after = self._values(np.array([self.x, x]))
+        if after - before - self._cost(x - self.x) > -10.0 * self._weight:  # log x needs even a tiny share
+            self.x = x
 
 
 class LevelSearch(NewtonSearch):

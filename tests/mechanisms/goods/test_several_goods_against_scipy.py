@@ -44,7 +44,7 @@ def run(function, weights, units, money, **problem):
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize(("seed", "shape"), list(enumerate([*SHAPES, *reversed(SHAPES)])))
+@pytest.mark.parametrize(("seed", "shape"), list(enumerate([*SHAPES, "ties", "constant-returns", "linear"])))
 def test_private_goods_are_divided_as_scipy_divides_them(seed, shape):
     weights, units, money = draw(seed)
     agents = len(weights)

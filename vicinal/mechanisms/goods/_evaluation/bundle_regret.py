@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 # The lengths of chords, as fractions of the distance to a bound.
 _FRACTIONS = 0.5 ** np.arange(1, 36)
-# A barrier of this many rounding errors leaves room for accurate chords next to a bound.
-_BARRIER = 1e7
+# Barriers of this many rounding errors leave room for accurate chords next to a bound.
+_BARRIERS = (1e7, 1e8, 1e6)
 
 
 class BundleRegret:
@@ -51,9 +51,11 @@ class BundleRegret:
     def measure_error(self, tolerance: float) -> float:
         """Return the larger of the relative error of a slope, and a bound on the relative gain."""
         bound = self._bound_gain(self.x)
-        if bound > tolerance and not self._is_public:
+        for barrier in _BARRIERS:
+            if bound <= tolerance or self._is_public:
+                break
             search = self._utility.search_demand(self._price)
-            run_centrally([search.approach(_BARRIER)])
+            run_centrally([search.approach(barrier)])
             bound = min(bound, self._bound_gain(search.x))
         # Differences multiply the rounding error of the values by about 100.
         return max(bound, self.measure_slope_error(tolerance) + 100.0 * self.relative_noise)
