@@ -89,7 +89,7 @@ class RunEventLog:
         duration_text = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
         if virtual_suffix and at is None and lasts is not None:
             lasts = 0.0
-        details = {key: data[key] for key in ("links", "groups") if key in data}
+        details: dict[str, object] = {key: data[key] for key in ("links", "groups") if key in data}
         details["second"] = event.at
         self.log_event(event.kind, text + duration_text + virtual_suffix, agents, lasts, at, **details)
 
