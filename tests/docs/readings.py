@@ -30,6 +30,7 @@ UNSHOWN_WARNINGS = {
     "all_agree: needs --virtual": "the guide explains that only a simulation checks `always`",
     "finished, not checked": "it is the verdict of a sweep or comparison without an expected answer",
     " periods of 15 min, from ": "every run on meter files says how it has read them",
+    "holds the agents' messages": "every saved page of a trace says so, and the guide does under its limits",
 }
 # A fenced block of a docstring whose first line names a file is a module that the reader saves.
 _MODULE = re.compile(r"```python\n( *# (\w+)\.py\n.*?) *```", re.DOTALL)
