@@ -44,7 +44,6 @@ def test_under_any_faults_a_call_gets_only_its_own_reply():
     assert explore(PAIR, pair(client), always=[replies_match], **options).runs > 50
 
 
-@pytest.mark.vicinal_unchecked
 def test_a_reply_from_before_a_crash_is_dropped(caplog):
     async def client(node):
         node.state["reply"] = await node.call(1, node.time() > 1)
@@ -59,7 +58,7 @@ def test_a_reply_from_before_a_crash_is_dropped(caplog):
         first.release()
         net = sim.run()
     assert net.states == {0: {}, 1: {"requests": 2}}
-    assert "node.call" in caplog.text  # none has got its reply
+    assert not caplog.records  # although no call has got its reply
     assert net.dropped == {"late-reply": 1}
 
 
