@@ -68,7 +68,7 @@ class SpotCheck:
             return None
         return cls(setup, is_first=number == 1)
 
-    def run_step(self, loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
+    def __call__(self, loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
         """Call ``loop.run_ready``, and watch it if this step is in the sample."""
         self._steps += 1
         if not (self._is_first or loop.callbacks_run < _FIRST_CALLBACKS or self._steps % _STRIDE == 0):
