@@ -14,7 +14,7 @@ from vicinal.node.protocol._classes import DECLARED, refuse_declared
 from vicinal.node.protocol.agent_config import NO_INPUT
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol import AgentConfig, Protocol, Say
+    from vicinal.node.protocol import AgentConfig, Say
 
 
 def copy_inputs(config: AgentConfig, copy: Callable[[Any], Any]) -> dict[str, Any]:
@@ -41,10 +41,6 @@ class PlainMessages:
         self.run: Callable[..., Any] = operator.call
         self.show = copy_received
 
-    def start(self, create: Callable[[], Protocol]) -> Protocol:
-        """Call the user's function, and return its generator."""
-        return create()
-
     def address(self, say: Say) -> Say:
         """Return what the function has yielded, in the form that the drivers take."""
         if DECLARED:
@@ -55,7 +51,7 @@ class PlainMessages:
         """Return whether the agent has state that its function cannot put into a snapshot."""
         return False
 
-    def close(self, protocol: Protocol) -> None:
+    def close(self, protocol: object) -> None:
         """Leave the function's generator to be closed when it is dropped."""
 
     def finish(self, returned: object) -> tuple[Any, Any, dict[str, Any]]:
