@@ -133,14 +133,17 @@ def _merged(found: list[Table]) -> list[Table]:
 def list_subjects() -> Iterator[tuple[str, str, type[BaseModel]]]:
     """Yield each table, variant and key that a link can name, with its anchor and the model that defines it.
 
-    A key that several variants of a table have is yielded for each of them.
+    A key that several variants of a table have is yielded for each of them. Variants come first, because a
+    name such as ``types`` may also be a key of another variant.
     """
     for table in _merged(tables()):
         yield table.header, _anchor(table.header), table.models[0]
-        for model, names in _name_variants(table).items():
-            section = f"{table.header} {names[0]}" if names else table.header
+        variants = _name_variants(table)
+        for model, names in variants.items():
             for name in names:
-                yield f"{table.header} {name}", _anchor(section), model
+                yield f"{table.header} {name}", _anchor(f"{table.header} {names[0]}"), model
+        for model, names in variants.items():
+            section = f"{table.header} {names[0]}" if names else table.header
             for key in _listed_fields(model):
                 for prefix in (table.header, *(f"{table.header} {name}" for name in names)):
                     yield f"{prefix} {key}", _anchor(section, key), model

@@ -127,7 +127,7 @@ def _validate_private_goods(utilities: Mapping[str, BundleUtility], names: Seque
             require_smooth_and_concave(utility, utility.most)
             is_valued |= utility.price_scale(utility.typical) > 0.0
     if not is_valued.all():
-        got = f"nobody values more of good {names[is_valued.argmin()]} than an equal share"
+        got = f"nobody values more of good {names[int(is_valued.argmin())]} than an equal share"
         raise invalid("utilities", got, "a smaller capacity, or that good left out")
 
 
