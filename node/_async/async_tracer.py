@@ -10,7 +10,6 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
-from vicinal.node._async.port import MESSAGE_KIND
 from vicinal.node._driver.trace_text import (
     NAME_CHARS,
     TEXT_CHARS,
@@ -137,8 +136,6 @@ class AsyncTracer(Tracer):
 
     def _write_outcome(self, now: float, what: str, sender: str, payload: bytes, ending: str) -> None:
         message = codec.decode_checked(payload)
-        if message.kind != MESSAGE_KIND:
-            return
         number = f"{message.incarnation}.{message.round}"
         if sender == self.config.agent:
             self._received_from_self += 1

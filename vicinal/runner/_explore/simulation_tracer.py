@@ -7,7 +7,9 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
+from vicinal.broker import codec
 from vicinal.node._async.async_tracer import AsyncTracer
+from vicinal.node._async.port import MESSAGE_KIND
 from vicinal.runner._explore.setup import list_edges
 
 if TYPE_CHECKING:
@@ -15,6 +17,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 
 _TRACED_BY_AGENTS = ("restart", "return")
+
+
+def is_from_socket(payload: bytes) -> bool:
+    """Return whether a message is a datagram or a segment under ``intercept``, which a trace leaves out."""
+    return codec.decode_checked(payload).kind != MESSAGE_KIND
 
 
 class SimulationTracer:
