@@ -61,7 +61,8 @@ class SetupSettings:
                 "layout": dict(layout),
                 **optional,
             }:
-                return cls(scenario, overrides, seed, hosts, days, layout, optional.get("options"))
+                if isinstance(options := optional.get("options"), list | None):
+                    return cls(scenario, overrides, seed, hosts, days, layout, options)
         raise UserError(f"{project / SETUP_FILE}: expected settings in format 1; {_REGENERATE}")
 
     def load_scenario_and_plan(self, project: Path) -> tuple[LoadedScenario, DeploymentPlan]:
