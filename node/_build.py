@@ -6,18 +6,6 @@ import functools
 import hashlib
 from pathlib import Path
 
-_SUBPACKAGES = (
-    "_cli",
-    "_compat",
-    "_standing",
-    "broker",
-    "interface",
-    "mechanisms",
-    "node",
-    "runner",
-    "topologies",
-)
-
 
 @functools.cache
 def build_id() -> str:
@@ -27,7 +15,11 @@ def build_id() -> str:
 
 def hash_sources(package: Path) -> str:
     """Return a short hash of the names and contents of the modules in a ``vicinal`` package directory."""
-    files = [*package.glob("*.py"), *(f for name in _SUBPACKAGES for f in (package / name).rglob("*.py"))]
+    files = list(package.glob("*.py"))
+    # Searching the whole package at once would skip the subpackages that a checkout has as links.
+    for folder in package.iterdir():
+        if folder.is_dir() and folder.name != "old":  # a wheel has that folder's packages at its top
+            files += folder.rglob("*.py")
     digest = hashlib.sha256()
     for name in sorted(file.relative_to(package).as_posix() for file in files):
         # Skip hidden files, such as editors' backups and locks.
