@@ -7,6 +7,7 @@ import json
 import operator
 from collections.abc import Callable, Mapping
 from itertools import islice
+from json.encoder import encode_basestring_ascii as quote
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
@@ -141,4 +142,4 @@ class AsyncTracer(Tracer):
             self._received_from_self += 1
             number = f"{message.incarnation}.self.{self._received_from_self}"
         self._use_entries(now, 1)
-        self._write(f'{self._head}{now},"{what}",{json.dumps(sender)},"{number}"{ending}]')
+        self._write(f'{self._head}{now},"{what}",{quote(sender)},"{number}"{ending}]')

@@ -70,6 +70,16 @@ def test_a_restart_neither_loses_nor_repeats_a_round(kind):
     assert 65 <= round_ <= 70  # a round takes 0.01 s, and the greetings take a few
 
 
+@pytest.mark.extended("two epochs")
+@pytest.mark.parametrize("event", [{"kind": "crash", "down": "forever"}, {"kind": "leave"}])
+def test_an_agent_that_is_gone_keeps_its_last_rounds(event):
+    faults = {"latency": 0.01, "event": [{**event, "at": 0.105, "agents": [10]}]}
+    overrides = {"faults": faults, "recovery.on_down": "continue"}
+    result = run(note_rounds, rules={"rounds": 20}, virtual=True, overrides=overrides)
+    check_rounds(result)
+    assert (0, 5, 10) in list_rows(result, "epoch", "round", "sender")
+
+
 @pytest.mark.processes
 @pytest.mark.extended("kills a process")
 def test_a_killed_process_reports_its_rounds_again():
