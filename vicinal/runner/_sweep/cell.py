@@ -141,42 +141,11 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         loaded = load_cell(plan, cell)
         row["hash"] = loaded.hash
         notices += list_input_notices(loaded)
-        if loaded._expected is not None:
-            row[EXPECTED_COLUMN] = True
-        if plan.curves and (sample := count_sample(loaded)):
-            row[SAMPLE_COLUMN] = sample[0]
-        gain = plan.gain and "gain" not in loaded.family.measures
-        measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
-        counts = (plan.to_tolerance or plan.curves) and loaded.family._counts_to_tolerance(loaded)
-        with _keep_source_valid(plan.source), _note_read_attributes(row, loaded):
-            if plan.curves or plan.sent or counts:
-                result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
-            elif _always_counts_sent(loaded):
-                measure = partial(measure, only_costs=True)
-                result, metrics = _measure_with_record(measure, loaded, plan, row, notices.append)
-            else:
-                result, metrics = measure(warn=notices.append)
-        _require_whole_record(result)
-        row |= metrics
-        if counts or plan.to_tolerance:
-            row.setdefault("rounds_to_tolerance", result.numbers.get("rounds_to_tolerance"))
-        if isinstance(loaded.family, BareProtocol):
-            row[RETURNED_KEY] = digest_returned_values(result)
-        if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
-            row[SAMPLE_COLUMN] = sample[0]
+        result = _enter_metrics(row, loaded, plan, stopped, notices.append)
+        _enter_verdict(row, loaded, result)
         # The verdict names what the run has not checked.
-        label_notices(row, [x for x in result.list_notices() if x not in loaded.notes])
         gaps = [notice for notice in result.list_notices() if name_of(notice) == "not-checked"]
         notices = [notice for notice in notices if notice not in gaps]
-        is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
-        if is_function and (by_subject := collect_convergence_notices(result.numbers)):
-            row[CONVERGENCE_NOTICES_KEY] = by_subject
-        if (verdict := summarise_verdict(result)).is_inconclusive:
-            row[INCONCLUSIVE_KEY] = str(verdict)
-        if (printed := result._printed_verdict) != row["verdict"]:
-            row[PRINTED_VERDICT_KEY] = printed
-        if plan.counts_steps and row["steps"] is not None:
-            row["play_rounds"] = row["steps"]
     except (Interrupted, InputChanged):
         raise
     except MemoryError:
@@ -190,6 +159,54 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
     _store_notices(row, notices)
     row["cpu_seconds"] = time.process_time() - began
     return row
+
+
+def _enter_metrics(
+    row: MetricsRow,
+    loaded: LoadedScenario,
+    plan: SweepPlan,
+    stopped: Callable[[], bool],
+    warn: Callable[[str], None],
+) -> Result:
+    """Run a scenario, enter in its row the metrics that the plan asks for, and return the result."""
+    if loaded._expected is not None:
+        row[EXPECTED_COLUMN] = True
+    if plan.curves and (sample := count_sample(loaded)):
+        row[SAMPLE_COLUMN] = sample[0]
+    gain = plan.gain and "gain" not in loaded.family.measures
+    measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
+    counts = (plan.to_tolerance or plan.curves) and loaded.family._counts_to_tolerance(loaded)
+    with _keep_source_valid(plan.source), _note_read_attributes(row, loaded):
+        if plan.curves or plan.sent or counts:
+            result, metrics = _measure_with_record(measure, loaded, plan, row, warn)
+        elif _always_counts_sent(loaded):
+            measure = partial(measure, only_costs=True)
+            result, metrics = _measure_with_record(measure, loaded, plan, row, warn)
+        else:
+            result, metrics = measure(warn=warn)
+    _require_whole_record(result)
+    row |= metrics
+    if counts or plan.to_tolerance:
+        row.setdefault("rounds_to_tolerance", result.numbers.get("rounds_to_tolerance"))
+    if isinstance(loaded.family, BareProtocol):
+        row[RETURNED_KEY] = digest_returned_values(result)
+    if loaded._expected is not None and (sample := result.numbers.get(AGENT_SAMPLE)):
+        row[SAMPLE_COLUMN] = sample[0]
+    if plan.counts_steps and row["steps"] is not None:
+        row["play_rounds"] = row["steps"]
+    return result
+
+
+def _enter_verdict(row: MetricsRow, loaded: LoadedScenario, result: Result) -> None:
+    """Enter in a row the wording of a run's verdict, and the notices that bear on it."""
+    label_notices(row, [x for x in result.list_notices() if x not in loaded.notes])
+    is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
+    if is_function and (by_subject := collect_convergence_notices(result.numbers)):
+        row[CONVERGENCE_NOTICES_KEY] = by_subject
+    if (verdict := summarise_verdict(result)).is_inconclusive:
+        row[INCONCLUSIVE_KEY] = str(verdict)
+    if (printed := result._printed_verdict) != row["verdict"]:
+        row[PRINTED_VERDICT_KEY] = printed
 
 
 @contextmanager
