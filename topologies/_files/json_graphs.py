@@ -38,17 +38,8 @@ def read_json_graph(text: str) -> GraphData:
 
 def _read_node_link(data: Mapping[str, object], directed: bool | None) -> GraphData:
     """Read node-link data, with the edges under ``links`` or ``edges``."""
-    nodes = data.get("nodes")
-    links = next((data[key] for key in ("edges", "links") if key in data), None)
-    if nodes is None and isinstance(links, list):
-        nodes = [*dict.fromkeys(end for link in links for end in _read_ends(link))]
-    if isinstance(nodes, dict):
-        nodes = [{"id": key, **(value if isinstance(value, dict) else {})} for key, value in nodes.items()]
-    if not isinstance(nodes, list) or not isinstance(links, list):
-        missing = "nodes" if not isinstance(nodes, list) else "links or edges"
-        raise UnreadableFile(f"no list of {missing} in it")
+    tables, links = _find_nodes_and_links(data)
     graph = GraphData(directed=directed)
-    tables = [node if isinstance(node, dict) else {"id": node} for node in nodes]
     for k, fields in enumerate(tables):
         key = next((key for key in ("id", "name") if key in fields), None)
         graph.add_node(str(k) if key is None else _scalar_to_text(fields[key]), _node_label(fields))
@@ -66,6 +57,20 @@ def _read_node_link(data: Mapping[str, object], directed: bool | None) -> GraphD
             raise UnreadableFile(f"edge {(a, b)} ends at {unknown!r}, which is not a node")
         graph.add_edge(FileEdge(a, b, _link_capacity(link)), _read_attributes(link, "source", "target"))
     return graph
+
+
+def _find_nodes_and_links(data: Mapping[str, object]) -> tuple[list[dict[str, Any]], list[Any]]:
+    """Return a table for each node, however the nodes are listed, and the links as they are written."""
+    nodes = data.get("nodes")
+    links = next((data[key] for key in ("edges", "links") if key in data), None)
+    if nodes is None and isinstance(links, list):
+        nodes = [*dict.fromkeys(end for link in links for end in _read_ends(link))]
+    if isinstance(nodes, dict):
+        nodes = [{"id": key, **(value if isinstance(value, dict) else {})} for key, value in nodes.items()]
+    if not isinstance(nodes, list) or not isinstance(links, list):
+        missing = "nodes" if not isinstance(nodes, list) else "links or edges"
+        raise UnreadableFile(f"no list of {missing} in it")
+    return [node if isinstance(node, dict) else {"id": node} for node in nodes], links
 
 
 def _find_identifying_key(nodes: list[dict[str, Any]], ends: set[str]) -> str:
