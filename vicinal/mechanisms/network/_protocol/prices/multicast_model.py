@@ -118,32 +118,8 @@ def _polish_receiver_prices(
     m = c and sum of mu = lambda in every group.
     """
     for _ in range(2):
-        free = [q for q, value in enumerate(mu) if value > 0.0]
-        links = [number for number, value in enumerate(price) if value > 0.0]
-        groups = [k for number in links for k in pairs.groups[number]]
-        column = {("mu", q): n for n, q in enumerate(free)}
-        column |= {("m", k): len(column) + n for n, k in enumerate(groups)}
-        column |= {("price", number): len(column) + n for n, number in enumerate(links)}
-        matrix = [[0.0] * len(column) for _ in column]
-        right: list[float] = []
-        for n, q in enumerate(free):
-            i = pairs.who[q]
-            b, priced_pairs = curvatures[i], [p for p in pairs.of[i] if mu[p] > 0.0]
-            for p in priced_pairs:
-                matrix[n][column["mu", p]] = pairs.a[q] * pairs.a[p] * b.spread
-            matrix[n][column["m", pairs.group[q]]] = 1.0
-            x = b.demand + b.spread * math.fsum((b.price, *(-pairs.a[p] * mu[p] for p in priced_pairs)))
-            right.append(pairs.a[q] * x - m[pairs.group[q]])
-        for n, k in enumerate(groups, len(free)):
-            for q in pairs.members[k]:
-                if mu[q] > 0.0:
-                    matrix[n][column["mu", q]] = 1.0
-            matrix[n][column["price", pairs.link[k]]] = -1.0
-            right.append(math.fsum((price[pairs.link[k]], *(-mu[q] for q in pairs.members[k]))))
-        for n, number in enumerate(links, len(free) + len(groups)):
-            for k in pairs.groups[number]:
-                matrix[n][column["m", k]] = 1.0
-            right.append(math.fsum((pairs.capacities[number], *(-m[k] for k in pairs.groups[number]))))
+        free, groups, links = _find_active_unknowns(pairs, mu, price)
+        matrix, right = _build_active_equations(curvatures, pairs, mu, m, price)
         change = solve_by_full_pivoting(matrix, right)
         new = list(mu)
         for n, q in enumerate(free):
@@ -158,3 +134,48 @@ def _polish_receiver_prices(
         for n, number in enumerate(links, len(free) + len(groups)):
             price[number] += change[n]
     return mu
+
+
+def _find_active_unknowns(
+    pairs: ReceiverLinkIndex, mu: list[float], price: list[float]
+) -> tuple[list[int], list[int], list[int]]:
+    """Return the pairs with a positive price, the groups on links with one, and those links."""
+    free = [q for q, value in enumerate(mu) if value > 0.0]
+    links = [number for number, value in enumerate(price) if value > 0.0]
+    groups = [k for number in links for k in pairs.groups[number]]
+    return free, groups, links
+
+
+def _build_active_equations(
+    curvatures: list[ValueCurvature],
+    pairs: ReceiverLinkIndex,
+    mu: list[float],
+    m: list[float],
+    price: list[float],
+) -> tuple[list[list[float]], list[float]]:
+    """Return the matrix and the right side for the changes of the active unknowns, in their order."""
+    free, groups, links = _find_active_unknowns(pairs, mu, price)
+    column = {("mu", q): n for n, q in enumerate(free)}
+    column |= {("m", k): len(column) + n for n, k in enumerate(groups)}
+    column |= {("price", number): len(column) + n for n, number in enumerate(links)}
+    matrix = [[0.0] * len(column) for _ in column]
+    right: list[float] = []
+    for n, q in enumerate(free):
+        i = pairs.who[q]
+        b, priced_pairs = curvatures[i], [p for p in pairs.of[i] if mu[p] > 0.0]
+        for p in priced_pairs:
+            matrix[n][column["mu", p]] = pairs.a[q] * pairs.a[p] * b.spread
+        matrix[n][column["m", pairs.group[q]]] = 1.0
+        x = b.demand + b.spread * math.fsum((b.price, *(-pairs.a[p] * mu[p] for p in priced_pairs)))
+        right.append(pairs.a[q] * x - m[pairs.group[q]])
+    for n, k in enumerate(groups, len(free)):
+        for q in pairs.members[k]:
+            if mu[q] > 0.0:
+                matrix[n][column["mu", q]] = 1.0
+        matrix[n][column["price", pairs.link[k]]] = -1.0
+        right.append(math.fsum((price[pairs.link[k]], *(-mu[q] for q in pairs.members[k]))))
+    for n, number in enumerate(links, len(free) + len(groups)):
+        for k in pairs.groups[number]:
+            matrix[n][column["m", k]] = 1.0
+        right.append(math.fsum((pairs.capacities[number], *(-m[k] for k in pairs.groups[number]))))
+    return matrix, right
