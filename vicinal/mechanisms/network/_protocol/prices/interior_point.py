@@ -234,21 +234,7 @@ class InteriorPointSolver:
             r - math.fsum(a[q] * offset[q] for q in pairs)
             for r, pairs in zip(r1, self._pairs.of, strict=True)
         ]
-        n = len(self._pairs.link)
-        matrix = [[0.0] * n for _ in range(n)]
-        for indices, factor in zip(self._pairs.groups, v, strict=True):
-            for k in indices:
-                for j in indices:
-                    matrix[k][j] += factor
-        for receiver_pairs, curvature, weight in zip(self._pairs.of, self._curvatures, h, strict=True):
-            for q in receiver_pairs:
-                # Compute the diagonal entry from positive terms only. The direct formula, w - (a w)^2 / h,
-                # would subtract nearly equal numbers and lose precision.
-                others = math.fsum(a[p] * a[p] * w[p] for p in receiver_pairs if p != q)
-                matrix[group[q]][group[q]] += w[q] * (1.0 / curvature.spread + others) / weight
-                for p in receiver_pairs:
-                    if p != q:
-                        matrix[group[q]][group[p]] -= a[q] * w[q] * a[p] * w[p] / weight
+        matrix = self._build_reduced_matrix(w, v, h)
         right = [
             r2[k]
             + math.fsum(
@@ -267,6 +253,39 @@ class InteriorPointSolver:
         ]
         du = [dm[group[q]] - a[q] * dx[receiver[q]] + r3[q] for q in range(len(a))]
         dmu = [offset[q] - w[q] * (du[q] - r3[q]) for q in range(len(a))]
+        dt, dprice = self._solve_for_links(dm, v, r4, r6)
+        return dx, dm, du, dmu, dt, dprice
+
+    def _build_reduced_matrix(self, w: list[float], v: list[float], h: list[float]) -> list[list[float]]:
+        """Return the matrix of the system in the groups' rates.
+
+        Args:
+            w, v: the ratio of price to slack, for each pair and for each link.
+            h: each receiver's curvature, including that which its pairs add.
+        """
+        a = self._pairs.a
+        group = self._pairs.group
+        n = len(self._pairs.link)
+        matrix = [[0.0] * n for _ in range(n)]
+        for indices, factor in zip(self._pairs.groups, v, strict=True):
+            for k in indices:
+                for j in indices:
+                    matrix[k][j] += factor
+        for receiver_pairs, curvature, weight in zip(self._pairs.of, self._curvatures, h, strict=True):
+            for q in receiver_pairs:
+                # Compute the diagonal entry from positive terms only. The direct formula, w - (a w)^2 / h,
+                # would subtract nearly equal numbers and lose precision.
+                others = math.fsum(a[p] * a[p] * w[p] for p in receiver_pairs if p != q)
+                matrix[group[q]][group[q]] += w[q] * (1.0 / curvature.spread + others) / weight
+                for p in receiver_pairs:
+                    if p != q:
+                        matrix[group[q]][group[p]] -= a[q] * w[q] * a[p] * w[p] / weight
+        return matrix
+
+    def _solve_for_links(
+        self, dm: Sequence[float], v: list[float], r4: Sequence[float], r6: Sequence[float]
+    ) -> tuple[list[float], list[float]]:
+        """Return the changes of the links' slacks and prices that follow from those of the groups' rates."""
         dt = [r4[k] - math.fsum(dm[j] for j in indices) for k, indices in enumerate(self._pairs.groups)]
         dprice = [r / t - f * d for r, t, f, d in zip(r6, self.t, v, dt, strict=True)]
-        return dx, dm, du, dmu, dt, dprice
+        return dt, dprice
