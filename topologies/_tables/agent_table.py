@@ -171,27 +171,47 @@ def _read_file(
     if table.columns:
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
         headings = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
-        filled = {column, *(heading for row in rows for heading in row.said)}
-        up_to_last_value = list(dropwhile(lambda heading: heading not in filled, reversed(headings.values())))
-        if is_positional and (empty := [heading for heading in up_to_last_value if heading not in filled]):
-            got = f"the column {empty[-1]!r} of {table.file} is empty in all rows"
-            raise invalid(f"{key}.columns", got, "only columns with a value for each agent")
-        rows = [
-            AgentRow(
-                row.place, row.agent, {new: row.said[old] for new, old in headings.items() if old in row.said}
-            )
-            for row in rows
-        ]
-    stated = {
-        find_column(name if name in header else headings.get(name, name), header, f"{key}.types"): kind
-        for name, kind in (table.types or {}).items()
-    }
-    types = {name: stated[heading] for name, heading in headings.items() if heading in stated}
+        if is_positional:
+            _require_no_gap(rows, column, list(headings.values()), table, key)
+        rows = [_select_cells(row, headings) for row in rows]
+    types = _read_stated_types(table, header, headings, key)
     for k, row in enumerate(rows):
         written = {name: (headings[name], cell) for name, cell in row.said.items()}
         rows[k] = AgentRow(row.place, row.agent, row.said, written, types)
     convert_cells([(row.place, row.said) for row in rows], table, types, headings, separator, key, notes)
     return rows
+
+
+def _require_no_gap(
+    rows: Sequence[AgentRow],
+    agent_column: str | None,
+    headings: Sequence[str],
+    table: AgentTableFile,
+    key: str,
+) -> None:
+    """Refuse an empty column before a filled one, whose values would move to its position."""
+    filled = {agent_column, *(heading for row in rows for heading in row.said)}
+    up_to_last_value = dropwhile(lambda heading: heading not in filled, reversed(headings))
+    if empty := [heading for heading in up_to_last_value if heading not in filled]:
+        got = f"the column {empty[-1]!r} of {table.file} is empty in all rows"
+        raise invalid(f"{key}.columns", got, "only columns with a value for each agent")
+
+
+def _select_cells(row: AgentRow, headings: Mapping[str, str]) -> AgentRow:
+    """Return a row with only the cells under these headings, by their new names."""
+    cells = {new: row.said[old] for new, old in headings.items() if old in row.said}
+    return AgentRow(row.place, row.agent, cells)
+
+
+def _read_stated_types(
+    table: AgentTableFile, header: list[str], headings: Mapping[str, str], key: str
+) -> dict[str, Any]:
+    """Return the types by the columns' new names. The user may state them by either name."""
+    stated = {
+        find_column(name if name in header else headings.get(name, name), header, f"{key}.types"): kind
+        for name, kind in (table.types or {}).items()
+    }
+    return {name: stated[heading] for name, heading in headings.items() if heading in stated}
 
 
 def _check_layout(file: str, header: Sequence[str], records: Records, names: set[str], key: str) -> None:
