@@ -134,12 +134,7 @@ def _configure_agents(
     native: bool | None,
 ) -> tuple[dict[str, AgentConfig], dict[Hashable, str]]:
     """Return the configuration of each agent, and the agent id of each graph node."""
-    for name, value in (("rules", rules), ("private", private)):
-        if value is not None and not isinstance(value, Mapping):
-            raise TypeError(f"{name}: got {value!r:.100}; expected a dict")
-    for name, data in (("rules", rules), ("private", private), ("graph", list_if_graph(graph))):
-        if native and (problem := describe_excess(data)):
-            raise ValueError(f"{name}: {problem}")
+    _require_usable_inputs(graph, rules, private, native)
     given = _read_native_graph(graph, directed) if native else None
     network, ids = to_directed_graph(graph if given is None else _list_senders(given), directed)
     if not ids:
@@ -152,6 +147,27 @@ def _configure_agents(
             raise ValueError(
                 f"private: agent {key!r} is not in the graph; expected one of {list(ids)!r:.200}"
             )
+    _warn_of_doubtful_graph(graph, network, ids, native)
+    names = {} if native else {agent: str(node) for node, agent in ids.items()}
+    inputs = {ids.get(key, key): value for key, value in (private or {}).items()}
+    for notice in describe_names_for_ids(names, rules, inputs):
+        log_notice(notice)
+    return configs if given is None else _tell_own_parts(configs, given, ids), ids
+
+
+def _require_usable_inputs(graph: object, rules: object, private: object, native: bool | None) -> None:
+    for name, value in (("rules", rules), ("private", private)):
+        if value is not None and not isinstance(value, Mapping):
+            raise TypeError(f"{name}: got {value!r:.100}; expected a dict")
+    for name, data in (("rules", rules), ("private", private), ("graph", list_if_graph(graph))):
+        if native and (problem := describe_excess(data)):
+            raise ValueError(f"{name}: {problem}")
+
+
+def _warn_of_doubtful_graph(
+    graph: object, network: nx.DiGraph, ids: Mapping[Hashable, str], native: bool | None
+) -> None:
+    """Log the notices on missing paths in ``network``, and on how it was made from the user's ``graph``."""
     if network.edges:  # tests of single agents leave out all edges on purpose
         for notice in describe_missing_paths(network):
             log_notice(notice)
@@ -159,11 +175,6 @@ def _configure_agents(
         stated = StatedGraph({agent: node for node, agent in ids.items()}, has_arrows=not is_matrix(graph))
         for notice in describe_conventions(network, stated):
             log_notice(notice)
-    names = {} if native else {agent: str(node) for node, agent in ids.items()}
-    inputs = {ids.get(key, key): value for key, value in (private or {}).items()}
-    for notice in describe_names_for_ids(names, rules, inputs):
-        log_notice(notice)
-    return configs if given is None else _tell_own_parts(configs, given, ids), ids
 
 
 def _read_native_graph(graph: object, directed: bool) -> nx.Graph:
