@@ -251,20 +251,11 @@ def _read_graph_file(topology: FileTopology, folder: Path, native: bool) -> tupl
     edges = [(agents[a], agents[b]) for a, b in pairs]
     if native and not graph_data.lists_receiver_first:
         edges = [(b, a) for a, b in edges]
-    graph = nx.DiGraph()
-    graph.add_nodes_from(sorted(agents.values()))
-    graph.add_edges_from(sorted(edges if directed else [*edges, *((b, a) for a, b in edges)]))
+    graph = _connect_agents(sorted(agents.values()), edges, directed=directed)
     if topology.component == "largest" and graph:
-        # Among components of equal size, choose the one with the smallest agent id.
-        component = min(nx.strongly_connected_components(graph), key=lambda nodes: (-len(nodes), min(nodes)))
-        if dropped_count := len(graph) - len(component):
-            notes.append(f"{format_count(dropped_count, 'node')} outside the largest component left out")
-            graph.remove_nodes_from([agent for agent in graph if agent not in component])
-    labels = {
-        agents[node]: replace_control_characters(label or node_names[node])
-        for node, label in graph_data.nodes.items()
-    }
-    graph.graph["labels"] = {agent: labels[agent] for agent in graph if labels[agent] != agent}
+        _keep_largest_component(graph, notes)
+    names = {agents[node]: label or node_names[node] for node, label in graph_data.nodes.items()}
+    _attach_labels(graph, names)
     named = read_names_as_nodes({agent: name for name, agent in ids.items()})
     nodes = {agent: node for agent, node in named.items() if agent in graph}
     graph.graph[STATED] = StatedGraph(nodes, has_arrows=not graph_data.lists_receiver_first)
@@ -278,6 +269,27 @@ def _read_graph_file(topology: FileTopology, folder: Path, native: bool) -> tupl
         lost = describe_file_nodes(topology.file, nodes.values(), counts_from_one=graph_data.counts_from_one)
         graph.graph["notes"] += tuple(lost)
     return graph, directed
+
+
+def _connect_agents(agents: list[str], edges: list[tuple[str, str]], *, directed: bool) -> nx.DiGraph:
+    graph = nx.DiGraph()
+    graph.add_nodes_from(agents)
+    graph.add_edges_from(sorted(edges if directed else [*edges, *((b, a) for a, b in edges)]))
+    return graph
+
+
+def _keep_largest_component(graph: nx.DiGraph, notes: list[str]) -> None:
+    # Among components of equal size, choose the one with the smallest agent id.
+    component = min(nx.strongly_connected_components(graph), key=lambda nodes: (-len(nodes), min(nodes)))
+    if dropped_count := len(graph) - len(component):
+        notes.append(f"{format_count(dropped_count, 'node')} outside the largest component left out")
+        graph.remove_nodes_from([agent for agent in graph if agent not in component])
+
+
+def _attach_labels(graph: nx.DiGraph, names: Mapping[str, str]) -> None:
+    """Give a graph the display names of those agents whose name is not their id."""
+    labels = {agent: replace_control_characters(name) for agent, name in names.items()}
+    graph.graph["labels"] = {agent: labels[agent] for agent in graph if labels[agent] != agent}
 
 
 def _attach_file_attributes(
