@@ -116,11 +116,7 @@ def measure_exchange_rounds(
         LinkParametersDiffer: if the members of a link have different settings for it.
     """
     diameter, rounds = routes.diameter, 1
-    present = frozenset(routes.agents)
-    absent = any(
-        not present.issuperset((*own.channels[name].members, *own.channels[name].relays))
-        for name in own.prints
-    )
+    absent = _lacks_member_or_relay(own, frozenset(routes.agents))
     has_large_link = any(
         len(channel.members) > _MAX_FLOODED_MEMBERS and n not in _channels_needing_tables(own)
         for n, channel in own.channels.items()
@@ -131,13 +127,7 @@ def measure_exchange_rounds(
         flooded: FloodResult = yield from flood_quotes(
             part.agent, part.out_neighbours, own.channels, quotes, widths, rounds, "measure"
         )
-        for name, table in flooded.tables.items():
-            for j, fingerprint in table.items():
-                if fingerprint != quotes[name]:
-                    raise LinkParametersDiffer(
-                        f"agents {part.agent} and {j} have different settings for link {name}; expected "
-                        "the same settings at all its members"
-                    )
+        _require_same_settings(part.agent, own, flooded)
         tables = _channels_needing_tables(own) if way == "convergecast" else tuple(own.channels)
         towards = {name: route for name, route in flooded.towards.items() if name not in tables}
         hops = max((distance for distance, _ in towards.values()), default=0)
@@ -156,15 +146,37 @@ def measure_exchange_rounds(
             positions = yield from build_link_trees(part.agent, part.out_neighbours, summed_channels, towards)
             return ExchangePlan(int(reach), positions, max(1, int(height)))
         if rounds >= len(routes.agents):
-            if not flooded.missing:
-                raise LinkUsersUnreachable("the members of another agent's link cannot reach one another")
-            name, silent = next(iter(flooded.missing.items()))
-            raise LinkUsersUnreachable(
-                f"link {name}: agent {part.agent} cannot be reached by {', '.join(silent)}; expected its "
-                "members and relays to be connected in the communication graph",
-                name,
-            )
+            raise _explain_unreachable(part.agent, flooded)
         rounds *= 2
+
+
+def _lacks_member_or_relay(own: LocalProblem, present: frozenset[str]) -> bool:
+    return any(
+        not present.issuperset((*own.channels[name].members, *own.channels[name].relays))
+        for name in own.prints
+    )
+
+
+def _require_same_settings(agent: str, own: LocalProblem, flooded: FloodResult) -> None:
+    """Compare the fingerprints that the members of each link have flooded with the agent's own."""
+    for name, table in flooded.tables.items():
+        for j, fingerprint in table.items():
+            if fingerprint != (own.prints[name],):
+                raise LinkParametersDiffer(
+                    f"agents {agent} and {j} have different settings for link {name}; expected "
+                    "the same settings at all its members"
+                )
+
+
+def _explain_unreachable(agent: str, flooded: FloodResult) -> LinkUsersUnreachable:
+    if not flooded.missing:
+        return LinkUsersUnreachable("the members of another agent's link cannot reach one another")
+    name, silent = next(iter(flooded.missing.items()))
+    return LinkUsersUnreachable(
+        f"link {name}: agent {agent} cannot be reached by {', '.join(silent)}; expected its "
+        "members and relays to be connected in the communication graph",
+        name,
+    )
 
 
 def exchange_quotes(
