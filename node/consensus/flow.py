@@ -23,6 +23,9 @@ from vicinal.node.protocol._node_order import sort_nodes
 # the step at which it sent that estimate). The estimate is None before the neighbour's first message.
 Link = tuple[str, float, float | None, int]
 Snapshot = tuple[int, bool, float, tuple[Link, ...]]
+# Maps each neighbour to (net value transferred to it, its latest estimate of the mean, the step at which it
+# sent that estimate). The estimate is None before the neighbour's first message.
+_Links = dict[AgentId, tuple[float, float | None, int]]
 
 
 def flow_updating(
@@ -58,9 +61,7 @@ def flow_updating(
         ValueError: if ``x`` is not finite.
     """
     x = validate_input(x)
-    # Maps each neighbour to (net value transferred to it, its latest estimate of the mean, the step at which
-    # it sent that estimate). The estimate is None before the neighbour's first message.
-    links: dict[AgentId, tuple[float, float | None, int]]
+    links: _Links
     if resume is None:
         tick = 0
         converged = False
@@ -74,19 +75,7 @@ def flow_updating(
         }
     while True:
         snapshot = (tick, converged, residual, tuple((j, *link) for j, link in links.items()))
-        # Average this agent's estimate with those received from its neighbours. Then adjust the value
-        # transferred to each of them (the flow), so that all these estimates equal that average.
-        local_estimate = x - math.fsum(flow for flow, _, _ in links.values())
-        estimates = [
-            neighbour_estimate
-            for _, neighbour_estimate, _ in links.values()
-            if neighbour_estimate is not None
-        ]
-        average = (local_estimate + sum(estimates)) / (1 + len(estimates))
-        for j, (flow, neighbour_estimate, last_tick) in links.items():
-            if neighbour_estimate is not None:
-                links[j] = (flow + average - neighbour_estimate, average, last_tick)
-        is_valid = len(estimates) == len(links)
+        average, is_valid = _level_estimates(x, links)
         report: float | bool = average if is_valid else NO_ESTIMATE
         heard = yield Say(
             (tick, average),
@@ -103,18 +92,7 @@ def flow_updating(
             survives=True,
         )
         tick += 1
-        for j, body in heard.said.items():
-            sent_tick, neighbour_estimate = body
-            flow, _, last_tick = links.get(j, (0.0, None, -1))
-            if sent_tick != last_tick and j not in heard.gone:
-                received_flow = heard.told.get(j)
-                links[j] = (
-                    -received_flow if is_plausible_value(received_flow) else flow,
-                    neighbour_estimate,
-                    sent_tick,
-                )
-        for j in heard.gone:
-            links.pop(j, None)
+        _adopt_flows(links, heard)
         residual = max(
             (abs(neighbour_estimate - average) for _, neighbour_estimate in heard.said.values()),
             default=math.inf if links else 0.0,  # an agent that is left alone has its exact mean
@@ -122,6 +100,38 @@ def flow_updating(
         converged = is_within(residual, tolerance, tick)
         if heard.verdict is not None or tick == max_rounds:
             return AverageResult(average, tick, heard.verdict is not None)
+
+
+def _level_estimates(x: float, links: _Links) -> tuple[float, bool]:
+    """Adjust the flows so that the estimates of this agent and its neighbours all equal their average.
+
+    Return that average, and whether it includes every neighbour.
+    """
+    local_estimate = x - math.fsum(flow for flow, _, _ in links.values())
+    estimates = [
+        neighbour_estimate for _, neighbour_estimate, _ in links.values() if neighbour_estimate is not None
+    ]
+    average = (local_estimate + sum(estimates)) / (1 + len(estimates))
+    for j, (flow, neighbour_estimate, last_tick) in links.items():
+        if neighbour_estimate is not None:
+            links[j] = (flow + average - neighbour_estimate, average, last_tick)
+    return average, len(estimates) == len(links)
+
+
+def _adopt_flows(links: _Links, heard: Heard) -> None:
+    """Take over the flows and estimates in new messages, and forget the neighbours that are gone."""
+    for j, body in heard.said.items():
+        sent_tick, neighbour_estimate = body
+        flow, _, last_tick = links.get(j, (0.0, None, -1))
+        if sent_tick != last_tick and j not in heard.gone:
+            received_flow = heard.told.get(j)
+            links[j] = (
+                -received_flow if is_plausible_value(received_flow) else flow,
+                neighbour_estimate,
+                sent_tick,
+            )
+    for j in heard.gone:
+        links.pop(j, None)
 
 
 def is_flow_message(body: object, src: AgentId) -> bool:
