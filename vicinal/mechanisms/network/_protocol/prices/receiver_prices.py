@@ -166,6 +166,25 @@ class MulticastLinkPrices:
         if self._dynamics.is_proved_rule:
             self._loads, loads = loads, extrapolate_one_step(loads, self._loads)
         z = self.announced
+        scales = self._choose_step_sizes(coefficients, counts, spreads)
+        points = {i: z[i] + scales[i] * loads[i] for i in self._members}
+        new = project_receiver_prices(points, scales, self._groups, self._capacity)
+        load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
+        excess = self._dynamics.excess_demand(load, self._capacity)
+        if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
+            # All prices on the link are 0 and it is not overloaded, so keep them at 0. Otherwise rounding
+            # error could give a positive price to a link that is exactly full.
+            new = dict(z)
+        residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
+        if self._dynamics.is_fast_rule:
+            self._reset_harmful_momentum(z, new, scales, residual, excess)
+        self.busy = excess > 0.0
+        self._before, self.prices = self.prices, new
+        return residual
+
+    def _choose_step_sizes(
+        self, coefficients: Mapping[str, float], counts: Mapping[str, float], spreads: Mapping[str, float]
+    ) -> dict[str, float]:
         if self._dynamics.gamma is not None:
             scales = dict.fromkeys(self._members, self._dynamics.gamma)
         elif self._dynamics.is_fast_rule or self._dynamics.is_proved_rule:
@@ -179,32 +198,28 @@ class MulticastLinkPrices:
                 coefficients[i] * counts[i] * spreads[i] for i in self._members
             )
             scales = dict.fromkeys(self._members, gamma)
-        points = {i: z[i] + scales[i] * loads[i] for i in self._members}
-        new = project_receiver_prices(points, scales, self._groups, self._capacity)
-        load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
-        excess = self._dynamics.excess_demand(load, self._capacity)
-        if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
-            # All prices on the link are 0 and it is not overloaded, so keep them at 0. Otherwise rounding
-            # error could give a positive price to a link that is exactly full.
-            new = dict(z)
-        residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
-        if self._dynamics.is_fast_rule:
-            turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
-            # Reset the momentum if prices reversed direction. Also reset it if demand already matches
-            # capacity: many prices may then be valid, and momentum would let rounding errors choose among
-            # them.
-            if turned < 0.0 or (
-                self._dynamics.corners
-                and any(z.values())
-                and residual <= EXCESS_DEMAND_NOISE * self._capacity
-            ):
-                self._counter = 1.0
-            if excess > 0.0 or any(z.values()):
-                drifting = self._dynamics.corners and moves_in_same_direction(self._before, self.prices, new)
-                stalled = self._safeguard.detect_stall(
-                    residual, EXCESS_DEMAND_NOISE * self._capacity, _drifting=drifting
-                )
-                self._counter = 1.0 if stalled else self._counter
-        self.busy = excess > 0.0
-        self._before, self.prices = self.prices, new
-        return residual
+        return scales
+
+    def _reset_harmful_momentum(
+        self,
+        z: Mapping[str, float],
+        new: dict[str, float],
+        scales: Mapping[str, float],
+        residual: float,
+        excess: float,
+    ) -> None:
+        """Reset the momentum if the step from the announced prices ``z`` to ``new`` turns back or stalls."""
+        turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
+        # Reset the momentum if prices reversed direction. Also reset it if demand already matches
+        # capacity: many prices may then be valid, and momentum would let rounding errors choose among
+        # them.
+        if turned < 0.0 or (
+            self._dynamics.corners and any(z.values()) and residual <= EXCESS_DEMAND_NOISE * self._capacity
+        ):
+            self._counter = 1.0
+        if excess > 0.0 or any(z.values()):
+            drifting = self._dynamics.corners and moves_in_same_direction(self._before, self.prices, new)
+            stalled = self._safeguard.detect_stall(
+                residual, EXCESS_DEMAND_NOISE * self._capacity, _drifting=drifting
+            )
+            self._counter = 1.0 if stalled else self._counter
