@@ -66,6 +66,8 @@ from vicinal.topologies._sections.overrides import key_of
 if TYPE_CHECKING:
     from pathlib import Path
 
+    import pyarrow as pa
+
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
     from vicinal.runner._sweep.grid import Grid
     from vicinal.topologies import LoadedScenario
@@ -80,6 +82,20 @@ _COMPARED = ("scenario", "modules", "overrides", "mode")
 _FUNCTION_KEYS = {"mechanism", "mechanism.function"}  # the keys by which a grid can vary the function
 # The edition of the definition of the error. ``sweep.json`` holds that of its oldest rows, by default 1.
 _CONVERGENCE_EDITION = 2
+# The keys of a row that hold no metric.
+_NO_METRICS = (
+    EXPECTED_COLUMN,
+    *STATUS_COLUMNS,
+    INCONCLUSIVE_KEY,
+    PRINTED_VERDICT_KEY,
+    RETURNED_KEY,
+    ATTRIBUTES_KEY,
+    LABELS_KEY,
+    CONVERGENCE_NOTICES_KEY,
+    NOTICES_KEY,
+    NOTICE_NAMES_KEY,
+    ADVISORY_KEY,
+)
 
 
 class _OptionalIdentity(TypedDict, total=False):
@@ -496,57 +512,66 @@ class FinishedCells:
         import pyarrow.parquet as pq
 
         rows = list(self.rows(cells, grid, arrays))
-        kinds = {int: pa.int64(), float: pa.float64(), str: pa.string()}
-        values = convert_grid_values(grid)
-        schema = [("cell", pa.int64())]
-        schema += [(key, kinds[type(next(iter(values[key].values())))]) for key in grid]
-        schema += [("seed", pa.int64())]
-        schema += [(m, pa.int64() if m in COUNTS else pa.float64()) for m in METRICS]
-        extra_columns = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
-        if EXPECTED_COLUMN in extra_columns:
-            extra_columns |= dict.fromkeys(CONVERGENCE_MEASURES)  # rows of earlier versions lack some
-        no_metrics = (
-            EXPECTED_COLUMN,
-            *STATUS_COLUMNS,
-            INCONCLUSIVE_KEY,
-            PRINTED_VERDICT_KEY,
-            RETURNED_KEY,
-            ATTRIBUTES_KEY,
-            LABELS_KEY,
-            CONVERGENCE_NOTICES_KEY,
-            NOTICES_KEY,
-            NOTICE_NAMES_KEY,
-            ADVISORY_KEY,
-        )
-        schema += [
-            (name, pa.int64() if name in (*SENT_METRICS, *PARTIAL_COUNTS, SAMPLE_COLUMN) else pa.float64())
-            for name in extra_columns
-            if name not in no_metrics and not is_curve_column(name)
-        ]
-        if EXPECTED_COLUMN in extra_columns:
-            schema.append((EXPECTED_COLUMN, pa.bool_()))
-        schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in STATUS_COLUMNS]
-        if extra_columns.keys() & CURVE_COLUMNS:
-            schema += [(name, pa.list_(pa.int64())) for name in CURVE_COUNTS]
-            schema += [(name, pa.list_(pa.float64())) for name in CURVE_MEASUREMENTS]
-            schema += [
-                (CURVE_LABEL, pa.string()),
-                (CURVE_TOLERANCE, pa.float64()),
-                (CURVE_ENDING, pa.string()),
-            ]
-        schema += [
-            (name, pa.list_(pa.int64() if name.startswith(COUNT_PREFIXES) else pa.float64()))
-            for name in sorted(extra_columns, key=lambda name: name.startswith(LAST_PREFIXES))
-            if name.startswith(CURVE_PREFIXES)
-        ]
-        if EXPECTED_COLUMN not in extra_columns:
-            # Consensus has gained this column, and programs may rely on the positions of the others.
-            schema.sort(key=lambda column: column[0] == "rounds_to_tolerance")
-        schema.sort(key=lambda column: column[0].startswith(RETURNED_PREFIX))
-        requested = SENT_METRICS.keys() if "sent.bytes" in extra_columns else ()
-        schema.sort(key=lambda column: column[0] in PARTIAL_COUNTS and column[0] not in requested)
+        schema = _list_columns(rows, grid)
         columns = {name: nullable_column([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with report_write_errors(self.directory), replace_atomically(path) as temporary:
             pq.write_table(pa.table(columns), to_arrow_file(temporary, "w"), write_page_checksum=True)
         return path
+
+
+def _list_columns(rows: Sequence[MetricsRow], grid: Grid) -> list[tuple[str, pa.DataType]]:
+    """Return the names and types of the columns of ``sweep.parquet``, in their order."""
+    import pyarrow as pa
+
+    kinds = {int: pa.int64(), float: pa.float64(), str: pa.string()}
+    values = convert_grid_values(grid)
+    schema = [("cell", pa.int64())]
+    schema += [(key, kinds[type(next(iter(values[key].values())))]) for key in grid]
+    schema += [("seed", pa.int64())]
+    schema += [(m, pa.int64() if m in COUNTS else pa.float64()) for m in METRICS]
+    extra_columns = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
+    if EXPECTED_COLUMN in extra_columns:
+        extra_columns |= dict.fromkeys(CONVERGENCE_MEASURES)  # rows of earlier versions lack some
+    schema += [
+        (name, pa.int64() if name in (*SENT_METRICS, *PARTIAL_COUNTS, SAMPLE_COLUMN) else pa.float64())
+        for name in extra_columns
+        if name not in _NO_METRICS and not is_curve_column(name)
+    ]
+    if EXPECTED_COLUMN in extra_columns:
+        schema.append((EXPECTED_COLUMN, pa.bool_()))
+    schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in STATUS_COLUMNS]
+    schema += _list_curve_columns(extra_columns)
+    _move_newer_columns_last(schema, extra_columns)
+    return schema
+
+
+def _list_curve_columns(extra_columns: Mapping[str, object]) -> list[tuple[str, pa.DataType]]:
+    import pyarrow as pa
+
+    schema: list[tuple[str, pa.DataType]] = []
+    if extra_columns.keys() & CURVE_COLUMNS:
+        schema += [(name, pa.list_(pa.int64())) for name in CURVE_COUNTS]
+        schema += [(name, pa.list_(pa.float64())) for name in CURVE_MEASUREMENTS]
+        schema += [
+            (CURVE_LABEL, pa.string()),
+            (CURVE_TOLERANCE, pa.float64()),
+            (CURVE_ENDING, pa.string()),
+        ]
+    schema += [
+        (name, pa.list_(pa.int64() if name.startswith(COUNT_PREFIXES) else pa.float64()))
+        for name in sorted(extra_columns, key=lambda name: name.startswith(LAST_PREFIXES))
+        if name.startswith(CURVE_PREFIXES)
+    ]
+    return schema
+
+
+def _move_newer_columns_last(
+    schema: list[tuple[str, pa.DataType]], extra_columns: Mapping[str, object]
+) -> None:
+    if EXPECTED_COLUMN not in extra_columns:
+        # Consensus has gained this column, and programs may rely on the positions of the others.
+        schema.sort(key=lambda column: column[0] == "rounds_to_tolerance")
+    schema.sort(key=lambda column: column[0].startswith(RETURNED_PREFIX))
+    requested = SENT_METRICS.keys() if "sent.bytes" in extra_columns else ()
+    schema.sort(key=lambda column: column[0] in PARTIAL_COUNTS and column[0] not in requested)
