@@ -139,15 +139,7 @@ class _CommittedAgent:
         """Reveal the value, and verify every agent's value against its commitment."""
         openings = Records()
         yield from _flood_for_rounds(self.me, (self.nonce, self.value), openings, rounds, "opening")
-        values: dict[AgentId, Any] = {}
-        broken: dict[AgentId, str] = {}
-        for i in sort_nodes(agents):
-            fault = _find_commitment_fault(i, self.context, commitments, openings, accepts)
-            if fault is None:
-                values[i] = openings.values[i]
-            else:
-                broken[i] = fault
-        return RevealedValues(values, broken)
+        return _verify_revealed_values(self.context, agents, commitments, openings, accepts)
 
 
 def _create_commitment(me: AgentId, value: object, secret: str, context: str) -> _CommittedAgent:
@@ -156,6 +148,24 @@ def _create_commitment(me: AgentId, value: object, secret: str, context: str) ->
     return _CommittedAgent(
         me, value, hmac.digest(secret.encode(), _commitment_preimage(me, context, value), "sha256"), context
     )
+
+
+def _verify_revealed_values(
+    context: str,
+    agents: Sequence[AgentId],
+    commitments: Records,
+    openings: Records,
+    accepts: Callable[[Any], bool] | None,
+) -> RevealedValues:
+    values: dict[AgentId, Any] = {}
+    broken: dict[AgentId, str] = {}
+    for i in sort_nodes(agents):
+        fault = _find_commitment_fault(i, context, commitments, openings, accepts)
+        if fault is None:
+            values[i] = openings.values[i]
+        else:
+            broken[i] = fault
+    return RevealedValues(values, broken)
 
 
 def seal(agent: AgentId, context: str, nonce: bytes, value: object) -> bytes:

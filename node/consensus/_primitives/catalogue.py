@@ -24,8 +24,8 @@ from vicinal.node.consensus.metropolis import metropolis
 from vicinal.node.consensus.ratio import ratio
 
 _DECLARATIONS: tuple[Average | FiniteAlgorithm, ...] = (
-    FiniteAlgorithm(name="minimum", run=finite.run_extremum, reference=min, accepts_directed=True),
-    FiniteAlgorithm(name="maximum", run=finite.run_extremum, reference=max, accepts_directed=True),
+    FiniteAlgorithm(name="minimum", run=finite.run_minimum, reference=min, accepts_directed=True),
+    FiniteAlgorithm(name="maximum", run=finite.run_maximum, reference=max, accepts_directed=True),
     FiniteAlgorithm(
         name="set",
         run=finite.run_set_flooding,

@@ -28,13 +28,22 @@ if TYPE_CHECKING:
     Run = Generator[Say, Heard, ConsensusAgentResult]
 
 
-def run_extremum(config: AgentConfig, values: Values, agents: int, diameter: int) -> Run:
-    """Find the minimum or the maximum of each coordinate by flooding, as the rules say."""
-    name = config.rules["primitive"]
-    flood = minimum if name == "minimum" else maximum
+def run_minimum(config: AgentConfig, values: Values, agents: int, diameter: int) -> Run:
+    """Find the minimum of each coordinate by flooding."""
     size = graph_size_measurements(agents, diameter)
-    best = yield from with_measurements(flood(values, diameter), measure_extremum, size)
-    return ConsensusAgentResult(name, best, agents, diameter, rounds=diameter, exact=True, satisfied=True)
+    lowest = yield from with_measurements(minimum(values, diameter), measure_extremum, size)
+    return ConsensusAgentResult(
+        "minimum", lowest, agents, diameter, rounds=diameter, exact=True, satisfied=True
+    )
+
+
+def run_maximum(config: AgentConfig, values: Values, agents: int, diameter: int) -> Run:
+    """Find the maximum of each coordinate by flooding."""
+    size = graph_size_measurements(agents, diameter)
+    highest = yield from with_measurements(maximum(values, diameter), measure_extremum, size)
+    return ConsensusAgentResult(
+        "maximum", highest, agents, diameter, rounds=diameter, exact=True, satisfied=True
+    )
 
 
 def report_diameter(config: AgentConfig, values: Values, agents: int, diameter: int) -> Run:

@@ -71,14 +71,13 @@ def check_contraction_rate(
     if rebuilt.settled is not None:
         return _check_only_rounding_remains(rounds, residuals, noise, rebuilt.settled, missing)
     rate, pair = _slowest_contraction(rounds, residuals, noise, rebuilt.constant)
+    first, last = _round_range_above_noise(residuals, noise)
     description = f"rounds {pair[0]} to {pair[1]}" if pair else "none"
     if rebuilt.constant != 1.0 and rounds.size > MAX_COMPARED_ROUNDS:
         description += f"; {MAX_COMPARED_ROUNDS} of {rounds.size:,} were compared"
-    mean = ""
-    if (above_noise := np.flatnonzero(residuals > noise)).size > 1:
-        first, last = above_noise[0], above_noise[-1]
-        factor = (residuals[last] / residuals[first]) ** (1.0 / (rounds[last] - rounds[first]))
-        mean = f", {factor:.6g} on average"
+    mean = (
+        f", {_mean_contraction_factor(rounds, residuals, first, last):.6g} on average" if last > first else ""
+    )
     constant = "" if rebuilt.constant == 1.0 else f" up to a constant of {rebuilt.constant:.3g} between norms"
     return measured(
         CONTRACTION,
@@ -103,6 +102,18 @@ def _describe_parameter_mismatch(run: RecordedRun, rebuilt: RebuiltContracts) ->
             if result.get(key) != value:
                 return f"agent {agent} reports {key} = {result.get(key)!r}; the scenario gives {value!r}"
     return None
+
+
+def _round_range_above_noise(residuals: NDArray[np.float64], noise: float) -> tuple[int, int]:
+    """Return the indices of the first and last rounds whose residual exceeds the rounding error ``noise``."""
+    above = np.flatnonzero(residuals > noise)
+    return (int(above[0]), int(above[-1])) if above.size else (0, 0)
+
+
+def _mean_contraction_factor(
+    rounds: NDArray[np.int64], residuals: NDArray[np.float64], first: int, last: int
+) -> float:
+    return float((residuals[last] / residuals[first]) ** (1.0 / (rounds[last] - rounds[first])))
 
 
 def _slowest_contraction(
