@@ -23,9 +23,7 @@ from vicinal.node.protocol._node_order import sort_nodes
 # the step at which it sent that estimate). The estimate is None before the neighbour's first message.
 Link = tuple[str, float, float | None, int]
 Snapshot = tuple[int, bool, float, tuple[Link, ...]]
-# Maps each neighbour to (net value transferred to it, its latest estimate of the mean, the step at which it
-# sent that estimate). The estimate is None before the neighbour's first message.
-_Links = dict[AgentId, tuple[float, float | None, int]]
+_Links = dict[AgentId, tuple[float, float | None, int]]  # the other entries of each `Link`, by its id
 
 
 def flow_updating(

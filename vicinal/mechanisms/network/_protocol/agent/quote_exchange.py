@@ -117,10 +117,7 @@ def measure_exchange_rounds(
     """
     diameter, rounds = routes.diameter, 1
     absent = _lacks_member_or_relay(own, frozenset(routes.agents))
-    has_large_link = any(
-        len(channel.members) > _MAX_FLOODED_MEMBERS and n not in _channels_needing_tables(own)
-        for n, channel in own.channels.items()
-    )
+    has_large_link = _has_large_summable_link(own)
     quotes = {name: (own.prints[name],) for name in own.prints}
     widths = dict.fromkeys(own.channels, 1)
     while True:
@@ -154,6 +151,13 @@ def _lacks_member_or_relay(own: LocalProblem, present: frozenset[str]) -> bool:
     return any(
         not present.issuperset((*own.channels[name].members, *own.channels[name].relays))
         for name in own.prints
+    )
+
+
+def _has_large_summable_link(own: LocalProblem) -> bool:
+    return any(
+        len(channel.members) > _MAX_FLOODED_MEMBERS and n not in _channels_needing_tables(own)
+        for n, channel in own.channels.items()
     )
 
 
