@@ -8,6 +8,12 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
+from vicinal.broker._errors import VicinalError
+
+
+class BalanceImpossible(ValueError, VicinalError):
+    """No known refund balances the taxes of this problem off the equilibrium."""
+
 
 def equilibrium_refund(others: int, prices: float, loads: float, worth: float) -> float:
     """Return an agent's refund on one constraint (f_i in thesis equation 3.26). The refunds make that
@@ -60,7 +66,7 @@ def always_balanced_refund(
         ValueError: for fewer than five agents, because the formula divides by N - 4.
     """
     if n < 5:
-        raise ValueError(f"balance off the equilibrium needs 5 agents on a row, got {n}")
+        raise BalanceImpossible(f"balance off the equilibrium needs 5 agents on a row, got {n}")
     p1, p2, z1, z2, pz, ppz, pzz, ppzz = sums
 
     first = (p1 * z1 - pz) / ((n - 1) * (n - 2))
