@@ -75,6 +75,14 @@ def _explain_refused_names(names: tuple[str, ...]) -> dict[str, str]:
     return refused
 
 
+def are_finite_floats(record: Mapping[str, object]) -> bool:
+    """Return whether all measurements are of the usual kind, which is stored as it is."""
+    for value in record.values():  # noqa: SIM110 (a generator is slow)
+        if type(value) is not float or not math.isfinite(value):
+            return False
+    return True
+
+
 def select_finite_measurements(agent: str, record: Mapping[str, float]) -> Mapping[str, float]:
     """Return the measurements that are neither NaN nor infinite. If all are finite, return ``record`` itself.
 

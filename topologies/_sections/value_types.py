@@ -37,13 +37,11 @@ def format_node(node: object) -> object:
 
 
 def _validate_edge(value: object) -> tuple[str, str]:
-    if (
-        not isinstance(value, list | tuple)
-        or len(value) != 2
-        or not all(isinstance(end, str) for end in value)
-    ):
-        raise PydanticCustomError("edge", "not a pair of agent ids")
-    return (value[0], value[1])
+    if isinstance(value, (list, tuple)) and len(value) == 2:
+        start, end = value
+        if isinstance(start, str) and isinstance(end, str):
+            return (start, end)
+    raise PydanticCustomError("edge", "not a pair of agent ids")
 
 
 def to_float(value: object) -> float:

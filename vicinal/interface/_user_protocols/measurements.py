@@ -18,7 +18,7 @@ from vicinal.node.protocol._long_estimate import (
     split_long_estimate,
 )
 from vicinal.node.protocol._measurement_names import INITIAL_PREFIX as INITIAL_PREFIX
-from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES, are_finite_floats
 
 TOO_LONG = f"entries, more than {MAX_RECORDED_ENTRIES:,}"
 # The most measurements that a report names as not finite. A function may make up a name in every round.
@@ -52,6 +52,8 @@ class AgentMeasurements:
         """Return one round's measurements as ``flatten_measurements`` does."""
         if self._infinite is not False and record.get(ESTIMATE) is not None:
             self._follow_infinite_entries(_list_entries(record[ESTIMATE]))
+        if not self._gaps and are_finite_floats(record):
+            return {**record}
         flat = flatten_measurements(record, self.omitted, self._size_limit)
         try:
             if not self._gaps and all(map(math.isfinite, flat.values())):
