@@ -84,4 +84,4 @@ def _to_number(value: Any) -> float:
             number = math.nan
     if isinstance(number, int) or (isinstance(number, float) and not math.isnan(number)):
         return number
-    raise _NotMergeable(f"{value!r:.200} is no number")
+    raise _NotMergeable(f"{value!r:.200} is no number; read only the attributes that you need, by name")

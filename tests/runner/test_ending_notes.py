@@ -114,6 +114,25 @@ def test_a_sweep_shows_constant_time_as_constant(tmp_path, monkeypatch, capsys):
     table = vicinal.sweep("rings.toml", {"topology.agents": [8, 16]}, lockstep=True)
     assert list(table["rounds"]) == [12, 24]  # three diameters
     assert list(table["rounds_without_waits"]) == [3, 3]
+    assert vicinal.plot_sweep(table, "rounds").axes[0].get_ylabel() == "rounds,\nincluding waits"
+
+
+def test_a_comparison_has_the_rounds_without_waits():
+    entry = {"name": "protocol", "function": f"{__name__}:settle_after_three", "rules": {"limit": 99}}
+    table = vicinal.compare(nx.cycle_graph(8), [entry], native=True, lockstep=True, library="pyarrow")
+    [row] = table.to_pylist()
+    assert (row["rounds"], row["rounds_without_waits"]) == (12, 3)
+
+
+def test_the_work_of_a_second_entry_is_not_counted_as_a_wait():
+    def enter_twice(config):
+        for _ in range(2):
+            yield from settle_after_three(config)
+
+    # The first entry's True comes in round 12, when the second has done its three rounds as well.
+    result = run(nx.cycle_graph(8), enter_twice, rules={"limit": 8})
+    assert (result.rounds, result.rounds_without_waits, result.notices) == (12, None, [])
+    assert "turned false again" in get_rounds_remark(result)
 
 
 FORMS = {

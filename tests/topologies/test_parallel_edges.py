@@ -92,7 +92,9 @@ def test_lengths_that_are_text_merge_as_numbers_and_stay_text(rule, merged):
     assert run(with_tables([(0, 1, "120.0"), (0, 1, "95.5")]), rule).values[0] == [merged]
 
 
-@pytest.mark.parametrize(("cell", "cause"), [("n/a", "'n/a' is no number"), ("nan", "nan is"), ("", "lacks")])
+@pytest.mark.parametrize(
+    ("cell", "cause"), [("n/a", "'n/a' is no number; read only"), ("nan", "nan is"), ("", "lacks")]
+)
 def test_a_missing_number_is_not_skipped(cell, cause):
     with pytest.raises(vicinal.RunFailed, match=cause):
         run(save([(0, 1, 3), (0, 1, cell)]), "min")

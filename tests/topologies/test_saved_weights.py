@@ -92,7 +92,7 @@ def test_an_omitted_weight_is_1_if_another_edge_has_one(weight, edge):
     pajek = f'*Vertices 3\n1 "a" ic Red\n2 "b"\n3 "c"\n*Edges\n1 2 c Red\n2 3 {weight}\n'
     stated = f'weight="{weight}"' if weight else ""
     gexf = f'<gexf><graph><edge source="a" target="b"/><edge source="b" target="c" {stated}/></graph></gexf>'
-    for name in (save("g.net", pajek), save("g.gexf", gexf)):
+    for name in (save("g.net", pajek), save("g.paj", pajek), save("g.gexf", gexf)):
         assert run(name).values["a"] == ({"b": edge}, {"b": edge}, {})
 
 

@@ -270,8 +270,9 @@ class BareProtocol(Mechanism):
             start_difference: the distance of the start from the answer, if that is within the tolerance.
             returned_after: each agent's rounds, if they differ.
             rounds_without_waits: with ``all_settled``, the rounds without those between a call at which all
-                conditions held and its True. Islands give their maximum. It is None with ``undecided_loop``.
+                conditions held and its True. Islands give their maximum. It is None with the next two.
             undecided_loop: an agent and the line of a loop that it left without a True, as at a limit.
+            unsettled_again: an agent whose condition turned false during such a wait, and the line.
             early_stop: an agent that got True although its condition was false, and the line.
             diverged: an agent whose messages rose to a huge ``peak`` before infinity. Both are None if the
                 sign is that the agents returned only infinity, and sent none.

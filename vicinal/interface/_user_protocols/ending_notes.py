@@ -18,11 +18,11 @@ def evaluate_ending_notes(run: FinishedRun) -> dict[str, object]:
     """Return the numbers that come from the agents' notes, which ``BareProtocol.judge`` describes."""
     notes = {i: result["notes"] for i, result in sorted(run.results.items()) if "notes" in result}
     numbers: dict[str, object] = {}
-    for name in ("early_stop", "undecided_loop", "diverged"):
+    for name in ("early_stop", "undecided_loop", "unsettled_again", "diverged"):
         agent = next((i for i in notes if name in notes[i]), None)
         if agent is not None:
             numbers[name] = {"agent": agent, **notes[agent][name]}
-    if "undecided_loop" in numbers:
+    if explain_unknown_waits(numbers):
         numbers["rounds_without_waits"] = None
     elif run._rounds and _is_noted(notes, "waits"):
         counts = (rounds - notes.get(i, {}).get("waits", 0) for i, rounds in run._rounds.items())
@@ -57,6 +57,11 @@ def explain_unknown_waits(numbers: Mapping[str, Any]) -> str | None:
     """Return why ``rounds_without_waits`` is None, or None if it is known or does not apply."""
     if loop := numbers.get("undecided_loop"):
         return f"a loop was left before all_settled in line {loop['line']} returned True"
+    if loop := numbers.get("unsettled_again"):
+        return (
+            f"a condition in line {loop['line']} turned false again while all_settled waited, as when a loop "
+            "with a limit is entered again without phase="
+        )
     return None
 
 

@@ -145,6 +145,16 @@ def add_partial_counts(metrics: Sequence[str], rows: Sequence[dict[str, Any]]) -
     return (*metrics, *added)
 
 
+def describe_overheads(rows: Sequence[dict[str, Any]]) -> dict[str, str]:
+    """Return, by metric, what it counts in these rows besides the algorithm's own work."""
+    overheads = {}
+    if any("rounds_without_waits" in row for row in rows):
+        overheads = dict.fromkeys(("rounds", "messages", "sent.messages", "sent.bytes"), "waits")
+    if may_count_empty_messages(rows):
+        overheads["messages"] = "empty ones"
+    return overheads
+
+
 def may_count_empty_messages(rows: Sequence[dict[str, Any]]) -> bool:
     """Return whether some row is of a protocol function, whose ``messages`` may not be those that it sent.
 

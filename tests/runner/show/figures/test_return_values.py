@@ -82,6 +82,20 @@ def test_amounts_keep_their_scale_and_other_values_are_not_called_0():
     assert axes.texts[-1].get_text().startswith("no colours")
 
 
+@pytest.mark.parametrize("rounds", [3, 4])
+def test_a_figure_says_if_the_last_step_is_not_recorded(rounds):
+    def flood(config):
+        least = config.agent
+        for _ in range(rounds):
+            heard = yield Say(least, record={"estimate": least})
+            least = min(least, *heard.broadcasts.values())
+        return least
+
+    result = run(nx.path_graph(4), flood)
+    assert set(result.values.values()) == {0}
+    assert ("returned other values" in result.plot().get_supxlabel()) == (rounds == 3)
+
+
 def spread(config):
     x = 9.0 if config.agent == 0 else 0.0
     for _ in range(100):

@@ -245,15 +245,18 @@ def _combine_agents(series: QuantitySeries, combine: str) -> QuantitySeries:
     )
 
 
-def ends_at_values(series: QuantitySeries, values: Mapping[str, float]) -> bool:
-    """Return whether each agent's line ends at its entry of ``values``, as far as a figure can show."""
+def ends_at_values(series: QuantitySeries, values: Mapping[str, float], *, further_steps: int = 2) -> bool:
+    """Return whether each agent's line ends at its entry of ``values``, as far as a figure can show.
+
+    An agent may update its value after its last record, so a line may be off by ``further_steps`` times its
+    last change.
+    """
     columns = [k for k, name in enumerate(series.names) if name in values]
     if series.of != "agent" or not columns:
         return False
     filled = fill_forward(series.values[:, columns])
-    # An agent may update its value once more after its last record.
     last_changes = np.nan_to_num(np.abs(filled[-1] - filled[-2:][0]))
-    slack = 2 * last_changes + _VISIBLE_FRACTION * (np.nanmax(filled) - np.nanmin(filled))
+    slack = further_steps * last_changes + _VISIBLE_FRACTION * (np.nanmax(filled) - np.nanmin(filled))
     return bool((np.abs(filled[-1] - [values[series.names[k]] for k in columns]) <= slack).all())
 
 
