@@ -57,3 +57,14 @@ def test_the_coefficients_of_a_utility_get_no_notice_on_shared_state():
     result = run([np.poly1d([-0.5, w, 0]) for w in (10, 8)], capacities=[6], lockstep=False)
     assert result.allocation[0] == pytest.approx([4], rel=1e-5)  # 10 - 4 = 8 - 2
     assert not result.notices
+
+
+def test_a_constraint_that_one_agent_fills_has_its_whole_multiplier():
+    links = {
+        "flour": {"capacity": 12, "coefficients": {0: 1, 1: 2, 2: 1}},
+        "oven": {"capacity": 12, "coefficients": {2: 4}},
+    }
+    result = run([{"w": w, "s": 0} for w in (1, 2, 3)], mechanism="linear", environment={"links": links})
+    assert result.passed
+    # All get 3, so the first slope is 1/3 = flour, and the last is 1 = flour + 4 oven.
+    assert result.link_prices == pytest.approx({"flour": 1 / 3, "oven": 1 / 6})

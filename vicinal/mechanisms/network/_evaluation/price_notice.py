@@ -33,6 +33,7 @@ def describe_other_prices(numbers: Mapping[str, Any]) -> Iterator[str]:
     text = (
         f"on link {link}, the agents quoted the price {quoted[link]:.4g}, "
         f"but the planner's is {planned[link]:.4g}.{count} "
+        "A link with one user is free. "
         "Where several prices support the optimum, the quotes depend on mechanism.prices. "
         "The taxes rest on quoted_prices, not on link_prices"
     )

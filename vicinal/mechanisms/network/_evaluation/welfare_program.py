@@ -23,6 +23,7 @@ class WelfareProgram:
         names: each row's channel; empty for an auxiliary row.
         start: a strictly feasible point, shape (variables,).
         ties: the link and receiver of each multicast row a x <= m, by row index.
+        implied: for each upper bound that follows from a row, that row and its coefficient, by row index.
     """
 
     sharing: tuple[tuple[AgentId, ...], ...]
@@ -31,3 +32,4 @@ class WelfareProgram:
     names: tuple[str, ...]
     start: Vector
     ties: Mapping[int, tuple[str, AgentId]] = field(default_factory=dict)
+    implied: Mapping[int, tuple[int, float]] = field(default_factory=dict)
