@@ -11,6 +11,8 @@ import networkx as nx
 from pydantic import BaseModel
 
 from vicinal.broker.topics import LEVEL
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._sections.value_types import AgentId, format_node
 
 _, _ID_VALIDATOR = get_args(AgentId)
@@ -25,6 +27,8 @@ class NodeTranslator:
 
     def __init__(self, find_nodes: Callable[[], Mapping[str, Hashable] | None]) -> None:
         self._find_nodes = find_nodes
+        self._seen_ids: set[str] = set()
+        self._unknown_names: set[str] = set()
 
     @cached_property
     def _ids(self) -> dict[str, str]:
@@ -50,6 +54,23 @@ class NodeTranslator:
             return value | {key: self.translate(value[key], fields[key]) for key in fields.keys() & value}
         return value
 
+    def assign_missing_ids(self) -> dict[str, str]:
+        """Give an id to each name so far that is no node, for later translations. Return id -> name.
+
+        Raises:
+            Invalid: if such an id is in use, since it may or may not mean the same as the name.
+        """
+        ids = assign_agent_ids(sorted(self._unknown_names))
+        if not ids:
+            return {}
+        taken = self._seen_ids.union(self._ids.values())
+        for name, new_id in ids.items():
+            if new_id in taken:
+                got = f"the name {format_for_error(name)} would get the id {new_id}, which is in use"
+                raise invalid("environment", got, "one spelling for each name, or names that differ more")
+        self._ids.update(ids)
+        return {new_id: name for name, new_id in ids.items()}
+
     def _translate_table(self, table: dict[Any, Any], key_type: Any, value_type: Any) -> dict[Any, Any]:
         has_ids_in_values = _takes_ids(value_type)
         translated = {}
@@ -62,8 +83,13 @@ class NodeTranslator:
 
     def _find_id(self, node: object) -> object:
         name = format_node(node)
-        if not isinstance(name, str) or LEVEL.match(name):
+        if not isinstance(name, str):
             return name
+        if LEVEL.match(name):
+            self._seen_ids.add(name)
+            return name
+        if isinstance(node, str) and name.strip() and name not in self._ids:
+            self._unknown_names.add(name)
         return self._ids.get(name, node)
 
 

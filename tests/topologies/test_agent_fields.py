@@ -88,3 +88,35 @@ def test_a_node_that_the_graph_lacks_is_named(nodes):
     links = {"wire": {"capacity": 10, "agents": [*nodes, 99]}}
     with pytest.raises(vicinal.ScenarioError, match="99"):
         run(nodes, mechanism="unicast", environment={"links": links})
+
+
+HUB = {"topology": {"links": "hub"}}
+
+
+@pytest.mark.extended("runs a mechanism")
+@pytest.mark.parametrize("graph", [HUB, [("flow 1", "flow/1")]], ids=["hub", "edges"])
+def test_flows_and_links_have_any_names(graph):
+    utilities = {"flow/1": {"w": 1, "s": 0}, "flow 1": {"w": 3, "s": 0}}  # shares go by w
+    links = {"main line": {"capacity": 8, "agents": list(utilities)}}
+    problem = {"utilities": utilities, "environment": {"links": links}, "mechanism": "unicast"}
+    result = vicinal.run(graph, **problem, lockstep=True, plot=False)
+    assert [result.allocation[name][0] for name in utilities] == pytest.approx([2, 6], rel=1e-4)
+    assert result.link_prices == pytest.approx({"main_line": 1 / 2})
+    assert any('"main line" as main_line' in notice for notice in result.notices)
+
+
+@pytest.mark.extended("runs a mechanism")
+def test_a_network_market_has_any_names():
+    players = {"Zoë": {"source": "New York", "sink": "St Paul", "valuation": lambda d: 1.5 * d}}
+    players |= {f"firm {k}": {"edge": "toll road", "cost": lambda s: s**2 / 2} for k in (1, 2)}
+    problem = {"utilities": players, "environment": {"edges": {"toll road": ["New York", "St Paul"]}}}
+    result = vicinal.run(HUB, **problem, mechanism="proportional-network", lockstep=True, plot=False)
+    # 1.5 (1 - d/2) = p = s (1 + s), with d = 2s
+    assert result.allocation["Zoë"] == pytest.approx([1], rel=1e-4)
+    assert result.prices["toll road"] == pytest.approx(0.75, rel=1e-4)
+
+
+def test_a_name_beside_its_id_is_refused():
+    environment = {"links": {"a b": 1, "a_b": 2}, "needs": {"x": ["a b"], "y": ["a_b"]}}
+    with pytest.raises(vicinal.ScenarioError, match='"a b" would get the id a_b, which is in use'):
+        vicinal.run(HUB, environment=environment, mechanism="maxmin", lockstep=True)

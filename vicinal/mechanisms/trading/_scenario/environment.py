@@ -22,7 +22,7 @@ from vicinal.mechanisms.trading._protocol.schema import BandwidthInput, trading_
 from vicinal.mechanisms.trading._scenario.sections import TradingPostSection
 from vicinal.topologies._graph_building import build_graph
 from vicinal.topologies._graphs.generators import numbered_agent_ids
-from vicinal.topologies._sections.value_types import ID_RULE, AgentId, Number, Seed, conflicting_key_error
+from vicinal.topologies._sections.value_types import AgentId, Number, Seed, conflicting_key_error
 from vicinal.topologies.model import SharedLinkTopology
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ class BandwidthSection(Section):
     kind: Literal["bandwidth"] = Field(description="the name of an environment")
     links: dict[AgentId, Number] | None = Field(
         default=None,
-        description=f"a table: for every link its supply, a finite number > 0; links are named by {ID_RULE}",
+        description="a table: for every link its supply, a finite number > 0",
     )
     needs: dict[AgentId, _Need] | None = Field(
         default=None,
