@@ -14,7 +14,7 @@ from vicinal.node._arrays.references import load_arrays
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.interface.game import Results
+    from vicinal.interface._data_types import Results
 
 
 def measure_array_agreement(results: Results) -> dict[str, object]:

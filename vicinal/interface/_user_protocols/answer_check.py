@@ -14,13 +14,13 @@ from vicinal.interface._user_protocols.estimate_errors import (
     ERROR_LABEL,
     FINAL_ERRORS,
     NEVER_FINITE,
+    RETURNED_AFTER,
     EstimateComparison,
     scale_differences,
 )
 from vicinal.interface._user_protocols.expected_answer import to_number_array
 from vicinal.interface._user_protocols.measurements import ESTIMATE
 from vicinal.interface._user_protocols.record_endings import (
-    RETURNED_AFTER,
     count_own_rounds,
     describe_not_finite_endings,
 )

@@ -36,7 +36,7 @@ from vicinal.interface._user_protocols.condition_checks import (
     judge_return_values,
 )
 from vicinal.interface._user_protocols.ending_notes import evaluate_ending_notes, list_ending_notices
-from vicinal.interface._user_protocols.estimate_errors import FINAL_ERRORS
+from vicinal.interface._user_protocols.estimate_errors import ENDS_NOT_FINITE, FINAL_ERRORS
 from vicinal.interface._user_protocols.expected_answer import (
     KEY,
     ExpectedAnswer,
@@ -45,7 +45,7 @@ from vicinal.interface._user_protocols.expected_answer import (
 )
 from vicinal.interface._user_protocols.long_lists import describe_long_results
 from vicinal.interface._user_protocols.measurements import ESTIMATE, INITIAL_PREFIX, TOO_LONG
-from vicinal.interface._user_protocols.record_endings import ENDS_NOT_FINITE, find_not_finite_endings
+from vicinal.interface._user_protocols.record_endings import find_not_finite_endings
 from vicinal.interface.checks import shown, unchecked
 from vicinal.interface.errors import invalid
 from vicinal.interface.game import Precheck

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from vicinal.interface._user_protocols.agent_errors import AgentErrors, fill_forward
-from vicinal.interface._user_protocols.record_endings import ENDS_NOT_FINITE, RETURNED_AFTER
 from vicinal.node.protocol._long_estimate import ESTIMATE, ESTIMATE_ERROR
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 
@@ -24,6 +23,10 @@ ERROR_LABEL = "largest error"
 FINAL_ERRORS = "final_errors"
 # The number of a result that lists the agents whose recorded estimate stayed infinite.
 NEVER_FINITE = "never_finite"
+# The number of a result that holds what ``find_not_finite_endings`` returns, if there are any.
+ENDS_NOT_FINITE = "ends_not_finite"
+# The number of a result that holds what ``count_own_rounds`` returns, if agents differ in it.
+RETURNED_AFTER = "returned_after"
 
 
 def scale_differences(

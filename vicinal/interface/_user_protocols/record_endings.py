@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface._user_protocols.estimate_errors import ENDS_NOT_FINITE
 from vicinal.interface.errors import format_name_list
 from vicinal.node.protocol._native_data import holds_infinity
 
@@ -14,11 +15,6 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.interface.game import FinishedRun
-
-# The number of a result that holds what ``find_not_finite_endings`` returns, if there are any.
-ENDS_NOT_FINITE = "ends_not_finite"
-# The number of a result that holds what ``count_own_rounds`` returns, if agents differ in it.
-RETURNED_AFTER = "returned_after"
 
 
 def count_own_rounds(run: FinishedRun) -> dict[str, int]:
