@@ -113,21 +113,10 @@ def series_of_quantity(
         values = lines[:, :, None]
     if not rounds.size:
         return []
-    count = values.shape[2]
     if quantity.of == "world" and WORLD in names:
-        labels = tuple(f"entry {k}" for k in range(count)) if count > 1 else (WORLD,)
-        axis = f"{quantity.name.removeprefix(WORLD_PREFIX).replace('_', ' ')} ({quantity.unit})"
-        lines = values[:, names.index(WORLD)]
-        return [
-            QuantitySeries(quantity.title, axis, rounds, lines, labels, np.full(count, np.nan), of="world")
-        ]
-    unknown = [math.nan] * count
-    # A protocol may record a vector of a different length than its final result. The expected final values
-    # (targets) then have the wrong length for the recorded vector, so ignore those targets.
-    matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
-    if quantity.log:  # a logarithmic axis cannot show a target of zero
-        matching = {name: target for name, target in matching.items() if any(target)}
-    targets = np.array([matching.get(name, unknown) for name in names], float).reshape(-1, count)
+        return [_build_world_series(quantity, rounds, values[:, names.index(WORLD)])]
+    count = values.shape[2]
+    targets = _tabulate_targets(quantity, names, count)
     departures = {i: "left" if i in run.result.left else "died" for i in find_departed_agents(run.result)}
     entries = run.result.get_presentation().get("names", {}).get(quantity.each, ())
     if len(entries) != count:
@@ -151,6 +140,27 @@ def series_of_quantity(
         )
         for k in range(count)
     ]
+
+
+def _build_world_series(
+    quantity: Quantity, rounds: NDArray[np.int64], lines: NDArray[np.float64]
+) -> QuantitySeries:
+    """Return one series with a line for each entry of a quantity that the world has recorded."""
+    count = lines.shape[1]
+    labels = tuple(f"entry {k}" for k in range(count)) if count > 1 else (WORLD,)
+    axis = f"{quantity.name.removeprefix(WORLD_PREFIX).replace('_', ' ')} ({quantity.unit})"
+    return QuantitySeries(quantity.title, axis, rounds, lines, labels, np.full(count, np.nan), of="world")
+
+
+def _tabulate_targets(quantity: Quantity, names: Sequence[str], count: int) -> NDArray[np.float64]:
+    """Return a row of ``count`` expected final values for each name, with NaN where none can be drawn."""
+    unknown = [math.nan] * count
+    # A protocol may record a vector of a different length than its final result. The expected final values
+    # (targets) then have the wrong length for the recorded vector, so ignore those targets.
+    matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
+    if quantity.log:  # a logarithmic axis cannot show a target of zero
+        matching = {name: target for name, target in matching.items() if any(target)}
+    return np.array([matching.get(name, unknown) for name in names], float).reshape(-1, count)
 
 
 def _tabulate_start_values(run: PlottedRun, name: str, count: int) -> Vector:
