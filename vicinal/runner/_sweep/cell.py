@@ -53,6 +53,8 @@ NOTICE_NAMES_KEY = "names of the notices"
 # The key of a row that lists those of its notices which never fail a strict run, if any. It is no column.
 ADVISORY_KEY = "advisory notices"
 ATTRIBUTES_KEY = "digest of the attributes"  # only in the row of a run whose agents have read some
+READERS_KEY = "edition of the graph readers"  # beside that digest, since version 0.13
+READERS_EDITION = 2  # raise it when an unchanged file gives other attributes
 LABELS_KEY = "digest of the expected labels"  # only in the row of a native run that expects several values
 
 
@@ -219,6 +221,7 @@ def _note_read_attributes(row: MetricsRow, loaded: LoadedScenario) -> Iterator[N
     finally:  # an error may come from them too
         if READS.total() > before:
             row[ATTRIBUTES_KEY] = loaded._attributes_digest
+            row[READERS_KEY] = READERS_EDITION
 
 
 def _log_with_cell(plan: SweepPlan, cell: SweepCell, notice: str) -> None:

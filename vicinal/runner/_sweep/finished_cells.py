@@ -33,6 +33,7 @@ from vicinal.runner._sweep.cell import (
     NOTICE_NAMES_KEY,
     NOTICES_KEY,
     PRINTED_VERDICT_KEY,
+    READERS_KEY,
     STATUS_COLUMNS,
 )
 from vicinal.runner._sweep.grid import SweepCell, convert_grid_values
@@ -90,6 +91,7 @@ _NO_METRICS = (
     PRINTED_VERDICT_KEY,
     RETURNED_KEY,
     ATTRIBUTES_KEY,
+    READERS_KEY,
     LABELS_KEY,
     CONVERGENCE_NOTICES_KEY,
     NOTICES_KEY,

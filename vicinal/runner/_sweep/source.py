@@ -34,6 +34,7 @@ class InlineScenario:
     code_folders: tuple[Path, ...] = ()
     # The arrays to which the text, the overrides and the grid refer, by name.
     arrays: Mapping[str, ArrayFile] = field(default_factory=dict, compare=False, repr=False)
+    _has_edges_of_file: bool = field(default=False, compare=False, repr=False)
 
 
 SweepSource = str | InlineScenario
