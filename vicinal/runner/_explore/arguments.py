@@ -16,6 +16,7 @@ from vicinal.node.protocol._data_limits import describe_excess, list_if_graph
 from vicinal.node.protocol._native import Nodes, key_to_json, tell_nodes
 from vicinal.node.protocol._notice import is_advisory
 from vicinal.node.protocol._wire_format import wire_format_from_arguments
+from vicinal.runner._explore.missing_body import describe_missing_bodies
 from vicinal.runner._explore.replay_line import CallerNames, describe_replay
 from vicinal.runner._explore.setup import Setup, log_notice
 from vicinal.runner._virtual.graph_configs import parts_of, to_directed_graph
@@ -111,6 +112,8 @@ def build_setup(
         native=native,
         nodes=Nodes((agent, key_to_json(node)) for agent, node in nodes.items()) if native else None,
     )
+    for mistake in describe_missing_bodies(agent):
+        log_notice(mistake)
     return setup, ids
 
 
