@@ -258,6 +258,7 @@ def test_a_failure_that_does_not_repeat_is_not_dropped():
 @pytest.mark.parametrize(
     ("options", "text"),
     [
+        ({"without": ["partition"]}, "Partitions count as loss"),
         ({"without": ["crashes"]}, "without: got 'crashes'; expected some of loss, duplicate"),
         ({"without": "crash"}, r"expected a list, such as \['crash'\]"),
         ({"quiet": 61}, "quiet: got 61 s, .* less than the duration, 60 s"),

@@ -115,7 +115,10 @@ def _require_fault_classes(without: object) -> None:
         raise ValueError(f"without: got {without!r:.100}; expected a list, such as ['crash']")
     for name in without:
         if not isinstance(name, str) or name not in FAULT_CLASSES:
-            raise ValueError(f"without: got {name!r:.100}; expected some of {', '.join(FAULT_CLASSES)}")
+            raise ValueError(
+                f"without: got {name!r:.100}; expected some of {', '.join(FAULT_CLASSES)}. "
+                "Partitions count as loss, and fifo keeps messages in order"
+            )
 
 
 def _require_drift(drift: object) -> None:
