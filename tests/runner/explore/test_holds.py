@@ -131,10 +131,10 @@ def test_the_diagram_shows_disturbed_messages_long_before_the_failure():
     assert re.search(r"a-xb: 0\.5\d+ \('odd', 5\)", diagram)
 
 
-@pytest.mark.extended(but=["3"])
-@pytest.mark.parametrize("last", [3, 1400])
+@pytest.mark.extended(but=["41"])
+@pytest.mark.parametrize("last", [41, 1400])  # a shorter run is shown whole
 def test_different_lost_messages_are_similar_and_not_repeats(last):
     cut = {"kind": "cut", "at": 0, "links": [["a", "b"]], "lasts": 3.05}
     diagram = draw_failure({"event": [cut]}, last=last + 1)
-    assert re.search(rf"a-xb: 0\.1\d+ \('odd', 1\) \(and {1 if last == 3 else 14} similar", diagram)
+    assert re.search(r"a-xb: 0\.1\d+ \('odd', 1\) \(and 14 similar", diagram)
     assert "times" not in diagram
