@@ -313,11 +313,11 @@ class StandaloneHost:
 
     def _handle_host_message(self, message: dict[str, Any]) -> None:
         """Handle a message that would otherwise go to a runner. Progress is published on its own schedule."""
+        if report_format.ALIVE in message and not self._stopped.is_set():
+            self._publish_empty_report(next(iter(self._host.outlets)), report_format.ALIVE)
         match message["type"]:
             case "warning":
                 sys.stderr.write(f"warning: {message['text']}\n")
-            case report_format.ALIVE if not self._stopped.is_set():
-                self._publish_empty_report(next(iter(self._host.outlets)), report_format.ALIVE)
             case "result":
                 self._queue_result(message)
 

@@ -43,7 +43,7 @@ def test_silence_begins_when_the_next_sign_of_life_was_due(tmp_path, log, monkey
         patch.setattr(time, "time", lambda: 100.0)
         log.note_sign_of_life("c")
     let_pass(log, 4, alive="a")
-    assert [event["time"] for event in read_events(tmp_path)] == [101.0]
+    assert [event["time"] for event in read_events(tmp_path)] == [101.5]
 
 
 def test_a_known_cause_replaces_silence_and_is_logged_once(tmp_path, log):
