@@ -2,7 +2,7 @@
 
 A check that examined no case cannot fail. Its verdict stays a pass, but it logs "not checked: ..." on the
 logger ``vicinal``. That is not a Python warning, so programs that run with ``-W error`` are unaffected. The
-pytest plugin collects these notices by their prefix.
+pytest plugin collects these notices by their case, "gap".
 """
 
 from __future__ import annotations
@@ -22,9 +22,14 @@ ADVISORY_DOUBTS_KEY = "conditions_that_cannot_fail"  # the doubts that fail no s
 NO_FAULT_STRUCK = "the run ended before any of its fault events struck"
 
 
+def describe_gap(gap: str, name: str | None = None) -> Notice:
+    """Return the notice that something was not checked. With a ``name``, a scenario can ignore it."""
+    return Notice(name, NOT_CHECKED + gap, case="gap")
+
+
 def log_unchecked(gap: str) -> None:
     """Log that something was not checked. ``gap`` says what, such as "no agent returned"."""
-    logging.getLogger("vicinal").warning("%s%s", NOT_CHECKED, gap)
+    logging.getLogger("vicinal").warning("%s", describe_gap(gap))
 
 
 class Evidence:
@@ -67,7 +72,7 @@ class Evidence:
             if warn is None:
                 log_unchecked(gap)
             else:
-                warn(Notice("not-checked", NOT_CHECKED + gap))
+                warn(describe_gap(gap, "not-checked"))
 
 
 def describe_hidden_verdict(function: str, result: object) -> str | None:

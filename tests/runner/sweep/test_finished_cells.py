@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import pyarrow.parquet as pq
 import pytest
 
-from vicinal.node._shared_state.watch import CHANGE_NOTICE_START
 from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY
 from vicinal.runner._sweep.finished_cells import FinishedCells, parse_finished_cells
 from vicinal.runner._sweep.grid import SweepCell, list_cells
@@ -158,5 +157,5 @@ def test_one_variant_with_a_scripts_code_or_one_changed_variable_is_enough_for_a
         finished.add(FIRST, {})
         variants = [SimpleNamespace(_has_script_code=has) for has in (False, True)]
         warn_of_resumed_script(finished, variants, notices.append)
-    warn_of_discarded_changes(["another notice", CHANGE_NOTICE_START], notices.append)
+    warn_of_discarded_changes(["another notice", "the agents changed x"], notices.append)
     assert len(notices) == 2

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Unpack
 
 from vicinal.interface._input_changes import collect_numbers, format_values, vary_numbers
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.node.protocol._evidence import NOT_CHECKED, Evidence, log_unchecked
+from vicinal.node.protocol._evidence import Evidence, describe_gap, log_unchecked
 from vicinal.runner._deviate.climb import FIRST_FACTOR, Climb
 from vicinal.runner._deviate.coverage import has_only_labels, list_search_gaps, list_search_notices
 from vicinal.runner._deviate.domain_search import DomainSearch
@@ -166,7 +166,7 @@ def report_evidence(findings: Sequence[FalseInput]) -> None:
 
 def list_caveats(findings: Sequence[FalseInput]) -> list[str]:
     """Return the gaps and then the notices of all findings, each once."""
-    gaps = [NOT_CHECKED + gap for finding in findings for gap in finding.not_checked]
+    gaps = [describe_gap(gap) for finding in findings for gap in finding.not_checked]
     return list(dict.fromkeys([*gaps, *(notice for finding in findings for notice in finding.notices)]))
 
 

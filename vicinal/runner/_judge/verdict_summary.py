@@ -14,9 +14,10 @@ from vicinal.interface._default_evaluation import NO_OPTIMUM
 from vicinal.interface._missing_results import is_about_unheard
 from vicinal.interface._user_protocols.answer_check import describe_wrong_value
 from vicinal.interface._user_protocols.bare_protocol import BareProtocol
-from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED
-from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED, describe_gap
+from vicinal.node.protocol._notice import case_of
 from vicinal.node.protocol._user_code import is_bundled
+from vicinal.runner._record.stored_notices import restore_cases
 
 if TYPE_CHECKING:
     from vicinal.interface.checks import Check
@@ -58,7 +59,7 @@ class VerdictSummary:
         return self.state in ("partial", "unchecked")
 
     def __str__(self) -> str:
-        if self.lacks_only_results:  # sweeps log this text, and "not checked: " would fail strict tests
+        if self.lacks_only_results:  # sweeps store this text, and would read "not checked: " as a gap
             return f"{self.headline} ({self.details})"
         return f"{self.headline}: {self.details}" if self.details else self.headline
 
@@ -78,7 +79,7 @@ def summarise_stored_verdict(stored: Mapping[str, Any]) -> VerdictSummary:
     if "laws" not in stored:
         return VerdictSummary("kept")
     notices = stored.get("run_notices", stored.get("notices"))
-    gaps = _list_gaps_in_notices(notices if isinstance(notices, list) else ())
+    gaps = _list_gaps_in_notices(restore_cases(notices) if isinstance(notices, list) else ())
     return _summarise_pass(stored["laws"], gaps)
 
 
@@ -89,7 +90,7 @@ def _summarise_failure(verdict: str) -> VerdictSummary:
 
 def list_gap_notices(result: Result) -> list[str]:
     """Return the notices about what the evaluation of a passing run has not checked."""
-    return [Notice("not-checked", NOT_CHECKED + gap) for gap in _list_gaps(result)]
+    return [describe_gap(gap, "not-checked") for gap in _list_gaps(result)]
 
 
 def _list_gaps(result: Result) -> list[str]:
@@ -117,8 +118,8 @@ def _is_requested(check: Check, result: Result) -> bool:
     return check.reason != NO_OPTIMUM and not is_bundled(result.family.plugin_hooks.checks)
 
 
-def _list_gaps_in_notices(notices: Iterable[object]) -> list[str]:
-    return [text.removeprefix(NOT_CHECKED) for text in map(str, notices) if text.startswith(NOT_CHECKED)]
+def _list_gaps_in_notices(notices: Iterable[str]) -> list[str]:
+    return [text.removeprefix(NOT_CHECKED) for text in notices if case_of(text) == "gap"]
 
 
 def _describe_withheld_verdicts(checks: Sequence[Mapping[str, Any]]) -> list[str]:

@@ -21,6 +21,7 @@ from vicinal.node.protocol._own_graph import READS
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import count_sent_messages, read_total_costs
 from vicinal.runner._record.directory import keep_path_valid
+from vicinal.runner._record.stored_notices import read_stored_notice
 from vicinal.runner._request import limits as _limits
 from vicinal.runner._request.notices import WARN_AT_ONCE, log_notice
 from vicinal.runner._sweep.grid import quote_literal_texts
@@ -245,7 +246,7 @@ def _keep_source_valid(source: SweepSource) -> AbstractContextManager[None]:
 def _store_notices(row: MetricsRow, notices: Sequence[str]) -> None:
     """Enter those notices in a row that it does not yet have among those on convergence."""
     on_convergence = row.get(CONVERGENCE_NOTICES_KEY, {}).values()
-    # The words "not checked" would fail a strict test of a sweep whose runs all pass.
+    # Read back as a gap, "not checked" would fail a strict test of a sweep whose runs all pass.
     others = [reword(x, x.replace(NOT_CHECKED, "left open: ")) for x in notices if x not in on_convergence]
     if others:
         row[NOTICES_KEY] = list(dict.fromkeys(others))
@@ -262,7 +263,10 @@ def label_notices(row: MetricsRow, notices: Sequence[str]) -> None:
 def list_labelled_notices(row: MetricsRow) -> list[Notice]:
     """Return the notices that ``label_notices`` has entered in a row."""
     advisory = row.get(ADVISORY_KEY, ())
-    return [Notice(name, text, text in advisory) for text, name in row.get(NOTICE_NAMES_KEY, {}).items()]
+    return [
+        read_stored_notice(text, name, text in advisory)
+        for text, name in row.get(NOTICE_NAMES_KEY, {}).items()
+    ]
 
 
 def _require_whole_record(result: Result) -> None:

@@ -1,0 +1,35 @@
+"""Read notices from ``result.json`` and from the rows of a sweep, which hold their texts but not their cases.
+
+Only this module knows a notice by its words. If one is reworded, add the new words and keep the old.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from vicinal.node.protocol._notice import Notice, NoticeCase
+
+_MATRIX_ISLANDS = re.compile(
+    r"""the graph is not connected: .*was read as format = "matrix", [^;]*; '[^']*' is read as no edge$""",
+    re.DOTALL,
+)
+
+
+def read_stored_notice(text: str, name: str | None = None, advisory: bool = False) -> Notice:
+    """Return a stored text as a notice with its case."""
+    return Notice(name, text, advisory, _find_case(text, name))
+
+
+def restore_cases(notices: list[Any]) -> list[Any]:
+    """Return the notices of a ``result.json``. In version 0.1, the list could be a mechanism's metric."""
+    return [read_stored_notice(x) if isinstance(x, str) and _find_case(x, None) else x for x in notices]
+
+
+def _find_case(text: str, name: str | None) -> NoticeCase | None:
+    # In a row's verdict, the gaps follow a headline such as "passed, but partly not checked".
+    if text.startswith("not checked: ") or (name == "not-checked" and "not checked: " in text):
+        return "gap"
+    if text.startswith("the agents changed"):
+        return "changed-variables"
+    return "matrix-islands" if _MATRIX_ISLANDS.search(text) else None
