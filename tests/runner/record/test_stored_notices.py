@@ -36,7 +36,7 @@ def test_a_stored_verdict_is_no_gap_if_only_results_are_missing(lacks_only_resul
     assert read_stored_notice(str(verdict), "not-checked").case == case
 
 
-@pytest.mark.extended(reason="writes a run and opens it again")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_a_stored_run_still_knows_the_islands_of_a_matrix(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("g.csv").write_text(",a,b,c\na,0,2.5,inf\nb,2.5,0,inf\nc,inf,inf,0\n")
