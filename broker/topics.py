@@ -85,6 +85,11 @@ def status(run: str, src: str) -> str:
     return f"{run}/{src}/{STATUS}"
 
 
+def is_status(topic: str) -> bool:
+    """Return whether one of an agent's topics carries its status."""
+    return topic.split("/")[2] == STATUS  # the last level may be an agent's id
+
+
 def telemetry(run: str, src: str) -> str:
     """Return the topic for measurements from ``src``."""
     return f"{run}/{src}/{TELEMETRY}"
