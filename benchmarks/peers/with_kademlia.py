@@ -23,7 +23,12 @@ def name_kind(data):
 
 
 GRAPH = {"a": ["b", "c"], "b": ["c"]}
-OPTIONS = {"native": True, "duration": 20, "intercept": True, "datagram_kind": name_kind}
+OPTIONS = {
+    "native": True,
+    "duration": 20,
+    "intercept": True,
+    "datagram_kind": name_kind,
+}
 
 if __name__ == "__main__":
     explore(GRAPH, agent, **OPTIONS)

@@ -6,10 +6,9 @@ import networkx as nx
 import numpy as np
 import pytest
 
+import vicinal
 from tests.docs.blocks import DOCS, blocks
-from vicinal.broker.codec import WireFormat
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.topologies._authoring.template import _OWN_EXAMPLES, TEMPLATE_MODULES
 
 # A star with a tail. A fixed step that suits a ring diverges at its hub.
@@ -37,19 +36,9 @@ def read_definitions(page, marker):
     raise AssertionError(f"{page} has no block with {marker!r}")
 
 
-def run_agents(create):
-    wire = WireFormat(2**21, typed_arrays=True)
-    return list(
-        lockstep.run({agent: create(agent) for agent in GRAPH}, NEIGHBOURS, wire=wire).results.values()
-    )
-
-
 def run_protocol(protocol, **rules):
-    def create(agent):
-        neighbours = NEIGHBOURS[agent]
-        return protocol(AgentConfig(agent, "run", neighbours, neighbours, VALUES[agent], rules))
-
-    return run_agents(create)
+    options = {"native": True, "lockstep": True, "plot": False}
+    return list(vicinal.run(GRAPH, protocol=protocol, private=VALUES, rules=rules, **options).values.values())
 
 
 @pytest.mark.parametrize(
@@ -68,11 +57,15 @@ def test_a_protocol_of_the_manual_approaches_the_mean(page, marker, function):
     np.testing.assert_allclose(results, MEAN, atol=0.02)
 
 
-def test_the_protocols_that_take_plain_arguments_find_the_mean():
+def test_the_protocol_that_stops_when_all_have_settled_finds_the_mean():
     average = read_definitions("guides/protocol.md", "def average")["average"]
-    np.testing.assert_allclose(run_agents(lambda i: average(float(VALUES[i]), len(GRAPH), ROUNDS)), MEAN)
-    agent = read_definitions("guides/protocol.md", "def agent")["agent"]
-    np.testing.assert_allclose(run_agents(lambda i: agent(VALUES[i], len(GRAPH), nx.diameter(GRAPH))), MEAN)
+    np.testing.assert_allclose(run_protocol(average, agents=len(GRAPH)), MEAN)
+
+
+def test_the_protocol_with_a_stopping_rule_finds_the_mean():
+    find_mean = read_definitions("guides/adding-a-mechanism.md", "def find_mean")["find_mean"]
+    protocols = {i: find_mean(VALUES[i], len(GRAPH), nx.diameter(GRAPH)) for i in GRAPH}
+    np.testing.assert_allclose(list(lockstep.run(protocols, NEIGHBOURS).results.values()), MEAN)
 
 
 @pytest.mark.parametrize("function", ["exact", "compressed"])

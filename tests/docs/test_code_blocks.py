@@ -14,6 +14,7 @@ from vicinal.topologies import ScenarioError
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
 GUIDES = [page for page in pages() if page.parent.name in ("guides", "operation") or page.parent == ROOT]
 RECIPES = DOCS / "recipes.md"
+MAX_COLUMNS = 84  # what the site shows in a window of 1,280 pixels
 OTHERS = [page for page in pages() if page not in [*TUTORIAL, *GUIDES, RECIPES] and blocks(page)]
 # The only reasons for not running a guide's block. A test that runs it in another way is named by its path.
 EXCUSE = re.compile(r"hardware|root|Docker|several machines|(tests/\S+\.py)")
@@ -84,6 +85,12 @@ def test_a_guide_leaves_out_only_what_cannot_be_run(page):
 def test_a_command_that_could_not_work_is_found(command, complaint, tmp_path):
     with pytest.raises((AssertionError, ScenarioError, ImportError), match=complaint):
         check(command, tmp_path)
+
+
+def test_python_examples_fit_the_width_of_the_site():
+    examples = [block for page in pages() for block in blocks(page) if block.language == "python"]
+    assert examples
+    assert [block.where for block in examples if max(map(len, block.text.splitlines())) > MAX_COLUMNS] == []
 
 
 def test_an_excerpt_must_match_its_file(tmp_path, monkeypatch):

@@ -81,7 +81,7 @@ def diffuse(config):
     for _ in range(config.rules["rounds"]):
         heard = yield Say((x, degree), kind="diffuse", record={"estimate": x})
         # With these Metropolis weights, any step in (0, 1] leads to the mean on every connected graph.
-        pull = sum((y - x) / (1 + max(degree, theirs)) for y, theirs in heard.messages.values())
+        pull = sum((y - x) / (1 + max(degree, theirs)) for y, theirs in heard.broadcasts.values())
         x = x + config.rules["step"] * pull
     return x
 

@@ -20,7 +20,7 @@ def admm(config):
         pull = penalty * (degree * previous + neighbour_sum)
         estimate = np.linalg.solve(matrix, features.T @ targets - multiplier + pull)
         heard = yield vicinal.Say(estimate, record={"estimate": previous})
-        neighbour_sum = sum(heard.messages.values())
+        neighbour_sum = sum(heard.broadcasts.values())
         disagreement = degree * estimate - neighbour_sum
         multiplier = multiplier + penalty * disagreement
         residual = max(np.linalg.norm(disagreement), np.linalg.norm(estimate - previous))

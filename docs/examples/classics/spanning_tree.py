@@ -23,7 +23,7 @@ def boruvka(config):
     while True:
         fragment = yield from find_fragment_minimum(config, config.agent, branches)
         heard = yield vicinal.Say(fragment)
-        outgoing = [edges[j] for j, theirs in heard.messages.items() if theirs != fragment]
+        outgoing = [edges[j] for j, theirs in heard.broadcasts.items() if theirs != fragment]
         lightest = yield from find_fragment_minimum(config, min(outgoing, default=(math.inf,)), branches)
         if lightest == (math.inf,):
             return sorted(branches)

@@ -4,12 +4,17 @@ import numpy as np
 
 
 class Comfort:
-    """The utility of x kW of heating: minus the running cost and the discomfort of missing the target."""
+    """The utility of x kW of heating: minus the running cost and the discomfort
+    of missing the target.
+    """
 
     separable = True
 
     def __init__(self, target, stiffness=2.0, width=0.5, thrift=0.4):
-        self.target, self.stiffness, self.width, self.thrift = target, stiffness, width, thrift
+        self.target = target
+        self.stiffness = stiffness
+        self.width = width
+        self.thrift = thrift
         self.curvature = (thrift, thrift + stiffness)
 
     def value(self, x):
@@ -19,4 +24,5 @@ class Comfort:
 
     def gradient(self, x):
         u = (x - self.target) / self.width
-        return -self.thrift * x - self.stiffness * self.width * u / np.sqrt(1 + u**2)
+        marginal_discomfort = self.stiffness * self.width * u / np.sqrt(1 + u**2)
+        return -self.thrift * x - marginal_discomfort

@@ -31,17 +31,22 @@ class Market:
         return (demands + guess_of_mine) / self.delta
 
     def best_response(self, view):
-        """Demand the amount at which marginal utility equals the price, and guess correctly."""
+        """Demand the amount at which marginal utility equals the price, and guess
+        correctly.
+        """
         demands, guess_of_mine, target = view
         x = self.utility.demand(self.price(view, guess_of_mine))
         return np.array([x + demands / len(self.others) - self.share, target])
 
     def outcome(self, message, view):
-        """Return allocation, price and tax. The tax covers use above an equal share and guessing errors."""
+        """Return allocation, price and tax. The tax covers use above an equal share
+        and guessing errors.
+        """
         demands, _, target = view
         x = message[0] - demands / len(self.others) + self.share
         price = self.price(view, message[0])
-        return Outcome(x, price, float(price @ (x - self.share) + np.square(message[1] - target).sum()))
+        penalty = np.square(message[1] - target).sum()
+        return Outcome(x, price, float(price @ (x - self.share) + penalty))
 
     # The following methods measure convergence in the maximum norm.
 

@@ -15,5 +15,6 @@ def build(hears, utilities):
 
 def test_the_market_keeps_the_laws():
     claim = Contraction(0.995, weights={i: [1.0, 1.01] for i in HEARS})
-    report = check_mechanism(build, HEARS, UTILITIES, Shares([10.0]), contraction=claim)
+    shares = Shares([10.0])
+    report = check_mechanism(build, HEARS, UTILITIES, shares, contraction=claim)
     report.raise_if_broken()

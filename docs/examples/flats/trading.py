@@ -20,14 +20,20 @@ class Purchase:
 
 
 def trade(config, resume=None):
-    """Send best responses until all agents have converged. The graph is complete: its diameter is 1."""
+    """Send best responses until all agents have converged. The graph is complete:
+    its diameter is 1.
+    """
     rules = config.rules
     utility = utilities.build(config.private)
-    market = Market(config.agent, config.in_neighbours, utility, rules["capacity"], rules["delta"])
+    capacity = rules["capacity"]
+    delta = rules["delta"]
+    threshold = rules["threshold"]
+    market = Market(config.agent, config.in_neighbours, utility, capacity, delta)
     played = yield from together(
-        lambda snapshot: repeated_play(market, Cournot(), rules["threshold"], resume=snapshot),
-        lambda snapshot: counters(1, snapshot),
+        lambda saved: repeated_play(market, Cournot(), threshold, resume=saved),
+        lambda saved: counters(1, saved),
         resume,
     )
     outcome = played.outcome
-    return Purchase(float(outcome.allocation[0]), float(outcome.price[0]), outcome.tax, played.rounds)
+    amount = float(outcome.allocation[0])
+    return Purchase(amount, float(outcome.price[0]), outcome.tax, played.rounds)

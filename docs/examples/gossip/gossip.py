@@ -18,5 +18,5 @@ def oldest(config, resume=None):
     best, k = resume if resume is not None else ((config.private["age"], config.agent), 0)
     while k < config.rules["rounds"]:
         heard = yield Say(best, kind="oldest", accepts=AGE_AND_NAME, snapshot=(best, k))
-        best, k = max([best, *heard.messages.values()]), k + 1
+        best, k = max([best, *heard.broadcasts.values()]), k + 1
     return Oldest(*best)

@@ -11,18 +11,25 @@ RING = [("ann", "bob"), ("bob", "cyd"), ("cyd", "dan"), ("dan", "ann")]
 INPUTS = {
     "native": True,
     "rules": {"rounds": 2},
-    "private": {"ann": {"age": 31}, "bob": {"age": 77}, "cyd": {"age": 5}, "dan": {"age": 77}},
+    "private": {
+        "ann": {"age": 31},
+        "bob": {"age": 77},
+        "cyd": {"age": 5},
+        "dan": {"age": 77},
+    },
 }
 
 
 def test_every_agent_finds_the_oldest(virtual_network):
     net = virtual_network(RING, oldest, **INPUTS)
-    assert all(result == {"age": 77, "name": "dan"} for result in net.run().values())
+    results = net.run().values()
+    assert all(result == {"age": 77, "name": "dan"} for result in results)
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_the_answer_survives_faults(virtual_network, seed):
-    net = virtual_network(RING, oldest, seed, {"loss": 0.3, "duplicate": 0.2, "delay": [0.0, 0.2]}, **INPUTS)
+    faults = {"loss": 0.3, "duplicate": 0.2, "delay": [0.0, 0.2]}
+    net = virtual_network(RING, oldest, seed, faults, **INPUTS)
     net.kill("cyd", down=0.5)
     net.run()
     net.assert_equals_lockstep()  # bit for bit

@@ -15,15 +15,15 @@ def track(config):
     def accepts(body, sender):
         return isinstance(body, np.ndarray) and body.shape == (2, signed.shape[1])
 
-    degree = len(config.in_neighbours)
+    degree = len(config.neighbours)
     heard = yield Say(degree, kind="degree", accepts=shapes.COUNT)
-    weights = {j: 1.0 / (1 + max(degree, theirs)) for j, theirs in heard.messages.items()}
+    weights = {j: 1.0 / (1 + max(degree, theirs)) for j, theirs in heard.broadcasts.items()}
     x = np.zeros(signed.shape[1])
     tracker = local = gradient(x)  # the tracker estimates the mean of all gradients
     for _ in range(config.rules["rounds"]):
         own = np.array((x, tracker))
         heard = yield Say(own, kind="track", accepts=accepts, record={"gradient": float(abs(tracker).max())})
-        mixed = own + sum(weights[j] * (theirs - own) for j, theirs in heard.messages.items())
+        mixed = own + sum(weights[j] * (theirs - own) for j, theirs in heard.broadcasts.items())
         x = mixed[0] - config.rules["step"] * tracker
         previous, local = local, gradient(x)
         tracker = mixed[1] + local - previous

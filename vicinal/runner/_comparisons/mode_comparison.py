@@ -63,7 +63,7 @@ def assert_same_in_all_modes(source: Any, **arguments: Unpack[AllModesKeywords])
         >>> from vicinal.runner.testing import assert_same_in_all_modes
         >>> def local_maximum(config):
         ...     heard = yield Say(config.private)
-        ...     return max(config.private, *heard.messages.values())
+        ...     return max(config.private, *heard.broadcasts.values())
         >>> numbers = {0: 3, 1: 8}
         >>> assert_same_in_all_modes([(0, 1)], protocol=local_maximum, private=numbers, native=True).values
         {0: 8, 1: 8}

@@ -186,7 +186,7 @@ def find_equilibria(
         ...
         ...     def protocol(self, agent, bid, routes):
         ...         heard = yield Say(bid)
-        ...         return Allocation([bid / (bid + sum(heard.messages.values()))], payment=bid)
+        ...         return Allocation([bid / (bid + sum(heard.broadcasts.values()))], payment=bid)
         ...
         ...     def utility(self, value, allocation):
         ...         return value * allocation[0]
