@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 EdgeTables = Mapping[str, Mapping[str, Mapping[str, Any]]]  # sender -> receiver -> attributes
 
+STATE_DIRECTION = f"{DIRECTED_ADVICE}, and otherwise false"
 # The comments by which the collections SNAP and KONECT mark a directed graph.
 _DIRECTED_COMMENT = re.compile(r"""^[ \t"]*([#%]+[ \t]*(directed|asym))\b""", re.IGNORECASE | re.MULTILINE)
 _NAMING_ATTRIBUTES = ("id", "label", "key", "name")  # these are rightly text, whatever they spell
@@ -27,7 +28,7 @@ _NAMING_ATTRIBUTES = ("id", "label", "key", "name")  # these are rightly text, w
 
 def describe_ignored_direction(sign: str) -> Notice:
     """Return the notice for edges that are read as undirected, although ``sign`` says otherwise."""
-    text = f"{sign}, but all edges are read as undirected; {DIRECTED_ADVICE}, and otherwise false"
+    text = f"{sign}, but all edges are read as undirected; {STATE_DIRECTION}"
     return Notice("one-way-edges", text, advisory=True)
 
 
@@ -38,13 +39,23 @@ def describe_directed_comment(file: str, graph: GraphData) -> Iterator[str]:
         yield describe_ignored_direction(f"{file} has the comment {comment[1]!r}")
 
 
-def describe_asymmetric_matrix(arcs: Collection[Arc], *, directed: bool, file: str = "") -> Iterator[str]:
-    """Yield a notice if the transpose of a matrix would give native agents other edges or weights."""
+def describe_asymmetric_matrix(
+    arcs: Collection[Arc], *, directed: bool, file: str = "", code: str = ""
+) -> Iterator[str]:
+    """Yield a notice if the transpose of a matrix would give native agents other edges or weights.
+
+    The matrix is either in a ``file``, or the value of some ``code``.
+    """
     weights = {(a, b): table.get("weight") for a, b, table in arcs}
     lacks_reverse = any((b, a) not in weights for a, b in weights)
     differs = any(not _are_close(x, weights.get((b, a), x)) for (a, b), x in weights.items())
     if differs or (directed and lacks_reverse):
-        remedy = "save its transpose (matrix.T)" if file else "pass matrix.T, or nx.DiGraph(matrix)"
+        if file:
+            remedy = (
+                'save its transpose (matrix.T). Once it is right, add "matrix-direction" to notices.ignore'
+            )
+        else:
+            remedy = f"pass nx.DiGraph({code}), and otherwise nx.DiGraph({code}.T)"
         text = (
             f"{file or 'the matrix'} is not symmetric, and row i listens to column j: entry (i, j) is the "
             f"edge from j to i. If you mean from i to j, as nx.to_numpy_array does, {remedy}"

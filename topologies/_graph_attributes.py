@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node.protocol._attribute_values import TAG, leave_out, pack_attribute
+from vicinal.node.protocol._attribute_values import ADVICE, TAG, leave_out, pack_attribute
 from vicinal.node.protocol._native import ATTRIBUTES
 from vicinal.topologies._parallel_edges import (
     MergeRules,
@@ -97,6 +97,15 @@ def _keep_common_attributes(group: Sequence[Arc]) -> Table:
                 for name in differing
             }
     return common
+
+
+def drop_advice_on_merging(attributes: Table) -> None:
+    """Keep ``topology.parallel`` out of the errors of attributes, for a caller who has no scenario."""
+    for sender, receivers in attributes.get("unmerged", {}).items():
+        for receiver in receivers:
+            for value in attributes["edges"][sender][receiver].values():
+                if isinstance(value, dict):
+                    value.pop(ADVICE, None)
 
 
 def merge_parallel_edges(edges: Table, unmerged: Table | None, rules: MergeRules | None) -> Table:

@@ -30,9 +30,9 @@ _BYTES_PER_AGENT = 800
 _BYTES_PER_EDGE = 300
 _BYTES_PER_NUMBER = 45
 # The same per row and per entry of a matrix, which passes through several graphs of networkx. The peak memory
-# grew by 4,400 bytes per row of a nearly empty matrix, and by 1,300 to 1,900 per entry of a dense one.
+# grew by 4,400 bytes per row of a nearly empty matrix, and by 650 to 1,900 per entry of a dense one.
 _BYTES_PER_MATRIX_ROW = 4400
-_BYTES_PER_MATRIX_ENTRY = 1900
+_BYTES_PER_MATRIX_ENTRY = 1300
 _CONTAINERS, _NUMBERS = (dict, list, tuple), (float, int)
 
 _screen: ContextVar[tuple[SizeCheck | None, bool]] = ContextVar("screen", default=(None, False))

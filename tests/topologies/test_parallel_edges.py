@@ -6,6 +6,7 @@ import networkx as nx
 import pytest
 
 import vicinal
+from vicinal.agents import Failure, Simulation
 from vicinal.node.protocol._attribute_values import TAG
 from vicinal.node.protocol._own_graph import digest_attributes
 from vicinal.topologies import ScenarioError
@@ -41,7 +42,6 @@ SOURCES = {
     "list": list,
     "tables": with_tables,
     "multigraph": lambda edges: nx.MultiGraph(with_tables(edges)),
-    "view": lambda edges: nx.MultiGraph(with_tables(edges)).edges(data=True),
     "file": save,
     "named file": lambda edges: {"topology": {"file": save(edges)}},
     "scenario": lambda edges: {"topology": {"edges": edges}},
@@ -121,3 +121,21 @@ def test_refused_attributes_keep_the_digest_by_which_stored_sweeps_know_them():
     released = {"nodes": {}, "edges": {"0": {"1": edge}, "1": {"0": edge}}}
     loaded = scenario_from_arguments(LINES[:2], protocol=read_weights, native=True)
     assert loaded._attributes_digest == digest_attributes(released)
+
+
+def test_a_view_of_edges_keeps_the_last_as_released_with_a_notice():
+    result = run(nx.MultiGraph(with_tables(LINES[:2])).edges(data=True))
+    assert result.values == {0: [2], 1: [2]}
+    assert "pass the graph itself" in result.notices[0]
+    assert not run(nx.Graph(with_tables(LINES)).edges(data=True)).notices
+
+
+def test_a_simulation_advises_no_key_of_a_scenario(caplog):
+    async def add_weights(node):
+        return sum(edge["weight"] for edge in node.in_edges.values())
+
+    rows = [{"source": a, "target": b, "weight": weight, "Type": "Directed"} for a, b, weight in LINES]
+    with pytest.raises(Failure, match="merge them first") as caught:
+        Simulation(rows, add_weights, native=True).run()
+    assert "directed=True" in caplog.text
+    assert "topology." not in str(caught.value) + caplog.text

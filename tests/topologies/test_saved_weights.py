@@ -13,6 +13,7 @@ from tests.topologies.test_parallel_edges import read_weights
 from vicinal.agents import Simulation
 from vicinal.broker._system.memory import MEMORY_LIMIT_VARIABLE
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._python_api import edge_sources
 
 HILL = nx.DiGraph([(0, 1, {"weight": 1.0}), (1, 0, {"weight": 10.0})])
 
@@ -33,9 +34,10 @@ def list_notices(source, **keys):
 def test_a_matrix_of_networkx_gets_a_notice_and_its_transpose_is_the_graph(caplog):
     matrix = nx.to_numpy_array(HILL)
     Simulation(matrix, report_async, native=True).run()
-    assert "matrix.T" in caplog.text
+    assert "nx.DiGraph(matrix), and otherwise nx.DiGraph(matrix.T)" in caplog.text
     assert list_notices(matrix) == list_notices(matrix, directed=True) == ["matrix-direction"]
-    assert run(matrix.T).values == as_networkx_has_it(HILL)
+    assert run(matrix.T).values == run(nx.DiGraph(matrix)).values == as_networkx_has_it(HILL)
+    assert list_notices(nx.DiGraph(matrix)) == []
 
 
 @pytest.mark.parametrize(
@@ -93,7 +95,7 @@ def test_an_omitted_weight_is_1_if_another_edge_has_one(weight, edge):
     stated = f'weight="{weight}"' if weight else ""
     gexf = f'<gexf><graph><edge source="a" target="b"/><edge source="b" target="c" {stated}/></graph></gexf>'
     for name in (save("g.net", pajek), save("g.paj", pajek), save("g.gexf", gexf)):
-        assert run(name).values["a"] == ({"b": edge}, {"b": edge}, {})
+        assert repr(run(name).values["a"]) == repr(({"b": edge}, {"b": edge}, {}))  # 1, and not 1.0
 
 
 @pytest.mark.parametrize("gap", [np.inf, np.nan])
@@ -146,3 +148,19 @@ def test_a_matrix_that_cannot_fit_is_refused_before_it_is_converted(monkeypatch)
 def test_a_file_as_the_values_of_consensus_names_the_key_for_tables():
     with pytest.raises(ScenarioError, match=r'utilities\.file = "v\.csv"'):
         vicinal.run("consensus-ratio-er-31", overrides={"environment.values": {"file": "v.csv"}})
+
+
+@pytest.mark.extended("imports SciPy")
+def test_repeated_entries_are_neither_unused_weights_nor_too_many(monkeypatch):
+    counts = []
+    monkeypatch.setattr(edge_sources, "check_matrix_size", lambda rows, entries: counts.append(entries))
+    matrix = pytest.importorskip("scipy.sparse").coo_array(([1, 1, 1], ([1, 1, 0], [0, 0, 1])))
+    minimum = {"name": "consensus", "primitive": "minimum"}
+    assert not vicinal.run(matrix, mechanism=minimum, utilities=[1, 2], lockstep=True, plot=False).notices
+    assert set(counts) == {2}
+
+
+@pytest.mark.parametrize("directed", [True, False])
+def test_the_two_halves_of_a_symmetric_matrix_do_not_add_up(directed):
+    file = save("g.mtx", "%%MatrixMarket matrix coordinate real symmetric\n2 2 2\n2 1 5\n1 2 5\n")
+    assert run(file, read_weights, overrides={"topology.directed": directed}).values == {1: [5], 2: [5]}

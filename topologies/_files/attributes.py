@@ -64,7 +64,8 @@ def list_file_arcs(
         tables = [
             table if "weight" in table else table | {"weight": graph.default_weight} for table in tables
         ]
-    needs_reverse = directed and not (graph.both_named and has_all_reverse_edges(graph.links))
+    lists_both_ways = (graph.both_named or graph.is_matrix) and has_all_reverse_edges(graph.links)
+    needs_reverse = directed and not lists_both_ways
     for link, table in zip(graph.links, tables, strict=True):
         a, b = (link.b, link.a) if graph.lists_receiver_first else (link.a, link.b)
         yield a, b, table

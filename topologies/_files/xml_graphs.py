@@ -180,7 +180,7 @@ def _graphml_node_label(node: Element, keys: dict[tuple[str, str], str]) -> str 
 
 def _read_gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     """Read GEXF, including nested nodes. By default, nodes are named by their ids."""
-    graph = GraphData(directed=False, default_weight=1.0)
+    graph = GraphData(directed=False, default_weight=1)
     groups = set[str]()
     counts = dict[str, str]()
     titles: dict[str, str] = {}

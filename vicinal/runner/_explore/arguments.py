@@ -14,7 +14,7 @@ from vicinal.node._async.agent_function import require_agent, require_seconds
 from vicinal.node._async.conditions import require_conditions
 from vicinal.node.protocol._data_limits import describe_excess, list_if_graph
 from vicinal.node.protocol._native import Nodes, key_to_json, tell_nodes
-from vicinal.node.protocol._notice import is_advisory
+from vicinal.node.protocol._notice import is_advisory, reword
 from vicinal.node.protocol._wire_format import wire_format_from_arguments
 from vicinal.runner._explore.missing_body import describe_missing_bodies
 from vicinal.runner._explore.replay_line import CallerNames, describe_replay
@@ -22,8 +22,12 @@ from vicinal.runner._explore.setup import Setup, log_notice
 from vicinal.runner._virtual.graph_configs import parts_of, to_directed_graph
 from vicinal.topologies._connectivity import describe_missing_paths
 from vicinal.topologies._conventions import StatedGraph, describe_conventions
-from vicinal.topologies._edge_notices import describe_doubtful_attributes
-from vicinal.topologies._graph_attributes import add_reverse_edges, read_graph_attributes
+from vicinal.topologies._edge_notices import STATE_DIRECTION, describe_doubtful_attributes
+from vicinal.topologies._graph_attributes import (
+    add_reverse_edges,
+    drop_advice_on_merging,
+    read_graph_attributes,
+)
 from vicinal.topologies._native_inputs import index_rows_by_node
 from vicinal.topologies._native_nodes import describe_unusable_node
 from vicinal.topologies._node_names import describe_names_for_ids
@@ -192,7 +196,7 @@ def _read_native_graph(graph: object, directed: bool) -> nx.Graph:
             "of edges, or a matrix as np.array"
         ) from None
     for notice in filter(is_advisory, notes):
-        log_notice(notice)
+        log_notice(reword(notice, notice.replace(STATE_DIRECTION, "if they are one-way, pass directed=True")))
     return given
 
 
@@ -206,6 +210,7 @@ def _tell_own_parts(
     configs: Mapping[str, AgentConfig], graph: nx.Graph, ids: Mapping[Hashable, str]
 ) -> dict[str, AgentConfig]:
     attributes = read_graph_attributes(graph, ids)
+    drop_advice_on_merging(attributes)
     for notice in describe_doubtful_attributes(attributes.get("edges", {})):
         log_notice(notice)
     if attributes and not graph.is_directed():
