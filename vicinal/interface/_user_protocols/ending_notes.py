@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node._arrays.references import is_reference
 from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._sent_floats import describe_divergence
 
 if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun
@@ -27,7 +28,7 @@ def evaluate_ending_notes(run: FinishedRun) -> dict[str, object]:
     elif run._rounds and _is_noted(notes, "waits"):
         counts = (rounds - notes.get(i, {}).get("waits", 0) for i, rounds in run._rounds.items())
         numbers["rounds_without_waits"] = max(counts)
-    if run.game._expected is None and _returns_only_unsent_infinity(run, notes):
+    if run.game._expected is None and returns_only_unsent_infinity(run.results):
         numbers.setdefault("diverged", {"agent": None, "peak": None})
     return numbers
 
@@ -36,10 +37,12 @@ def _is_noted(notes: _Notes, name: str) -> bool:
     return any(name in own for own in notes.values())
 
 
-def _returns_only_unsent_infinity(run: FinishedRun, notes: _Notes) -> bool:
+def returns_only_unsent_infinity(results: Mapping[str, Mapping[str, Any]]) -> bool:
+    """Return whether every number in the agents' reported values is infinite, and none sent infinity."""
+    notes = {i: result["notes"] for i, result in results.items() if "notes" in result}
     if _is_noted(notes, "sent_infinity") or not _is_noted(notes, "returned_infinity"):
         return False
-    return not any(_holds_finite_number(result["value"]) for result in run.results.values())
+    return not any(_holds_finite_number(result["value"]) for result in results.values())
 
 
 def _holds_finite_number(value: object) -> bool:
@@ -76,9 +79,4 @@ def list_ending_notices(numbers: Mapping[str, Any]) -> Iterator[Notice]:
         )
         yield Notice("early-stop", text, advisory=True)
     if diverged := numbers.get("diverged"):
-        if diverged["peak"] is None:
-            sign = "every number that the agents returned is infinite, although no message held infinity"
-        else:
-            sign = f"the numbers of agent {diverged['agent']} rose to {diverged['peak']:.3g} before infinity"
-        text = f"{sign}, so the algorithm may have diverged; record its state to see where it grows"
-        yield Notice("divergence", text, advisory=True)
+        yield describe_divergence(diverged["peak"], f"agent {diverged['agent']}")

@@ -1,0 +1,49 @@
+"""Async agents get the advisory notice on divergence, as protocol functions do."""
+
+import inspect
+from math import inf
+
+import pytest
+
+import vicinal
+from vicinal.agents import Simulation, launch
+
+
+async def send_in_turn(node):
+    for number in node.rules["sent"]:
+        for body in ({"x": (number,)}, "no number"):  # infinity right after a huge number would fail the run
+            node.broadcast(body)
+            await node.receive()
+    return node.rules["returned"][node.id]
+
+
+@pytest.mark.parametrize(
+    ("sent", "returned", "notices"),
+    [
+        ([1e80, -1e160, inf], [0, 0], 1),
+        ([1e200, 1e300], [inf, 0], 1),
+        ([1.0], [inf, -inf], 1),
+        ([1.0], [0, inf], 0),  # an unreachable node
+        ([inf], [inf, inf], 0),
+        ([1e300, 1e300, inf], [0, 0], 0),  # a constant that stands for "far"
+    ],
+)
+def test_only_suspect_infinity_gets_a_notice(sent, returned, notices, caplog):
+    rules = {"sent": sent, "returned": returned}
+    Simulation([(0, 1)], send_in_turn, native=True, fifo=True, rules=rules).run()
+    assert caplog.text.count("may have diverged") == notices
+
+
+@pytest.mark.extended("processes")
+def test_every_mode_gives_the_notice_and_no_strict_run_fails(caplog, tmp_path, monkeypatch):
+    rules = {"sent": [1.0], "returned": [inf, inf]}
+    launch([(0, 1)], send_in_turn, native=True, hosts=1, rules=rules)
+    assert "may have diverged" in caplog.text
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "overflowing.py").write_text(inspect.getsource(send_in_turn))
+    mechanism = {"name": "async", "function": "overflowing:send_in_turn", "rules": rules}
+    options = {"native": True, "plot": False, "overrides": {"notices.strict": True}}
+    for virtual in (True, False):
+        result = vicinal.run([(0, 1)], mechanism=mechanism, virtual=virtual, **options)
+        assert result.passed
+        assert [notice.name for notice in result.notices] == ["divergence"]
