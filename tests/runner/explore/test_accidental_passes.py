@@ -54,7 +54,7 @@ def test_a_file_as_the_disk_gets_one_notice(save, tmp_path, caplog):
 
 def test_reading_printing_logging_and_temporary_data_get_no_notice(tmp_path, caplog):
     (tmp_path / "settings").write_text("1")
-    logger = logging.Logger("agents")  # noqa: LOG001 - a registered one would outlast the test
+    logger = logging.Logger("agents")
 
     async def agent(node):
         print((tmp_path / "settings").read_text())
