@@ -30,13 +30,14 @@ def test_a_native_sweep_counts_the_sent_messages_in_its_last_column(lockstep, tm
 
 
 @pytest.mark.extended("a figure")
-def test_a_stored_row_gets_null_for_a_new_column_and_does_not_run_again(tmp_path):
+def test_a_stored_row_gets_null_for_a_new_column_and_does_not_run_again(tmp_path, caplog):
     sweep(tmp_path)
     entry = json.loads((tmp_path / "cells.jsonl").read_text())
     del entry["row"]["sent.messages"]
     (tmp_path / "cells.jsonl").write_text(json.dumps(entry) + "\n")
     table = sweep(tmp_path, seeds=2)
     assert table["sent.messages"].to_pylist() == [None, 3]
+    assert "the seeds change nothing" in caplog.text
     assert vicinal.plot_sweep(table).axes[-1].get_ylabel().startswith("sent.messages")
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface.errors import format_name_list
 from vicinal.node.protocol._notice import Notice
 from vicinal.runner._sweep.grid import label_value
+from vicinal.runner._sweep.options import PARTIAL_COUNTS
 
 if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
@@ -53,8 +54,12 @@ def describe_idle_rules(
 
 def have_equal_outcomes(rows: Sequence[Mapping[str, Any]], seeds: int) -> bool:
     """Return whether all seeds give the same run, given a sweep's rows in the order of its cells."""
+    unshared = [
+        name for name in PARTIAL_COUNTS if any(name not in row for row in rows)
+    ]  # older rows lack them
     outcomes = [
-        {k: x for k, x in row.items() if _is_outcome(k, x) and k not in ("cell", "seed")} for row in rows
+        {k: x for k, x in row.items() if _is_outcome(k, x) and k not in ("cell", "seed", *unshared)}
+        for row in rows
     ]
     return all(outcome == outcomes[k - k % seeds] for k, outcome in enumerate(outcomes))
 
