@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, ValuesView
 
 import numpy as np
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node.protocol._notice import Notice, with_name
 
 NOT_CHECKED = "not checked: "
 # The key of a result's numbers under which its evaluation lists gaps. It is absent if there are none.
@@ -22,9 +22,9 @@ ADVISORY_DOUBTS_KEY = "conditions_that_cannot_fail"  # the doubts that fail no s
 NO_FAULT_STRUCK = "the run ended before any of its fault events struck"
 
 
-def describe_gap(gap: str, name: str | None = None) -> Notice:
-    """Return the notice that something was not checked. With a ``name``, a scenario can ignore it."""
-    return Notice(name, NOT_CHECKED + gap, case="gap")
+def describe_gap(gap: str) -> Notice:
+    """Return the notice that something was not checked."""
+    return Notice(None, NOT_CHECKED + gap, case="gap")
 
 
 def log_unchecked(gap: str) -> None:
@@ -72,7 +72,7 @@ class Evidence:
             if warn is None:
                 log_unchecked(gap)
             else:
-                warn(describe_gap(gap, "not-checked"))
+                warn(with_name("not-checked", describe_gap(gap)))
 
 
 def describe_hidden_verdict(function: str, result: object) -> str | None:

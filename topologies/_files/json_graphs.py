@@ -47,9 +47,9 @@ def _read_node_link(data: Mapping[str, object], directed: bool | None) -> GraphD
     ends = _replace_indices_with_names(ends, list(graph.nodes))
     written = {end for pair in ends for end in pair}
     if not written <= graph.nodes.keys() and not any("id" in fields for fields in tables):
-        key = _find_identifying_key(tables, written)
-        graph.nodes = {str(fields[key]): _node_label(fields) for fields in tables}
-        graph.notes.append(f"the nodes have no 'id', so their {key!r} identifies them")
+        id_key = _find_identifying_key(tables, written)
+        graph.nodes = {str(fields[id_key]): _node_label(fields) for fields in tables}
+        graph.notes.append(f"the nodes have no 'id', so their {id_key!r} identifies them")
     graph.node_attributes = {i: _read_attributes(x, "id") for i, x in zip(graph.nodes, tables, strict=True)}
     for link, (a, b) in zip(links, ends, strict=True):
         if a not in graph.nodes or b not in graph.nodes:

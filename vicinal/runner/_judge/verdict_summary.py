@@ -15,7 +15,7 @@ from vicinal.interface._missing_results import is_about_unheard
 from vicinal.interface._user_protocols.answer_check import describe_wrong_value
 from vicinal.interface._user_protocols.bare_protocol import BareProtocol
 from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED, describe_gap
-from vicinal.node.protocol._notice import case_of
+from vicinal.node.protocol._notice import case_of, with_name
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._record.stored_notices import restore_cases
 
@@ -90,7 +90,7 @@ def _summarise_failure(verdict: str) -> VerdictSummary:
 
 def list_gap_notices(result: Result) -> list[str]:
     """Return the notices about what the evaluation of a passing run has not checked."""
-    return [describe_gap(gap, "not-checked") for gap in _list_gaps(result)]
+    return [with_name("not-checked", describe_gap(gap)) for gap in _list_gaps(result)]
 
 
 def _list_gaps(result: Result) -> list[str]:
