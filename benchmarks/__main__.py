@@ -18,6 +18,7 @@ PARTS = {
     "runs": "whole_runs",
     "launchers": "launchers",
     "long": "long_runs",
+    "textbook": "textbook",
     "own": "own_protocol",
     "trace": "trace_cost",
     "data": "real_data",
