@@ -12,6 +12,11 @@ def root(x, w): return w * x**0.5
 def power(x, w, p=0.5): return w * x**p
 def both(x, w, W): return (w + 2 * W) * x**0.5
 def anything(x, w, **more): return w * x**0.5
+class Peak:
+    curvature = (1.0, 1.0)
+    def __init__(self, Sigma, sigma): self.peak = Sigma + sigma
+    def value(self, x): return float(sum(self.peak * x - x * x / 2))
+    def gradient(self, x): return self.peak - x
 """
 
 
@@ -59,3 +64,13 @@ def test_a_row_may_have_a_family_in_place_of_the_common_function(load):
     result = vicinal.run(loaded.path, lockstep=True, plot=False)
     assert result.allocation["b"] == pytest.approx([4], rel=1e-5)  # shares go by w^2
     assert any("not read" in notice and "Remarks" in notice for notice in result.notices)
+
+
+def test_a_class_beside_a_function_keeps_its_columns(load):
+    loaded = load(None, "function,w,class,Sigma,sigma", "column_tastes:root,2,,,", ",,column_tastes:Peak,3,4")
+    assert loaded.private["b"]["parameters"] == {"Sigma": 3, "sigma": 4}
+
+
+def test_a_misspelt_function_is_reported_with_its_line(load):
+    with pytest.raises(vicinal.ScenarioError, match=r"rot.*line 3"):
+        load(None, "function,w", "column_tastes:root,2", "column_tastes:rot,2")
