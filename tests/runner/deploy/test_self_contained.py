@@ -155,6 +155,19 @@ def test_the_advice_after_adding_agents_keeps_the_project(tmp_path, monkeypatch,
     assert "pandas" in (project / "build-context/requirements.txt").read_text()
 
 
+def test_the_stored_options_have_the_broker_image(tmp_path):
+    assert generate(tmp_path, "--broker-image", "mine:2") == 0
+    assert json.loads((tmp_path / "setup.json").read_text())["options"] == ["--broker-image=mine:2"]
+
+
+def test_dropped_options_of_a_project_that_stored_none_are_named(project, capsys):
+    settings = json.loads((project / "setup.json").read_text())
+    del settings["options"]
+    (project / "setup.json").write_text(json.dumps(settings))
+    assert generate(project) == 0
+    assert "loses what --seed=5 --set=stopping.tolerance=1e-4 gave" in capsys.readouterr().err
+
+
 def test_dropped_options_are_named(project, capsys):
     assert generate(project, "--page", "--seed", "6") == 0
     assert "loses what --set=stopping.tolerance=1e-4 gave" in capsys.readouterr().err

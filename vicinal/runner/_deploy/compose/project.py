@@ -223,6 +223,7 @@ def _format_options(options: ComposeOptions, overrides: Sequence[str], seed: int
         "--build": options.checkout,
         "--hosts": options.hosts,
         "--images": None if options.images == defaults.images else options.images,
+        "--broker-image": options.broker_image,
         "--days": None if options.days == defaults.days else options.days,
         "--seed": seed,
     }
@@ -253,10 +254,17 @@ def _warn_of_dropped_options(out: Path, given: Sequence[str], warn: Warn) -> Non
         except UserError:
             warn(f"{out / setup_settings.SETUP_FILE} could not be read, so its options may be dropped")
         else:
-            earlier += settings.options or [f"--{x}" for x in ("page", "reader") if x in settings.layout]
-    kept = set(map(_without_value, given))
+            earlier += settings.options or _infer_options(out, settings)
+    kept = {*map(_without_value, given), "--broker-image"}  # its removal from .env has its own warning
     if dropped := [option for option in dict.fromkeys(earlier) if _without_value(option) not in kept]:
         warn(f"the project loses what {shlex.join(dropped)} gave it; to keep that, add it to this command")
+
+
+def _infer_options(out: Path, settings: setup_settings.SetupSettings) -> list[str]:
+    """Return the options that show in the settings of a project from before version 0.13."""
+    page, reader = "page" in settings.layout, "reader" in settings.layout
+    options = ComposeOptions(out, hosts=settings.hosts, days=settings.days, page=page, reader=reader)
+    return _format_options(options, settings.overrides, settings.seed)
 
 
 def _without_value(option: str) -> str:
