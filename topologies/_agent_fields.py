@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping
 from functools import cache, cached_property
-from types import UnionType
+from types import NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
 import networkx as nx
@@ -40,8 +40,10 @@ class NodeTranslator:
         if origin is Annotated:
             return self._find_id(value) if _ID_VALIDATOR in arguments else self.translate(value, arguments[0])
         if origin in (Union, UnionType):
-            for alternative in arguments:
-                value = self.translate(value, alternative)
+            # In a type such as `AgentId | int`, the value need not mean an agent.
+            if all(alternative is NoneType or _takes_ids(alternative) for alternative in arguments):
+                for alternative in arguments:
+                    value = self.translate(value, alternative)
         elif origin is dict and arguments and isinstance(value, dict):
             return self._translate_table(value, *arguments)
         elif (origin is list or ... in arguments) and _takes_ids(annotation):

@@ -106,10 +106,11 @@ def test_flows_and_links_have_any_names(graph):
 
 
 @pytest.mark.extended("runs a mechanism")
-def test_a_network_market_has_any_names():
-    players = {"Zoë": {"source": "New York", "sink": "St Paul", "valuation": lambda d: 1.5 * d}}
+@pytest.mark.parametrize("nodes", NODES, ids=["integers", "names", "tuples"])
+def test_a_network_market_has_any_names(nodes):
+    players = {"Zoë": {"source": nodes[0], "sink": nodes[1], "valuation": lambda d: 1.5 * d}}
     players |= {f"firm {k}": {"edge": "toll road", "cost": lambda s: s**2 / 2} for k in (1, 2)}
-    problem = {"utilities": players, "environment": {"edges": {"toll road": ["New York", "St Paul"]}}}
+    problem = {"utilities": players, "environment": {"edges": {"toll road": nodes[:2]}}}
     result = vicinal.run(HUB, **problem, mechanism="proportional-network", lockstep=True, plot=False)
     # 1.5 (1 - d/2) = p = s (1 + s), with d = 2s
     assert result.allocation["Zoë"] == pytest.approx([1], rel=1e-4)
@@ -120,3 +121,22 @@ def test_a_name_beside_its_id_is_refused():
     environment = {"links": {"a b": 1, "a_b": 2}, "needs": {"x": ["a b"], "y": ["a_b"]}}
     with pytest.raises(vicinal.ScenarioError, match='"a b" would get the id a_b, which is in use'):
         vicinal.run(HUB, environment=environment, mechanism="maxmin", lockstep=True)
+
+
+@pytest.mark.extended("runs a mechanism")
+@pytest.mark.parametrize("nodes", NODES, ids=["integers", "names", "tuples"])
+def test_a_backbone_has_any_nodes(nodes):
+    a, b, c, _ = nodes
+    flows = {"long": {"from": a, "to": c}, "left": {"from": a, "to": b}, "right": {"from": b, "to": c}}
+    environment = {"backbone": {"edges": [(a, b, 3), (b, c, 3)]}, "flows": flows}
+    problem = {"utilities": {flow: {"w": 1, "s": 0} for flow in flows}, "environment": environment}
+    result = vicinal.run(HUB, **problem, mechanism="unicast", lockstep=True, plot=False)
+    # The long flow pays two prices, so it takes half as much.
+    assert [result.allocation[flow][0] for flow in flows] == pytest.approx([1, 2, 2], rel=1e-4)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"), [(AgentId | int, 3), (list[AgentId] | list[float], [3]), (AgentId | str, "a b")]
+)
+def test_a_value_that_need_not_be_an_agent_stays(annotation, value):
+    assert NodeTranslator(lambda: {"3": 3, "a_b": "a b"}).translate(value, annotation) == value
