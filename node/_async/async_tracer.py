@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import operator
 from collections.abc import Callable, Mapping
@@ -11,6 +12,7 @@ from json.encoder import encode_basestring_ascii as quote
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
+from vicinal.node._async.native_store import read_key
 from vicinal.node._driver.trace_text import (
     NAME_CHARS,
     TEXT_CHARS,
@@ -20,13 +22,22 @@ from vicinal.node._driver.trace_text import (
     list_fields,
 )
 from vicinal.node._driver.tracer import Tracer, describe_state
-from vicinal.node.protocol._native import unpack_keys
+from vicinal.node.protocol._native import KEYS_TAG, unpack_keys
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig
 
 STORED_KEYS = 8
 _MAX_DECODED_BYTES = 1 << 14  # a larger value of the store is shown by its size
+
+
+@functools.lru_cache
+def _name_stored(key: str) -> str:
+    """Return ``store.term`` for a key that the user gave as a string, and ``store[1]`` for another."""
+    if key.startswith(KEYS_TAG):
+        with contextlib.suppress(ValueError):  # an unknown class, which fails the agent that reads it
+            return f"store[{describe(read_key(key), NAME_CHARS)}]"
+    return f"store.{key:.{NAME_CHARS}}"
 
 
 class AsyncTracer(Tracer):
@@ -76,7 +87,7 @@ class AsyncTracer(Tracer):
         if measurements:
             texts |= describe_state(item for item in measurements.items() if item[0] not in texts)
         for key, encoded in islice(stored.items(), STORED_KEYS):
-            texts[f"store.{key:.{NAME_CHARS}}"] = self._describe_stored(key, encoded)
+            texts[_name_stored(key)] = self._describe_stored(key, encoded)
         if texts != self._state:
             self._state = texts
             self._defer(self._add_state, self._clock(), texts)
@@ -126,9 +137,9 @@ class AsyncTracer(Tracer):
         """Trace that a message to this agent, or one copy of it, will never reach its code."""
         self._add_outcome("lost", sender, payload, f',"{reason}"')
 
-    def add_hold(self, sender: str, payload: bytes) -> None:
-        """Trace that a simulation keeps back a message to this agent."""
-        self._add_outcome("held", sender, payload)
+    def add_hold(self, sender: str, payload: bytes, *, is_copy: bool) -> None:
+        """Trace that a simulation keeps back a message to this agent, or only a copy of it."""
+        self._add_outcome("copied" if is_copy else "held", sender, payload)
 
     def _add_outcome(self, what: str, sender: str, payload: bytes, ending: str = "") -> None:
         # After a cut this goes on for another share, for the messages that are still on their way.

@@ -67,6 +67,7 @@ def test_a_state_shows_its_data_with_the_measurements_and_the_store():
     async def agent(node):
         node.state.update(role=Role.LEADER, votes={10, 2}, log=list(range(100)), lock=asyncio.Lock())
         node.store["vote"] = Vote(3, 0)
+        node.store[1, "a"] = True
         node.record(load=0.5)
         await asyncio.sleep(9)
 
@@ -78,6 +79,7 @@ def test_a_state_shows_its_data_with_the_measurements_and_the_store():
         "log": "[…, 97, 98, 99] (100 in all)",
         "load": "0.5",
         "store.vote": "Vote(term=3, by=0)",
+        "store[(1, 'a')]": "True",
     }
 
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 SOCKETS_NOT_SHOWN = "the trace leaves out what passes through intercepted sockets"
-_OUTCOMES = ("arrive", "lost", "held")
+_OUTCOMES = ("arrive", "lost", "held", "copied")
 _SEND_FIELDS = 8  # in rounds, the Unix time follows them
 
 

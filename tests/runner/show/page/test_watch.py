@@ -139,6 +139,40 @@ def test_a_counterexample_shows_the_late_message_and_what_the_restart_lost(tmp_p
     assert "down" not in page.evaluate(DRAWN)
 
 
+async def ping_twice(node):
+    if node.id == "a":
+        for _ in range(2):
+            await asyncio.sleep(1)
+            node.send("b", "ping")
+    await asyncio.sleep(2.1)
+
+
+@pytest.mark.browser
+def test_a_duplicate_does_not_delay_its_original_and_a_later_loss_has_its_time(tmp_path, eyes, page):
+    hold = {"kind": "hold", "at": 0.5, "links": [["a", "b"]], "lasts": 1, "duplicate": True}
+    with Simulation([("a", "b")], ping_twice, trace=True, faults={"latency": 0.25, "event": [hold]}) as sim:
+        sim.advance(3)
+    sim.save_page(tmp_path / "run.html")
+    eyes.open((tmp_path / "run.html").as_uri())
+    assert [line.strip() for line in page.locator(".log :is(.send, .arrive)").all_inner_texts()] == [
+        "a → b ping a duplicate is held back",
+        "b gets from a ping",
+        "b gets from a ping a duplicate: sent at 1.000 s",
+        "a → b ping ✕ lost at 2.250 s (its receiver had returned)",
+    ]
+
+
+@pytest.mark.browser
+def test_a_reply_is_drawn_as_one_and_says_its_word_once(tmp_path, eyes, page):
+    events = [["a", 0, 1, "send", ["b"], "ok", "reply 'ok'", "1"]]
+    run = {"title": NAME, "ids": ["a", "b"], "links": [[0, 1]], "places": [[0, 0], [1, 0]]}
+    html = render_html({"run": run, "trace": {"timed": True, "events": events}})
+    (tmp_path / "run.html").write_text(html, "utf-8")
+    eyes.open((tmp_path / "run.html").as_uri())
+    assert read_step(page) == ["a → b reply ok arrival not seen"]
+    assert "reply ok" in page.evaluate(DRAWN)
+
+
 @pytest.mark.browser
 def test_a_page_claims_no_loss_and_no_state_that_its_trace_lacks(tmp_path, eyes, page):
     events = [

@@ -140,8 +140,10 @@ export class Log {
   }
 }
 
-function describeFate({ fate, why, wasHeld }) {
-  if (fate === "lost") return why ? `✕ lost (${why})` : "✕ lost";
+function describeFate({ fate, why, at, lostAt, wasHeld, hasHeldCopy }) {
+  // The line stands where the message was sent, but the cause of its loss may come later.
+  if (fate === "lost") return `✕ lost${lostAt > at ? ` at ${lostAt.toFixed(3)} s` : ""}${why ? ` (${why})` : ""}`;
   if (wasHeld) return "held back";
+  if (hasHeldCopy) return "a duplicate is held back";
   return fate === "unseen" ? "arrival not seen" : "";
 }

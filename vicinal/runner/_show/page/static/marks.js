@@ -56,7 +56,7 @@ export function drawValue(pen, graph, i) {
   write(pen, shortText(graph.texts[i], radius < 22 ? 3 : 4), [x, y + 1], { size: Math.max(12, 0.6 * radius), ink, width });
 }
 
-// Return the box {x, y, width, height} of a large node's name, on the side that is farthest from its edges.
+// Return the box {x, y, width, height} of a large node's name, on a free side that is far from its edges.
 export function placeName(pen, graph, i) {
   const [x, y] = graph.points[i];
   const height = Math.max(11, 0.38 * graph.largest);
@@ -69,7 +69,7 @@ export function placeName(pen, graph, i) {
     const inside = Math.max(width / 2, Math.min(box.x, graph.width - width / 2));
     if (across && inside !== box.x) return { cost: Infinity };
     const cosines = others.map(([u, v]) => ((u - x) * across + (v - y) * down) / (Math.hypot(u - x, v - y) || 1));
-    const covered = listNodeBoxes(graph).reduce((sum, node) => sum + overlap(box, node), 0) / (width * height);
+    const covered = [...listNodeBoxes(graph), ...graph.nameBoxes].reduce((sum, other) => sum + overlap(box, other), 0) / (width * height);
     return { ...box, x: inside, cost: Math.max(0, ...cosines) + 0.3 * Math.abs(across) + 3 * covered };
   });
   return cheapest(boxes);

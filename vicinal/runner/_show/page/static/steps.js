@@ -118,7 +118,8 @@ export class Steps {
       if (what === "arrive" && from !== undefined) this.addRow(place, { type: "unreported", agent: place.agent, from });
     } else if (what === "arrive") this.addArrival(place, message);
     else if (what === "held") message.wasHeld = true;
-    else if (what === "lost") Object.assign(message, { fate: "lost", why, ends: this.last });
+    else if (what === "copied") message.hasHeldCopy = true;
+    else if (what === "lost") Object.assign(message, { fate: "lost", why, lostAt: place.at, ends: this.last });
   }
 
   addArrival(place, sent) {

@@ -33,8 +33,8 @@ export function titleOfMessage({ kind, body }) {
 
 // Return a message's body without the word that gave it its kind, and without the quotes of its keys.
 export function contentOf({ kind, body }, digits = 4) {
-  if (body === `'${kind}'`) return "";
   body = body.replace(/^(call|reply) /, "");
+  if (body === `'${kind}'` || body === kind) return "";
   const starts = [`('${kind}'`, `['${kind}'`, `{'type': '${kind}'`, `{'kind': '${kind}'`, `${kind}(`];
   const start = kind && starts.find((text) => body.startsWith(text));
   const rest = start ? body.slice(start.length).replace(/^, ?|[)\]}]$/g, "") : body;
