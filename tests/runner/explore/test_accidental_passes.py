@@ -139,3 +139,14 @@ def test_a_launch_names_dropped_messages_and_a_converted_enum(native, caplog):
     converted, dropped = sorted(list_notices(caplog), key=lambda notice: notice.name)
     assert (converted.name, dropped.name) == ("changed-types", "dropped-messages")
     assert "Role" in converted
+
+
+def test_an_agent_that_traces_its_database_sees_only_its_own_queries():
+    async def agent(node):
+        queries = []
+        with contextlib.closing(sqlite3.connect(":memory:")) as database:
+            database.set_trace_callback(queries.append)
+            database.execute("select 1")
+        assert queries == ["select 1"]
+
+    assert search(PAIR, agent, seeds=range(2), **CHECKS) == 2

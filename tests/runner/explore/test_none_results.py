@@ -148,6 +148,17 @@ def delegates_in_a_comprehension(net):
     [CHECKS.verify(net) for _ in net.states]
 
 
+class Audit:
+    def __init__(self, net):
+        assert net.states
+
+
+class Rules:
+    @classmethod
+    def verify(cls, net):
+        assert net.states
+
+
 def uses_numpy(net):
     np.testing.assert_allclose(net.now, 1)
 
@@ -170,6 +181,8 @@ def uses_pytest(net):
         delegates_in_a_comprehension,
         uses_numpy,
         uses_pytest,
+        lambda net: Audit(net) and None,
+        lambda net: Rules.verify(net),
         CHECKS.delegates,
         lambda net: len(state_of(net)) == 1 if net.now else None,
     ],

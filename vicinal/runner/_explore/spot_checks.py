@@ -7,6 +7,7 @@ fault escapes it. A spot check refuses nothing, since a right program may add ji
 from __future__ import annotations
 
 import contextlib
+import functools
 import io
 import os
 import sys
@@ -15,8 +16,8 @@ from types import FrameType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._notice import Notice
-from vicinal.runner._explore.audit import CONDITIONS, EXEMPT_PACKAGES, describe_builtin_call
-from vicinal.runner._explore.call_sites import is_called_through, list_calling_modules, locate_agent_code
+from vicinal.runner._explore.audit import EXEMPT_PACKAGES, describe_builtin_call
+from vicinal.runner._explore.call_sites import is_called_through, locate_agent_code
 from vicinal.runner._explore.running_thread import RAN_PROGRAM
 from vicinal.runner._explore.setup import notice_once
 
@@ -37,6 +38,9 @@ _UNSEEDED_NAMES = frozenset(
     | {"now", "utcnow", "today", "random", "getrandbits", "urandom"}
 )
 _FILE_NAMES = frozenset({"write", "writelines", "close", "__exit__", "utime", "fsync", "execute", "commit"})
+# These callbacks would see the query that asks a database for its file, and so make two runs differ.
+_SQL_HOOK_NAMES = frozenset({"set_authorizer", "set_progress_handler", "set_trace_callback"})
+_HAS_SQL_HOOK = "sql hook"
 
 
 class SpotCheck:
@@ -51,7 +55,9 @@ class SpotCheck:
         self._setup = setup
         self._is_first = is_first
         self._steps = 0
-        names = _FILE_NAMES if is_first else _FILE_NAMES | _UNSEEDED_NAMES
+        names = _FILE_NAMES | _SQL_HOOK_NAMES
+        if not is_first:
+            names |= _UNSEEDED_NAMES
 
         def profile(frame: FrameType, event: str, function: Any) -> None:
             if event == "c_call" and function.__name__ in names:
@@ -76,13 +82,22 @@ class SpotCheck:
             return
         sys.setprofile(self._profile)
         try:
-            loop.run_ready(after_each)
+            loop.run_ready(
+                None if after_each is None else functools.partial(self._call_unwatched, after_each)
+            )
         finally:
             sys.setprofile(None)
 
+    def _call_unwatched(self, check_conditions: Callable[[], None]) -> None:
+        sys.setprofile(None)
+        check_conditions()
+        sys.setprofile(self._profile)
+
     def _examine_call(self, function: Any) -> None:
-        if function.__name__ in _FILE_NAMES:
-            if _writes_file(function):
+        if function.__name__ in _SQL_HOOK_NAMES:
+            self._setup.noticed.add(_HAS_SQL_HOOK)
+        elif function.__name__ in _FILE_NAMES:
+            if _writes_file(function, may_query=_HAS_SQL_HOOK not in self._setup.noticed):
                 self._notice(
                     "files",
                     "writes a file",
@@ -100,12 +115,12 @@ class SpotCheck:
     def _notice(self, subject: str, action: str, advice: str) -> None:
         if subject in self._setup.noticed or RAN_PROGRAM in self._setup.noticed:
             return
-        if not is_called_through(EXEMPT_PACKAGES) and CONDITIONS not in list_calling_modules():
+        if not is_called_through(EXEMPT_PACKAGES):
             text = f"an agent {action}{locate_agent_code()}. {advice}"
             notice_once(self._setup, subject, Notice("unsimulated", text, advisory=True))
 
 
-def _writes_file(function: Any) -> bool:
+def _writes_file(function: Any, *, may_query: bool) -> bool:
     """Return whether a built-in function acts on a writable file or database on the disk."""
     owner = function.__self__
     if isinstance(owner, ModuleType):
@@ -115,7 +130,7 @@ def _writes_file(function: Any) -> bool:
             return False
         name = getattr(owner, "name", None)
         return isinstance(name, str | bytes | os.PathLike) and os.path.isfile(name)
-    if (sqlite := sys.modules.get("sqlite3")) and isinstance(owner, sqlite.Connection):
+    if may_query and (sqlite := sys.modules.get("sqlite3")) and isinstance(owner, sqlite.Connection):
         with contextlib.suppress(sqlite.Error):  # it is closed, which the agent's own call will report
             return any(file for _, _, file in sqlite.Cursor(owner).execute("PRAGMA database_list"))
     return type(owner).__module__ in ("_dbm", "_gdbm")  # behind `shelve`
