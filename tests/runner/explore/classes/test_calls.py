@@ -139,3 +139,13 @@ def test_a_slip_gets_its_remedy(slip, native, advice):
 
     with pytest.raises(Failure, match=advice):
         Simulation(PAIR, agent, native=native).run()
+
+
+def test_an_agent_without_native_may_wrap_its_send():
+    async def agent(node):
+        node._send = node.send
+        node.send = lambda to, body: node._send(to, body + 1)
+        node.send(node.neighbours[0], 1)
+        return (await node.receive()).body
+
+    assert Simulation([("a", "b")], agent).run().results == {"a": 2, "b": 2}

@@ -10,6 +10,7 @@ import pytest
 from scipy.spatial.distance import pdist
 
 from vicinal.runner._show.graph_layout import MAX_EXACT_NODES, lay_out_graph
+from vicinal.runner._show.page.watch import describe_drawing
 
 
 def directed(graph: nx.Graph) -> nx.DiGraph:
@@ -106,3 +107,8 @@ def _cross(a: np.ndarray, b: np.ndarray, c: np.ndarray, d: np.ndarray) -> bool:
         return float((q[0] - p[0]) * (r[1] - p[1]) - (q[1] - p[1]) * (r[0] - p[0]))
 
     return side(a, b, c) * side(a, b, d) < 0 and side(c, d, a) * side(c, d, b) < 0
+
+
+@pytest.mark.parametrize("pos", ["1,2", None, 3, 10**400], ids=type)
+def test_a_pos_that_is_no_point_leaves_the_places_to_the_layout(pos):
+    assert describe_drawing({"nodes": {"a": {"pos": pos}}}, ["a"], []) == {"pinned": False}
