@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 STORED_KEYS = 8
 _MAX_DECODED_BYTES = 1 << 14  # a larger value of the store is shown by its size
+_MAX_COPIED_KEYS = 64
+_are_immutable = frozenset({bool, int, float, str, type(None)}).issuperset
 
 
 @functools.lru_cache
@@ -59,12 +61,14 @@ class AsyncTracer(Tracer):
         self._clock = clock
         self._defer = defer
         self._stored: dict[str, tuple[bytes, str]] = {}  # key -> its latest value, encoded and as text
+        self._parts: tuple[object, ...] = ()  # the keys and values of the latest step, if none can change
         # Messages to oneself carry no number of their own, but they keep their order.
         self._sent_to_self = self._received_from_self = 0
 
     def add_start(self, unix_time: float | None = None) -> None:
         """Trace that the agent starts, with an empty state."""
         self._state = {}
+        self._parts = ()
         self._sent_to_self = self._received_from_self = 0
         self._defer(self._write_event, self._clock(), "start", unix_time)
 
@@ -79,18 +83,50 @@ class AsyncTracer(Tracer):
         if self._use_entries(now, 1):
             self._write(f"{self._head}{now},{json.dumps(fields)[1:]}")
 
-    def add_step(self, state: object, measurements: Mapping[str, Any], stored: Mapping[str, bytes]) -> None:
+    def add_step(self, state: Any, measurements: Mapping[str, Any], stored: Mapping[str, bytes]) -> None:
         """Trace the state, the measurements and the store that the agent has after a step."""
         if self._room < 0:
             return
+        is_small = type(state) is dict and len(state) + len(stored) <= _MAX_COPIED_KEYS
+        if not (is_small and _are_immutable(map(type, state.values()))):
+            self._parts = ()
+            self._defer(
+                self._write_if_changed, self._clock(), self._describe_step(state, measurements, stored)
+            )
+            return
+        # Such a state can be described later, from a copy. Identity, unlike ==, tells 1 from True.
+        parts = (
+            *state,
+            *state.values(),
+            *measurements,
+            *measurements.values(),
+            *stored,
+            *stored.values(),
+            len(state),
+        )
+        if len(parts) != len(self._parts) or not all(map(operator.is_, parts, self._parts)):
+            self._parts = parts
+            self._defer(self._write_step, self._clock(), {**state}, {**measurements}, {**stored})
+
+    def _write_step(
+        self, now: float, state: object, measurements: Mapping[str, Any], stored: Mapping[str, bytes]
+    ) -> None:
+        self._write_if_changed(now, self._describe_step(state, measurements, stored))
+
+    def _describe_step(
+        self, state: object, measurements: Mapping[str, Any], stored: Mapping[str, bytes]
+    ) -> dict[str, str]:
         texts = describe_state(state.items() if isinstance(state, dict) else list_fields(state) or ())
         if measurements:
             texts |= describe_state(item for item in measurements.items() if item[0] not in texts)
         for key, encoded in islice(stored.items(), STORED_KEYS):
             texts[_name_stored(key)] = self._describe_stored(key, encoded)
+        return texts
+
+    def _write_if_changed(self, now: float, texts: dict[str, str]) -> None:
         if texts != self._state:
             self._state = texts
-            self._defer(self._add_state, self._clock(), texts)
+            self._add_state(now, texts)
 
     def _describe_stored(self, key: str, encoded: bytes) -> str:
         if len(encoded) > _MAX_DECODED_BYTES:
@@ -117,7 +153,7 @@ class AsyncTracer(Tracer):
         if receiver == self.config.agent:
             self._sent_to_self += 1
             number = f"{message.incarnation}.self.{self._sent_to_self}"
-        body = self._unpack(message.body)
+        body = self._unpack(message.body) if payload.find(b"vicinal:") >= 0 else message.body
         match message.told:
             case (_, bool(is_reply)):
                 word = "reply" if is_reply else "call"

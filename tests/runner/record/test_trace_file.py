@@ -3,6 +3,7 @@
 import json
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ import vicinal
 from tests.runner.record.noting_agents import GRAPH, list_rows, note_rounds
 from vicinal._cli.entry_point import main
 from vicinal.interface.errors import ScenarioError
+from vicinal.node._async.async_tracer import AsyncTracer
 from vicinal.runner._record.run_trace import RunTrace
 from vicinal.runner._record.stored_code import load_for_display
 from vicinal.runner._record.trace_file import append_trace
@@ -160,3 +162,18 @@ def test_only_commands_that_keep_a_run_have_the_flag(command, capsys):
     with pytest.raises(SystemExit):
         main([command, "--help"])
     assert ("--trace" in capsys.readouterr().out) == (command in ("run", "compose", "deploy"))
+
+
+def test_states_that_are_written_later_show_what_they_held_at_their_step():
+    config = SimpleNamespace(agent="a", epoch=0, _trace=100, _nodes=None)
+    lines, deferred, state = [], [], {}
+    tracer = AsyncTracer(config, lines.append, lambda: 0.0, lambda *call: deferred.append(call))
+    log = []
+    for value in (1, 1, True, log, log, True):
+        state["x"] = value
+        tracer.add_step(state, {}, {})
+        if value is log:
+            log.append(7)
+    for function, *arguments in deferred:
+        function(*arguments)
+    assert [json.loads(line)[4]["x"] for line in lines] == ["1", "True", "[]", "[7]", "True"]
