@@ -68,6 +68,7 @@ def test_the_protocol_with_a_stopping_rule_finds_the_mean():
     np.testing.assert_allclose(list(lockstep.run(protocols, NEIGHBOURS).results.values()), MEAN)
 
 
+@pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("function", ["exact", "compressed"])
 def test_the_compared_algorithms_find_the_mean(function):
     names = read_definitions("guides/experiments.md", "def compressed")
