@@ -262,7 +262,7 @@ CASES = [
 ]
 
 WITHOUT_VERDICT = {
-    *("join", "mqtt_broker", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
+    *("join", "message", "mqtt_broker", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
     "run_program",
     *(f"vicinal {name}" for name in ("agent", "completion", "compose", "cut", "deploy", "export", "heal")),
     *(f"vicinal {name}" for name in ("network", "new", "plot", "scenarios", "schema")),
