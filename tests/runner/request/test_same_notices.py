@@ -6,7 +6,7 @@ import vicinal
 from tests.runner import notice_sources
 from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner._sweep.cell import NOTICES_KEY
+from vicinal.runner._sweep.cell import ADVISORY_KEY, NOTICES_KEY
 from vicinal.runner._sweep.row_notices import repeat_run_notices
 
 PATH = [("a", "b"), ("b", "c")]
@@ -122,6 +122,14 @@ def test_many_alike_notices_are_counted_and_hide_no_other(tmp_path):
         f"{tmp_path / 'cells.jsonl'} holds 2 further notices of that kind",
         "in 1 of 15 runs: a tie",
     ]
+
+
+def test_an_advisory_notice_stays_so_in_a_sweep(tmp_path):
+    # By that flag, pytest lists a notice and lets its test pass under --vicinal-strict.
+    advice = [f"key {k} was not saved" for k in range(6)]
+    given = []
+    repeat_run_notices([{NOTICES_KEY: [*advice, "a tie"], ADVISORY_KEY: advice}], [], tmp_path, given.append)
+    assert [notice.advisory for notice in given] == [True] * 6 + [False]  # the sixth counts the rest
 
 
 def test_a_notice_from_loading_is_given_once(tmp_path, logged):
