@@ -48,7 +48,7 @@ _GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
 # `tempfile` seeds its names once in a process, so only the first run that asks for one would be refused.
 EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib", "tempfile")
 _DATES = (".now", ".utcnow", ".today", "time.time", "time.time_ns")  # simulated in a program
-CONDITIONS = condition_checker.__name__
+_CONDITIONS = condition_checker.__name__
 
 
 def needs_audit(setup: Setup) -> bool:
@@ -84,7 +84,7 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 
 def _is_exempt(description: str, loop: VirtualLoop) -> bool:
     """Return whether the caller may make this call. Under ``intercept``, conditions keep the real sockets."""
-    if description == "a socket" and loop.agent_sources is not None and CONDITIONS in list_calling_modules():
+    if description == "a socket" and loop.agent_sources is not None and _CONDITIONS in list_calling_modules():
         return True
     if RUNNING.thread is not None and description.endswith(_DATES):
         return True

@@ -54,9 +54,8 @@ def describe_idle_rules(
 
 def have_equal_outcomes(rows: Sequence[Mapping[str, Any]], seeds: int) -> bool:
     """Return whether all seeds give the same run, given a sweep's rows in the order of its cells."""
-    unshared = [
-        name for name in PARTIAL_COUNTS if any(name not in row for row in rows)
-    ]  # older rows lack them
+    # Rows of earlier versions lack these counts.
+    unshared = [name for name in PARTIAL_COUNTS if any(name not in row for row in rows)]
     outcomes = [
         {k: x for k, x in row.items() if _is_outcome(k, x) and k not in ("cell", "seed", *unshared)}
         for row in rows
