@@ -41,6 +41,8 @@ class SituationWatch:
 
     def look(self, now: float, is_too_early: Callable[[Exception], bool]) -> None:
         """Evaluate the conditions that have not been met yet. One whose error ``is_too_early`` is not met."""
+        if not self._waiting:
+            return
         for name, (condition, snapshot) in list(self._waiting.items()):
             snapshot.now = now
             try:
