@@ -42,6 +42,12 @@ def _name_stored(key: str) -> str:
     return f"store.{key:.{NAME_CHARS}}"
 
 
+def _describe_body(body: Any, size: int) -> str:
+    """Do as ``describe``, but faster for a tuple of scalars in a message of few bytes."""
+    is_flat = size <= 2 * TEXT_CHARS and type(body) is tuple and _are_immutable(map(type, body))
+    return text if is_flat and len(text := repr(body)) <= TEXT_CHARS else describe(body)
+
+
 class AsyncTracer(Tracer):
     """The tracer of an async agent. A message's number holds its sender's restarts and earlier messages.
 
@@ -161,7 +167,7 @@ class AsyncTracer(Tracer):
                 text = f"{word} {describe(body, TEXT_CHARS - len(word) - 1)}"
             case _:
                 kind = guess_kind(body)
-                text = describe(body)
+                text = _describe_body(body, len(payload))
         receivers = self.config.heard_by if receiver is None else (receiver,)
         self._add_message(now, receivers, kind, text, f'"{number}"')
 
