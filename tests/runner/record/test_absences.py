@@ -55,6 +55,13 @@ def test_a_known_cause_replaces_silence_and_is_logged_once(tmp_path, log):
     assert list_events(tmp_path) == [("stopped", "a", "b"), ("silent", "c"), ("down", "c")]
 
 
+def test_a_restarted_recorder_logs_the_return_of_agents_that_were_absent_before(tmp_path, log):
+    let_pass(log, 4, alive="a")
+    restarted = AbsenceLog(tmp_path, pytest.fail, [], lambda agent: True)
+    let_pass(restarted, 2, alive="ac")
+    assert list_events(tmp_path) == [("silent", "c"), ("back", "c")]
+
+
 def test_what_an_injector_has_logged_is_not_repeated(tmp_path, log):
     log.log_event("leave", "", ["b"])
     log.note_stop("b")

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.node._process.report_format import SIGN_OF_LIFE_INTERVAL
-from vicinal.runner._record.events import MAX_EVENTS, RunEventLog, summarise_agents
+from vicinal.runner._record.events import MAX_EVENTS, RunEventLog, read_events, summarise_agents
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -53,6 +53,9 @@ class AbsenceLog(RunEventLog):
         self._last_signs: dict[str, tuple[int, float]] = {}
         self._polls = 0
         self._silences_left = _MAX_SILENCES
+        # A recorder that continues a run must end the absences that it logged before.
+        for event in read_events(directory):
+            self._note_event(event["kind"], event["agents"])
 
     def log_event(
         self,
@@ -65,6 +68,9 @@ class AbsenceLog(RunEventLog):
     ) -> None:
         """Append an event, and note whom it takes away or brings back."""
         super().log_event(kind, text, agents, lasts, at, **details)
+        self._note_event(kind, agents)
+
+    def _note_event(self, kind: str, agents: Sequence[str]) -> None:
         for agent in agents:
             if kind in (STOPPED, DOWN, SILENT):
                 self._absent[agent] = kind
