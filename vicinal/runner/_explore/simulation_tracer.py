@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 
 _TRACED_BY_AGENTS = ("restart", "return")
+_INSTANT_SECONDS = 1e-6  # a search uses shorter cuts to lose single messages
 
 
 def is_from_socket(payload: bytes) -> bool:
@@ -47,5 +48,10 @@ class SimulationTracer:
         if kind == "broker-kill":
             links = self._links
         details = {"lasts": lasts if lasts < math.inf else None, "links": links}
+        # The simulator's own text is part of the digest, so only this copy can be reworded.
+        if kind == "release":
+            text = "of the messages that were held back"
+        elif 0 < lasts < _INSTANT_SECONDS:
+            text = text.replace(f"for {lasts:g} s", "for an instant")
         words = " ".join(filter(None, (kind, agent, text)))
         self.lines.append(json.dumps([agent, 0, self._clock(), "fault", kind, words, details]))

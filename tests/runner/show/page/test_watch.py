@@ -70,6 +70,7 @@ def test_the_keys_step_through_exactly_the_messages_that_were_sent(token_run, tm
     assert [line for line in read_step(page) if "→" in line] == [f"10 → {NAME} token '{BODY}'"]
     page.keyboard.press("ArrowRight")
     assert page.inner_text(".clock") == "round 2"
+    assert page.inner_text(".as-of") == "values after round 1"
     assert "token" not in page.evaluate(DRAWN)
     page.keyboard.press("End")
     assert page.evaluate(DRAWN).count("over") == 3
@@ -160,6 +161,36 @@ def test_a_duplicate_does_not_delay_its_original_and_a_later_loss_has_its_time(t
         "b gets from a ping a duplicate: sent at 1.000 s",
         "a → b ping ✕ lost at 2.250 s (its receiver had returned)",
     ]
+
+
+async def ping_and_wait(node):
+    await ping_twice(node)
+    await asyncio.Event().wait()
+
+
+def has_results(net):
+    assert net.results
+
+
+@pytest.mark.browser
+def test_a_failure_long_after_the_last_event_has_its_own_step(tmp_path, eyes, page):
+    events = [
+        {"kind": "hold", "at": 0.5, "links": [["a", "b"]], "lasts": 1},
+        {"kind": "cut", "at": 2, "links": [["a", "b"]], "lasts": 1e-9},
+        {"kind": "pause", "at": 5, "agents": ["b"], "lasts": 1},
+    ]
+    options = {"eventually": [has_results], "faults": {"event": events}, "duration": 10}
+    with pytest.raises(Failure) as caught:
+        Simulation([("a", "b")], ping_and_wait, **options).run()
+    caught.value.save_page(tmp_path / "bug.html")
+    eyes.open((tmp_path / "bug.html").as_uri())
+    assert page.inner_text(".clock") == "10.000 s"
+    assert "paused" not in page.evaluate(DRAWN)
+    page.click(".failure button:text('for an instant')")
+    page.locator(".states tbody tr").first.click()
+    assert "✗ has_results at 10.000 s" in page.inner_text(".log .step:last-child")
+    assert "release of the messages that were held back" in page.inner_text(".log")
+    assert "for 1e-09 s" in caught.value.diagram
 
 
 @pytest.mark.browser

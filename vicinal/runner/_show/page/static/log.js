@@ -44,7 +44,7 @@ export class Log {
     let k = current + way;
     for (; this.steps.list[k] && room > 0; k += way) {
       const rows = this.rowsOf(k);
-      if (rows.length) blocks.push(this.describeStep(k, rows));
+      if (rows.length || (this.failure && k === this.steps.last)) blocks.push(this.describeStep(k, rows));
       room -= rows.length;
     }
     if (blocks.length && this.steps.list[k]) blocks.push(this.linkTo(k, way < 0 ? "earlier steps" : "later steps"));

@@ -10,7 +10,7 @@ const REACTION = 0.005; // seconds within which the events of one agent belong t
 const [LATE_FACTOR, LATE_SECONDS] = [4, 0.02];
 
 export class Steps {
-  constructor({ events, timed, returned, cut }, ids) {
+  constructor({ events, timed, returned, cut, failure, failed_at: failedAt }, ids) {
     this.timed = timed;
     this.index = new Map(ids.map((id, i) => [id, i]));
     this.list = []; // {at, epoch, rows}; a row is a line of the log, and has a `type`
@@ -27,6 +27,7 @@ export class Steps {
     for (const event of events) this.add(event);
     if (returned) this.addResult(returned);
     if (cut) this.addCut();
+    if (failure && this.list.length) this.addFailure(failedAt ?? Infinity);
     this.outages = listOutages(this.faults);
     const delays = Float64Array.from(this.messages.filter(({ delay }) => delay >= 0), ({ delay }) => delay).sort();
     this.lateAfter = Math.max(LATE_SECONDS, LATE_FACTOR * delays[delays.length >> 1]);
@@ -45,6 +46,7 @@ export class Steps {
     const { at, epoch, isResult, isAfterCut } = this.list[k];
     if (isAfterCut) return "after the trace";
     if (isResult) return "result";
+    if (at === Infinity) return "end";
     return this.timed ? `${at.toFixed(3)} s` : `round ${at}${epoch ? `, epoch ${epoch}` : ""}`;
   }
 
@@ -177,6 +179,14 @@ export class Steps {
   addCut() {
     this.list.push({ at: Infinity, epoch: 0, isAfterCut: true, rows: [{ type: "cut", text: "Later messages and states were not traced." }] });
     this.histories.forEach((_, agent) => this.setState(agent, new Map(), { status: "unknown" }));
+  }
+
+  // The log shows a failure in the last step, so a later one needs a step of its own. An unknown time is Infinity.
+  addFailure(at) {
+    const place = { at, epoch: 0 };
+    if (at <= this.list.at(-1).at) return;
+    if (at < Infinity) this.endFaults(place);
+    this.list.push({ ...place, rows: [] });
   }
 
   // `returned` has each agent's return value, or null if it has none.
