@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 _BECAUSE = 'because mechanism.name = "async"'
 # The keys of ``[stopping]`` that say how closely the agents must meet an expected answer.
 _ACCURACY_KEYS = {"tolerance", "scale"}
-_NEEDS_HISTORY = "needs --virtual, or processes with mechanism.history"
+_NEEDS_HISTORY = "needs --virtual, or mechanism.history in a local run without --workers"
 # The verdicts on a run's conditions: "always" or "eventually" -> "module:function" -> why the condition
 # fails, or None if it holds. A condition that was not checked has no entry.
 Verdicts = dict[str, dict[str, str | None]]
