@@ -194,13 +194,14 @@ def test_a_failure_long_after_the_last_event_has_its_own_step(tmp_path, eyes, pa
 
 
 @pytest.mark.browser
-def test_a_reply_is_drawn_as_one_and_says_its_word_once(tmp_path, eyes, page):
+def test_a_reply_and_a_call_say_what_they_are_once(tmp_path, eyes, page):
     events = [["a", 0, 1, "send", ["b"], "ok", "reply 'ok'", "1"]]
+    events.append(["a", 0, 1, "send", ["b"], "call", "call 5", "2"])  # a number has no kind of its own
     run = {"title": NAME, "ids": ["a", "b"], "links": [[0, 1]], "places": [[0, 0], [1, 0]]}
     html = render_html({"run": run, "trace": {"timed": True, "events": events}})
     (tmp_path / "run.html").write_text(html, "utf-8")
     eyes.open((tmp_path / "run.html").as_uri())
-    assert read_step(page) == ["a → b reply ok arrival not seen"]
+    assert read_step(page) == ["a → b reply ok arrival not seen", "a → b call 5 arrival not seen"]
     assert "reply ok" in page.evaluate(DRAWN)
 
 

@@ -28,7 +28,8 @@ export function shortText(text, digits = 4) {
 
 // Return a message's kind, which says so if it is a call or a reply.
 export function titleOfMessage({ kind, body }) {
-  return `${body.match(/^(call|reply) /)?.[0] ?? ""}${kind === "reply" && body.startsWith("reply ") ? "" : kind}`.trim();
+  const word = body.match(/^(call|reply) /)?.[1] ?? "";
+  return kind === word ? word : `${word} ${kind}`.trim();
 }
 
 // Return a message's body without the word that gave it its kind, and without the quotes of its keys.
