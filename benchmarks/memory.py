@@ -180,7 +180,7 @@ def measure(index: int) -> dict[str, int]:
 def format_row(case: Case, measured: dict[str, int]) -> str:
     """Return the table row that compares a case's measurements with its estimate."""
     from vicinal.runner._request.limits import ExecutionMode, estimate_run_memory
-    from vicinal.topologies._sizes import measure_size
+    from vicinal.topologies._loading.sizes import measure_size
 
     loaded = case.load()
     execution = ExecutionMode("processes", 2) if case.mode == "hosts" else ExecutionMode(case.mode)

@@ -27,10 +27,10 @@ from vicinal.interface._user_protocols.async_agents import AsyncAgentsSection
 from vicinal.interface._user_protocols.bare_protocol import ProtocolFunctionSection
 from vicinal.interface._user_protocols.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
-from vicinal.node.protocol._notice import NOTICE_NAMES
+from vicinal.mechanisms.convex._series.series_options import SeriesOptions
+from vicinal.node._notice import NOTICE_NAMES
+from vicinal.topologies._loading.validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies._tables.column_types import AgentTableFile
-from vicinal.topologies._tables.series_options import SeriesOptions
-from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._async.conditions import Snapshot
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol._native import Nodes
+    from vicinal.node._user_code.native import Nodes
 
 
 class _Mirrored(dict[str, Any]):

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
 from vicinal.node._async.plain_values import to_encodable
-from vicinal.node.protocol._classes import OBJECT_TAG
-from vicinal.node.protocol._instances import UnreadableInstance
-from vicinal.node.protocol._native import KEYS_TAG, key_from_json, key_to_json, pack_keys, unpack_keys
-from vicinal.node.protocol._native_data import pack_input, unpack_input
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.classes import OBJECT_TAG
+from vicinal.node._user_code.instances import UnreadableInstance
+from vicinal.node._user_code.native import KEYS_TAG, key_from_json, key_to_json, pack_keys, unpack_keys
+from vicinal.node._user_code.native_data import pack_input, unpack_input
 
 if TYPE_CHECKING:
     from vicinal.node._async.port import Port

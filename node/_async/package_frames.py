@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from types import FrameType
 
-from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node._user_code.source_files import is_user_file
 
 _PACKAGE_FOLDERS = frozenset({"site-packages", "dist-packages"})
 _VICINAL = Path(__file__).parents[2]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
+from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 
 _MAX_NAMED_AGENTS = 20  # of those that wait at the same line
 _MAX_NAMED_CALLS = 5

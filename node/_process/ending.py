@@ -22,7 +22,7 @@ from vicinal.broker._system import children
 from vicinal.node._process.import_cleanup import leave_cleanup_to_caller
 from vicinal.node._process.last_words import print_line_by_line, report_crashes
 from vicinal.node._process.unclosed_files import complete_files, skip_frozen_objects
-from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
+from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 
 # The runner sends this signal to a host that is stuck. A process without a handler ignores it. Windows lacks
 # it.

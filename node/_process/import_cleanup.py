@@ -14,7 +14,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
-from vicinal.node.protocol._user_code import format_location, is_user_file
+from vicinal.node._user_code.source_files import format_location, is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
 
 

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from vicinal.node.protocol._user_code import ModuleChanged
+from vicinal.node._user_code.source_files import ModuleChanged
 
 
 class ImportGuard:

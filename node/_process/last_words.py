@@ -10,7 +10,7 @@ import re
 import sys
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._user_code import format_location, is_user_file
+from vicinal.node._user_code.source_files import format_location, is_user_file
 
 if TYPE_CHECKING:
     from pathlib import Path

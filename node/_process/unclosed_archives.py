@@ -20,7 +20,7 @@ from vicinal.node._process.unclosed_files import (
     has_users_finalizer,
     select_files,
 )
-from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node._user_code.source_files import is_user_file
 
 
 @functools.cache

@@ -15,7 +15,7 @@ from itertools import chain, filterfalse
 from typing import Any
 
 from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS
-from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node._user_code.source_files import is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
 
 ARCHIVE_PACKAGES = ("gzip", "bz2", "lzma", "zipfile", "compression")

@@ -11,10 +11,10 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from types import FunctionType, ModuleType
 from typing import NamedTuple
 
+from vicinal.node._notice import Notice
 from vicinal.node._shared_state.digests import digest_value
 from vicinal.node._shared_state.variables import AgentCode
 from vicinal.node._shared_state.watch import format_variable_names
-from vicinal.node.protocol._notice import Notice
 from vicinal.node.protocol.imports import import_object
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Generator
 
+from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Say
-from vicinal.node.protocol._node_order import sort_nodes
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import IDS
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 import math
 from collections.abc import Generator, Mapping, Sequence
 
+from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
     AverageResult,
@@ -17,7 +18,6 @@ from vicinal.node.consensus.average import (
     validate_input,
 )
 from vicinal.node.protocol import AgentId, Heard, Say
-from vicinal.node.protocol._node_order import sort_nodes
 
 # What an agent stores about one neighbour: (id, net value transferred to it, its latest estimate of the mean,
 # the step at which it sent that estimate). The estimate is None before the neighbour's first message.

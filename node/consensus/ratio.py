@@ -9,6 +9,7 @@ from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
     AverageResult,
@@ -19,7 +20,6 @@ from vicinal.node.consensus.average import (
     validate_input,
 )
 from vicinal.node.protocol import AgentId, Heard, Say
-from vicinal.node.protocol._node_order import sort_nodes
 
 RunningSums = tuple[float, float]
 Snapshot = tuple[

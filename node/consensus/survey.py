@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Generator
 
+from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Routes, Say
-from vicinal.node.protocol._node_order import sort_nodes
 from vicinal.node.protocol.shapes import IDS, integer, row
 
 # The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Generator, Iterable, Mapping, Sequence
 
+from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.consensus.average import AverageResult, round_measurements, validate_input
 from vicinal.node.protocol import AgentId, Heard, Say
-from vicinal.node.protocol._node_order import sort_nodes
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, row
 

@@ -10,8 +10,8 @@ import reprlib
 from collections.abc import Callable, Generator, Iterable
 from typing import Any
 
+from vicinal.node._user_code.source_files import format_location, is_vicinal_file
 from vicinal.node.protocol._stopping import SETTLING_KIND, is_settling
-from vicinal.node.protocol._user_code import format_location, is_vicinal_file
 from vicinal.node.protocol._world import ANY_KIND
 
 _TABLE_EXAMPLES = {"to": "{neighbour: message}", "record": "{name: number}"}

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._contract import start_protocol
-from vicinal.node.protocol._user_code import is_bundled
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol

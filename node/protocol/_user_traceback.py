@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import dropwhile
 from types import FrameType, TracebackType
 
-from vicinal.node.protocol._user_code import (
+from vicinal.node._user_code.source_files import (
     ModuleChanged,
     find_cell_label,
     is_bundled,

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.protocol import Accepts, Heard, Say
-from vicinal.node.protocol._node_order import sort_nodes
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import Factory, Protocol

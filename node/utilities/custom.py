@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
-from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node._user_code.source_files import format_user_error_location
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.utilities.errors import NotFinite, NotInverted, UtilityError, format_vector
 from vicinal.node.utilities.gradient_checker import GradientChecker

@@ -10,7 +10,7 @@ import pytest
 
 from vicinal._cli.entry_point import main
 from vicinal.interface import plugins
-from vicinal.topologies._validation_errors import list_settable_keys
+from vicinal.topologies._loading.validation_errors import list_settable_keys
 
 if TYPE_CHECKING:
     from pathlib import Path

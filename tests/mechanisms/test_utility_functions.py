@@ -13,7 +13,7 @@ import pytest
 
 import vicinal
 from vicinal.mechanisms import Mechanism, OutcomeSpec
-from vicinal.node.protocol._script_copy import ScriptCopy
+from vicinal.node._user_code.script_copy import ScriptCopy
 from vicinal.node.utilities import _fitted_slope
 from vicinal.runner._check.run_checks import verify_run_directory
 from vicinal.runner._user_code.user_state import copy_agent_code

@@ -8,7 +8,7 @@ from vicinal.broker import codec
 from vicinal.interface import plugins
 from vicinal.runner._record import parquet
 from vicinal.runner._request import limits as _limits
-from vicinal.topologies import _sizes
+from vicinal.topologies._loading import sizes as _sizes
 from vicinal.topologies._python_api import from_python
 
 # The size of each mechanism's test problem, as (number of agents, width). The width is the number of goods,

@@ -9,7 +9,7 @@ from pydantic import BaseModel
 
 import vicinal
 from vicinal.interface import plugins
-from vicinal.topologies._agent_fields import NodeTranslator
+from vicinal.topologies._loading.agent_fields import NodeTranslator
 from vicinal.topologies._sections.value_types import AgentId
 
 NODES = [[0, 1, 2, 3], ["New York", "São Paulo", "a b", "c"], [(0, 0), (0, 1), (1, 0), (1, 1)]]

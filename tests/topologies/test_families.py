@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from vicinal.node.utilities import build
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies._utility_sampling import hessian_from_eigenvalues
+from vicinal.topologies._loading.utility_sampling import hessian_from_eigenvalues
 
 if TYPE_CHECKING:
     from collections.abc import Callable

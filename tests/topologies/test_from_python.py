@@ -9,8 +9,8 @@ import pytest
 
 from vicinal.interface import plugins
 from vicinal.topologies import Scenario, ScenarioError, bundled, load_scenario
+from vicinal.topologies._loading.table_insertion import takes_parameter_tables
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
-from vicinal.topologies._table_insertion import takes_parameter_tables
 
 SMALL = [name for name, _, _ in bundled() if not name.endswith(("1000", "1023", "1093"))]
 RING = nx.cycle_graph(4)

@@ -11,7 +11,7 @@ import pytest
 
 from tests.topologies.test_graph_files import READ
 from vicinal.interface.errors import Invalid
-from vicinal.mechanisms.apex._scenario import preference_files
+from vicinal.mechanisms.apex._forms import preference_files
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._files import reading, table_loading
 from vicinal.topologies._files.graph_tables import read_graph_table as read_table

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 from pydantic.json_schema import models_json_schema
 
 from vicinal.interface import plugins
+from vicinal.topologies._loading.validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies._sections.derived_settings import DERIVED_KEY
 from vicinal.topologies._tables.column_types import AgentTableFile
-from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from vicinal.interface import plugins
 from vicinal.interface._hints import suggest_mechanism
 from vicinal.interface.errors import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_entry, format_value
-from vicinal.topologies._validation_errors import GENERATORS, fields_by_key
+from vicinal.topologies._loading.validation_errors import GENERATORS, fields_by_key
 from vicinal.topologies.catalog import bundled
 from vicinal.topologies.model import Scenario, fill_default_plugins
 

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._attribute_values import leave_out
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.attribute_values import leave_out
 from vicinal.topologies._files.graph_data import UnreadableFile, has_all_reverse_edges
 from vicinal.topologies._files.matrix_layouts import FRACTION_PATTERN
 from vicinal.topologies._files.number_formats import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from vicinal.node.protocol._attribute_values import leave_out
+from vicinal.node._user_code.attribute_values import leave_out
 from vicinal.topologies._files.graph_data import (
     FileEdge,
     GraphData,

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import networkx as nx
 import numpy as np
 
-from vicinal.topologies._agent_names import name_agent
-from vicinal.topologies._connectivity import is_strongly_connected
+from vicinal.topologies._graphs.agent_names import name_agent
+from vicinal.topologies._graphs.connectivity import is_strongly_connected
 from vicinal.topologies._graphs.layout import circular_layout, stress_layout
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.plugins import names_async_agents
+from vicinal.topologies._loading.table_insertion import parameter_table_models
+from vicinal.topologies._loading.validation_errors import fields_by_key
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, UtilityFamily
-from vicinal.topologies._table_insertion import parameter_table_models
-from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
     import networkx as nx

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from vicinal.interface.errors import ScenarioError, format_key_path
-from vicinal.topologies._native_nodes import drop_edge_attributes
+from vicinal.topologies._graphs.native_nodes import drop_edge_attributes
 from vicinal.topologies._sections.key_paths import find_place, split_key
 from vicinal.topologies._sections.override_notices import (
     convert_unquoted_text,

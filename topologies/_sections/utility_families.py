@@ -1,7 +1,7 @@
 """The pydantic models of a scenario's ``[utilities]`` section, one for each family of utility functions.
 
 These models validate single values. Checks that need the number of goods or the curvature bound eta are in
-``vicinal.topologies._utility_sampling``.
+``vicinal.topologies._loading.utility_sampling``.
 """
 
 from __future__ import annotations

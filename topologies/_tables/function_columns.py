@@ -8,7 +8,7 @@ from inspect import Parameter
 from typing import Any
 
 from vicinal.interface.errors import format_name_list, invalid
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 
 def match_columns_to_signature(

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from types import CodeType, FunctionType, ModuleType
 
 from vicinal.interface.errors import invalid
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.node.protocol.imports import import_object
 
 _LOOPS = (ast.For, ast.While, ast.DictComp, ast.ListComp, ast.GeneratorExp)

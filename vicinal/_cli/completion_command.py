@@ -73,7 +73,7 @@ def _completion_candidates() -> dict[str, Sequence[str]]:
     from vicinal._cli.plot_command import FORMATS
     from vicinal.interface import plugins
     from vicinal.topologies import bundled
-    from vicinal.topologies._validation_errors import list_settable_keys
+    from vicinal.topologies._loading.validation_errors import list_settable_keys
 
     return {
         "scenario": [name for name, _, _ in bundled()],

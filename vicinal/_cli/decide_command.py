@@ -154,7 +154,7 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
     """
     from vicinal.interface import plugins
     from vicinal.interface.errors import ScenarioError
-    from vicinal.node.protocol._notice import with_name
+    from vicinal.node._notice import with_name
     from vicinal.topologies._sections.overrides import apply_overrides
     from vicinal.topologies.scenario import as_scenario_errors, resolve_scenario
 

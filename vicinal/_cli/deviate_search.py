@@ -22,7 +22,7 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
     from rich.console import Console
 
     from vicinal.interface.direct import DirectMechanism
-    from vicinal.node.protocol._user_code import is_bundled
+    from vicinal.node._user_code.source_files import is_bundled
     from vicinal.runner._deviate.input_search import (
         DEFAULT_AGENTS,
         DEFAULT_RUNS,

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal._cli import standard_streams
-from vicinal.node.protocol._native_data import strip_tags
+from vicinal.node._user_code.native_data import strip_tags
 from vicinal.runner.errors import UserError
 from vicinal.topologies import draw
-from vicinal.topologies._agent_names import name_agent
 from vicinal.topologies._authoring.toml_format import format_entry
 from vicinal.topologies._files.naming import replace_control_characters
+from vicinal.topologies._graphs.agent_names import name_agent
 
 if TYPE_CHECKING:
     import argparse

@@ -48,7 +48,7 @@ from vicinal.runner._virtual.graph_configs import parts_of as parts_of
 from vicinal.runner._virtual.graph_configs import to_directed_graph as to_directed_graph
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
-from vicinal.topologies._connectivity import is_strongly_connected
+from vicinal.topologies._graphs.connectivity import is_strongly_connected
 from vicinal.topologies._sections.overrides import parse_toml_value
 from vicinal.topologies.faults import FaultsSection, schedule
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from vicinal.interface.errors import Invalid
-from vicinal.mechanisms.apex._scenario.preference_files import ranking_to_scores, read_preference_file
+from vicinal.mechanisms.apex._forms.preference_files import ranking_to_scores, read_preference_file
 from vicinal.topologies import ScenarioError, load_scenario
 
 HEAD = """# FILE NAME: lunch{suffix}

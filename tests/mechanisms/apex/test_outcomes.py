@@ -14,7 +14,7 @@ from tests.mechanisms.apex.test_fairness import judged, play, verdicts
 from vicinal._cli import decide_command
 from vicinal._cli.entry_point import _build_parser, main
 from vicinal.interface.errors import ScenarioError
-from vicinal.mechanisms.apex._scenario.acceptable_outcomes import find_dominated
+from vicinal.mechanisms.apex._forms.acceptable_outcomes import find_dominated
 from vicinal.runner import api
 from vicinal.topologies._authoring.template import build_template
 

@@ -13,7 +13,7 @@ from vicinal.node._driver.store import StoredState
 from vicinal.node._process.stores import open_store
 from vicinal.node._process.user_code import prepare_user_code
 from vicinal.node._shared_state.comparison import digest_variables
-from vicinal.node.protocol._user_code import ModuleChanged
+from vicinal.node._user_code.source_files import ModuleChanged
 
 SOURCE = b"RATE = 1\ndef protocol(config):\n    yield RATE\n"
 

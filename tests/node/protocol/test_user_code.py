@@ -9,14 +9,15 @@ from types import SimpleNamespace
 import cloudpickle
 import pytest
 
-from vicinal.node.protocol import Say, _script_copy, _user_code
-from vicinal.node.protocol._script_copy import PYTHON_VERSION, ScriptCopy
-from vicinal.node.protocol._script_objects import (
+from vicinal.node._user_code import script_copy, source_files
+from vicinal.node._user_code.script_copy import PYTHON_VERSION, ScriptCopy
+from vicinal.node._user_code.script_objects import (
     copied_cell_labels,
     copied_namespaces,
     find_script_path,
     script_objects,
 )
+from vicinal.node.protocol import Say
 from vicinal.node.protocol.imports import extend_import_path, import_object
 
 
@@ -48,27 +49,29 @@ def test_each_reason_why_a_name_cannot_be_imported_has_its_own_advice(monkeypatc
 
 
 def test_typed_code_is_the_users_and_generated_or_installed_code_is_not():
-    assert all(map(_user_code.is_user_file, [__file__, "<stdin>", "<ipython-input-3>"]))
-    installed = ["<string>", "fast.pyx", os.__file__, pytest.__file__, _user_code.__file__]
-    assert not any(map(_user_code.is_user_file, installed))
+    assert all(map(source_files.is_user_file, [__file__, "<stdin>", "<ipython-input-3>"]))
+    installed = ["<string>", "fast.pyx", os.__file__, pytest.__file__, source_files.__file__]
+    assert not any(map(source_files.is_user_file, installed))
 
 
 def test_an_error_is_located_in_the_innermost_file_of_the_user():
     with pytest.raises(ValueError, match="absent") as failure:
         import_object("json:absent")
-    assert f"{__file__}, line {failure.tb.tb_lineno}" in _user_code.format_user_error_location(failure.value)
+    assert f"{__file__}, line {failure.tb.tb_lineno}" in source_files.format_user_error_location(
+        failure.value
+    )
 
 
 def test_a_definition_is_bundled_by_its_module_or_import_path():
-    assert _user_code.is_bundled(Say)
-    assert _user_code.is_bundled("vicinal.mechanisms.vcg:x", within="mechanisms")
-    assert not _user_code.is_bundled(Say, within="mechanisms")
-    assert not any(map(_user_code.is_bundled, ["vicinal_extras:x", None]))
+    assert source_files.is_bundled(Say)
+    assert source_files.is_bundled("vicinal.mechanisms.vcg:x", within="mechanisms")
+    assert not source_files.is_bundled(Say, within="mechanisms")
+    assert not any(map(source_files.is_bundled, ["vicinal_extras:x", None]))
 
 
 def test_only_a_path_that_may_be_relative_is_blamed_on_the_root_as_working_directory(monkeypatch, tmp_path):
     def is_blamed(*arguments):
-        return bool(_user_code.format_relative_path_advice(FileNotFoundError(*arguments)))
+        return bool(source_files.format_relative_path_advice(FileNotFoundError(*arguments)))
 
     monkeypatch.chdir(tmp_path)
     assert not is_blamed(2, "", "data.csv")
@@ -87,14 +90,14 @@ def test_an_installed_copy_can_be_imported_and_brings_the_labels_of_its_cells(mo
     class Model:
         size = 3
 
-    monkeypatch.setattr(_script_copy, "_installed", {})
+    monkeypatch.setattr(script_copy, "_installed", {})
     monkeypatch.setitem(script_objects, "__main__:model", Model)
     monkeypatch.setitem(copied_cell_labels, "123.py", "")
     copy_of({"__main__:model": Model()}, labels={"123.py": "cell In[3]"}).install()
     model = import_object("__main__:model")
     assert isinstance(model, Model)
     assert (find_script_path(model), find_script_path(Model)) == ("__main__:model", None)
-    assert _user_code.find_cell_label("123.py") == "cell In[3]"
+    assert source_files.find_cell_label("123.py") == "cell In[3]"
 
 
 def test_nothing_of_a_temporary_copy_outlasts_its_block(monkeypatch):

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal.node._notice import case_of, reword, with_name
 from vicinal.node._shared_state.watch import _describe_variables
 from vicinal.node.protocol._evidence import describe_gap
-from vicinal.node.protocol._notice import case_of, reword, with_name
 from vicinal.runner._judge.verdict_summary import VerdictSummary
 from vicinal.runner._record.stored_notices import read_stored_notice
 

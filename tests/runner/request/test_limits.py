@@ -16,9 +16,10 @@ from vicinal.runner import api
 from vicinal.runner._deploy.compose.memory_limits import MemoryLimits, compute_memory_limits
 from vicinal.runner._request import limits as _limits
 from vicinal.runner.errors import RunFailed, UserError
-from vicinal.topologies import ScenarioError, _sizes, load_scenario, scenario
+from vicinal.topologies import ScenarioError, load_scenario, scenario
 from vicinal.topologies._files import graph_tables
 from vicinal.topologies._files.graph_data import UnreadableFile
+from vicinal.topologies._loading import sizes
 from vicinal.topologies._python_api import from_python
 
 GIB = 1 << 30
@@ -102,7 +103,7 @@ def test_only_the_lower_estimate_refuses_and_the_override_lifts_it(monkeypatch):
     loaded = load_scenario("binary-tree-31", ["topology.agents=1000", "record.every=0"])
     execution, warnings = _limits.ExecutionMode("lockstep"), []
     found = _limits.estimate_run_memory(
-        loaded.spec, _sizes.measure_size(loaded.graph, loaded.private), execution
+        loaded.spec, sizes.measure_size(loaded.graph, loaded.private), execution
     )
     monkeypatch.setenv("VICINAL_MEMORY", f"{(found.least >> 20) + 1}M")
     _limits.require_within_limits(loaded, execution, warnings.append)
@@ -127,7 +128,7 @@ def test_a_subclass_with_another_protocol_does_not_inherit_the_estimate():
             return Footprint(agent=size.agents)
 
     loaded = load_scenario("star-9")
-    size = _sizes.measure_size(loaded.graph, loaded.private)
+    size = sizes.measure_size(loaded.graph, loaded.private)
     assert _limits.estimate_footprint(loaded.spec, size, Inheriting()) == Footprint()
     assert _limits.estimate_footprint(loaded.spec, size, Overriding()) == Footprint(agent=9)
 

@@ -12,7 +12,8 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.runner._request import limits as _limits
 from vicinal.runner._request.limits import ExecutionMode
 from vicinal.runner.api import Options
-from vicinal.topologies import _sizes, load_scenario
+from vicinal.topologies import load_scenario
+from vicinal.topologies._loading import sizes
 
 GIB = 1 << 30
 SIZE = ProblemSize(agents=12, edges=40, numbers=120)
@@ -109,7 +110,7 @@ def check(monkeypatch):
     """Return a function that gives the warnings about a run on a machine with the given limits."""
 
     def check(execution, *limits, unbuilt=0, **footprint):
-        monkeypatch.setattr(_sizes, "find_memory_limits", lambda: limits)
+        monkeypatch.setattr(sizes, "find_memory_limits", lambda: limits)
         warnings = []
         for warn in (None, warnings.append):
             _limits.check_size_limits(execution, scenario(), SIZE, unbuilt, warn, Declaring(**footprint))
@@ -122,7 +123,7 @@ def test_messages_and_columns_may_reach_their_limits(check):
     assert check(VIRTUAL, message=2**20, columns=8192) == []
     assert "8,193" in check(PROCESSES, columns=8193)[0]
     for too_much in ({"message": 2**20 + 1}, {"columns": 8193}):
-        with pytest.raises(_sizes.ScenarioTooLarge):
+        with pytest.raises(sizes.ScenarioTooLarge):
             check(VIRTUAL, **too_much)
 
 
@@ -133,7 +134,7 @@ def test_a_run_is_warned_of_its_estimate_and_refused_for_half_of_it(check):
     assert len(check(unrecorded, MemoryLimit(2 * half - 1, "scarce"))) == 1
     (warning,) = check(unrecorded, MemoryLimit(half + 1, "looser"), MemoryLimit(half, "tightest"))
     assert "tightest" in warning
-    with pytest.raises(_sizes.ScenarioTooLarge):
+    with pytest.raises(sizes.ScenarioTooLarge):
         check(unrecorded, MemoryLimit(half, "tightest"), unbuilt=2)
 
 

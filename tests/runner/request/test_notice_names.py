@@ -19,7 +19,7 @@ from tests.package import list_source_files
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
 from vicinal.node._async.none_results import NONE_AS_TRUE
-from vicinal.node.protocol._notice import NOTICE_NAMES, Notice
+from vicinal.node._notice import NOTICE_NAMES, Notice
 from vicinal.runner._modes import unrecorded_run as _unrecorded_run
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner._sweep.cell import NOTICE_NAMES_KEY
@@ -84,7 +84,7 @@ def test_yaml_writes_a_notice_as_its_text(dump):
 @pytest.mark.extended("starts another program")
 def test_yaml_may_be_imported_after_the_last_notice():
     program = (
-        "from vicinal.node.protocol._notice import Notice; notice = Notice('islands', 'text'); "
+        "from vicinal.node._notice import Notice; notice = Notice('islands', 'text'); "
         "import yaml; print(yaml.safe_dump([notice]) + yaml.dump([notice]))"
     )
     assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == ["-", "text"] * 2

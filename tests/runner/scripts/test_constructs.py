@@ -109,7 +109,7 @@ else:
 
 RECEIVER = """
 import json, sys
-from vicinal.node.protocol._script_copy import ScriptCopy
+from vicinal.node._user_code.script_copy import ScriptCopy
 for name, copy in json.load(sys.stdin).items():
     print(name, file=sys.stderr)
     print(name, ScriptCopy(**copy).load()["__main__:f"]())

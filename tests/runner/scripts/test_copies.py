@@ -12,7 +12,7 @@ import pytest
 
 import vicinal
 from vicinal.agents import Simulation, launch
-from vicinal.node.protocol._script_objects import script_objects
+from vicinal.node._user_code.script_objects import script_objects
 from vicinal.runner._explore.interception.stand_ins import EPOCH
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._scripts.main_guard import hide_unguarded_script, is_script_unguarded

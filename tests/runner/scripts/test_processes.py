@@ -16,7 +16,7 @@ from tests.runner.user_module import user_module as user_module
 from vicinal._cli.entry_point import main as command
 from vicinal.agents import launch
 from vicinal.mechanisms import Allocation, DirectMechanism, Say
-from vicinal.node.protocol._script_copy import ScriptCopy
+from vicinal.node._user_code.script_copy import ScriptCopy
 from vicinal.runner._launch.broker_run import _Launch
 
 pytestmark = pytest.mark.processes

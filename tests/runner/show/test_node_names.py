@@ -14,7 +14,7 @@ from vicinal.runner._show.outcome_text import _format_vector
 from vicinal.runner._show.page.gallery import _summarise_run
 from vicinal.runner._show.page.scene import read_scene
 from vicinal.topologies import ScenarioError
-from vicinal.topologies._agent_names import name_agents_in
+from vicinal.topologies._graphs.agent_names import name_agents_in
 
 RING = {"topology": {"generator": "ring", "agents": 3}}
 GRID = nx.grid_2d_graph(1, 2)

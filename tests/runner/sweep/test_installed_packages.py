@@ -10,7 +10,7 @@ import pytest
 
 import vicinal
 from tests.runner.sweep.edited_study import study, sweep  # noqa: F401
-from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node._user_code.source_files import is_user_file
 from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code import bundle
 

@@ -17,7 +17,7 @@ from vicinal._cli import entry_point
 from vicinal.agents import Failure, Simulation, launch
 from vicinal.mechanisms import Say
 from vicinal.node._process import report_format
-from vicinal.node.protocol._user_code import ModuleChanged
+from vicinal.node._user_code.source_files import ModuleChanged
 from vicinal.node.protocol._user_traceback import MAX_TRACEBACK_CHARACTERS, format_user_traceback
 from vicinal.topologies import ScenarioError
 

@@ -18,7 +18,7 @@ from vicinal._standing.member.mechanism_interface import (
     Proposal,
 )
 from vicinal.interface.registry import protocol_of
-from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node._user_code.source_files import format_user_error_location
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain_data import to_plain_data
 

@@ -39,14 +39,14 @@ from vicinal.topologies._files.table_loading import (
     normalise_column_name,
     normalise_name,
 )
+from vicinal.topologies._loading.table_insertion import parameter_table_models
+from vicinal.topologies._loading.validation_errors import fields_by_key
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS
-from vicinal.topologies._table_insertion import parameter_table_models
 from vicinal.topologies._tables.agent_table import AGENT_COLUMN_PATTERN, build_agent_rows, nest_dotted_columns
 from vicinal.topologies._tables.table_columns import EXACT_PARAMETERS, match_columns_to_parameters
 from vicinal.topologies._tables.table_file import find_column, parse_numeric_cells, read_cells
 from vicinal.topologies._tables.time_zones import read_zone
 from vicinal.topologies._tables.units import check_price_headings
-from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
     from datetime import tzinfo

@@ -28,7 +28,7 @@ from vicinal._standing.member.participation import (
     acknowledgement_timeout,
 )
 from vicinal._standing.member.share_history import explain_missing_share
-from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node._user_code.source_files import format_user_error_location
 
 if TYPE_CHECKING:
     from vicinal._standing.member.config import NetworkConfig

@@ -26,7 +26,7 @@ from vicinal.broker.transport import BadCertificate, BrokerError
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import UserError
-from vicinal.topologies._privacy_checks import describe_masked_exposure
+from vicinal.topologies._loading.privacy_checks import describe_masked_exposure
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 if TYPE_CHECKING:
-    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 # The number of a result that holds what ``count_sample`` returns, if its counts rest on a sample.
 AGENT_SAMPLE = "agent_sample"

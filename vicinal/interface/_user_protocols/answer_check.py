@@ -33,9 +33,9 @@ from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
 from vicinal.node._arrays.references import load_arrays
+from vicinal.node._user_code.native_data import restore_types
 from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
-from vicinal.node.protocol._native_data import restore_types
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

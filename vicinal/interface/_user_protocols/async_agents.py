@@ -35,12 +35,12 @@ from vicinal.node._async.linearizability import Linearizable
 from vicinal.node._async.native_snapshot import NativeSnapshot
 from vicinal.node._async.none_results import NONE_AS_TRUE
 from vicinal.node._async.plain_values import blame_conversion
+from vicinal.node._notice import Notice, is_advisory
+from vicinal.node._user_code.native import Nodes
+from vicinal.node._user_code.native_data import restore_types
 from vicinal.node.protocol._async_rules import ASYNC_AGENT_SETTINGS, ASYNC_DRIVER, REPORTS_ESTIMATE
 from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY, DOUBTS_KEY, GAPS_KEY, Evidence
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
-from vicinal.node.protocol._native import Nodes
-from vicinal.node.protocol._native_data import restore_types
-from vicinal.node.protocol._notice import Notice, is_advisory
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:

@@ -54,12 +54,12 @@ from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.interface.section import Section
 from vicinal.node._arrays.references import keeps_arrays, list_files, summarise_arrays
 from vicinal.node._async.none_results import NONE_AS_TRUE
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._async_rules import REPORTS_ESTIMATE
 from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY
 from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR, HOW_TO_RECORD
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
-from vicinal.node.protocol._notice import Notice
-from vicinal.node.protocol._user_code import is_bundled
 from vicinal.node.protocol._world import WORLD, WORLD_PREFIX, find_world
 from vicinal.node.protocol.imports import import_object
 
@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from vicinal.interface.legend import Quantity
     from vicinal.runner._judge.recorded_run import RecordedRun
     from vicinal.runner._judge.result import Result
-    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 # The number of a result that only runs with ``native`` have.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.node._user_code.native import Nodes
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol import Heard, Say, shapes
-from vicinal.node.protocol._native import Nodes
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._arrays.references import is_reference
-from vicinal.node.protocol._notice import Notice
-from vicinal.node.protocol._sent_floats import describe_divergence
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.sent_floats import describe_divergence
 
 if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun

@@ -24,8 +24,8 @@ from vicinal.interface.errors import (
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node._arrays.references import load_arrays
-from vicinal.node.protocol._native_data import unpack_input
-from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node._user_code.native_data import unpack_input
+from vicinal.node._user_code.source_files import format_user_error_location
 from vicinal.node.protocol.agent_config import NO_INPUT
 from vicinal.node.protocol.imports import import_object
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.interface.game import Results
-    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 KEY = "mechanism.expected"
 EXCEPT_KEY = "mechanism.expected_except"

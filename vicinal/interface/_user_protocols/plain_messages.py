@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._message_copies import copy_received
 from vicinal.node._arrays.references import keeps_arrays, load_arrays
-from vicinal.node.protocol._classes import DECLARED, refuse_declared
+from vicinal.node._user_code.classes import DECLARED, refuse_declared
 from vicinal.node.protocol.agent_config import NO_INPUT
 
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_got, invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.node.protocol.agent_config import NO_INPUT
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Amounts, Game, PrivateInput
     from vicinal.node.protocol import AgentId
-    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 _KEY = "environment.values"

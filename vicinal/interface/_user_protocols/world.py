@@ -19,14 +19,14 @@ from vicinal.interface._message_copies import copy_if_mutable, copy_received, co
 from vicinal.interface._user_protocols.bare_agent import run_agent
 from vicinal.interface._user_protocols.body_packer import BodyPacker
 from vicinal.interface.errors import format_name_list
-from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol._contract import locate_definition
-from vicinal.node.protocol._native import pack_body, unpack_body
-from vicinal.node.protocol._user_code import (
+from vicinal.node._user_code.native import pack_body, unpack_body
+from vicinal.node._user_code.source_files import (
     format_location,
     format_relative_path_advice,
     format_user_error_location,
 )
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol._contract import locate_definition
 from vicinal.node.protocol._validation import as_decoded_by_receiver, format_body
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.node.protocol._world import (

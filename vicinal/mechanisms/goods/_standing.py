@@ -37,13 +37,13 @@ from vicinal.node import utilities
 from vicinal.node._privacy.keyring import MASKED_SUMS
 from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE, convergecast
 from vicinal.node.utilities import BoundedUtility
+from vicinal.topologies._loading.utility_sampling import build_utility_specs
 from vicinal.topologies._sections.utility_families import (
     CustomFamily,
     StandaloneUtilitiesSection,
     group_into_sections,
 )
 from vicinal.topologies._user_code import loading
-from vicinal.topologies._utility_sampling import build_utility_specs
 
 if TYPE_CHECKING:
     from vicinal._standing.member.mechanism_interface import DecisionContext, OutcomeVerdict, RollCall, Vector

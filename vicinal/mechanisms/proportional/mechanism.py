@@ -17,7 +17,7 @@ from vicinal.mechanisms.proportional._protocol.bidding import MIN_TOLERANCE
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 from vicinal.mechanisms.proportional._scenario.sections import GossipSection, MarketMechanismSection
 from vicinal.mechanisms.proportional._scenario.templates import GOSSIP_TEMPLATE, HUB_TEMPLATE
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 if TYPE_CHECKING:
     import networkx as nx

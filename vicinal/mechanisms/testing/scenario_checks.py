@@ -61,7 +61,7 @@ def _check_no_slow_imports(loaded: LoadedScenario) -> Finding:
     """Check that the agents' protocol module imports no slow package. Only a bundled one can fail."""
     from vicinal.interface.plugins import find_slow_import
     from vicinal.interface.registry import protocol_path
-    from vicinal.node.protocol._user_code import is_bundled
+    from vicinal.node._user_code.source_files import is_bundled
 
     protocol = protocol_path(loaded.contract(), free=loaded.spec.synchrony.mode == "free")
     slow_import = find_slow_import(protocol.partition(":")[0])

@@ -12,28 +12,28 @@ import networkx as nx
 
 from vicinal.node._async.agent_function import require_agent, require_seconds
 from vicinal.node._async.conditions import require_conditions
-from vicinal.node.protocol._data_limits import describe_excess, list_if_graph
-from vicinal.node.protocol._native import Nodes, key_to_json, tell_nodes
-from vicinal.node.protocol._notice import is_advisory, reword
+from vicinal.node._notice import is_advisory, reword
+from vicinal.node._user_code.data_limits import describe_excess, list_if_graph
+from vicinal.node._user_code.native import Nodes, key_to_json, tell_nodes
 from vicinal.node.protocol._wire_format import wire_format_from_arguments
 from vicinal.runner._explore.missing_body import describe_missing_bodies
 from vicinal.runner._explore.replay_line import CallerNames, describe_replay
 from vicinal.runner._explore.setup import Setup, log_notice
 from vicinal.runner._virtual.graph_configs import parts_of, to_directed_graph
-from vicinal.topologies._connectivity import describe_missing_paths
-from vicinal.topologies._conventions import StatedGraph, describe_conventions
-from vicinal.topologies._edge_notices import STATE_DIRECTION, describe_doubtful_attributes
-from vicinal.topologies._graph_attributes import (
+from vicinal.topologies._graphs.connectivity import describe_missing_paths
+from vicinal.topologies._graphs.graph_attributes import (
     add_reverse_edges,
     drop_advice_on_merging,
     read_graph_attributes,
 )
-from vicinal.topologies._native_inputs import index_rows_by_node
-from vicinal.topologies._native_nodes import describe_unusable_node
-from vicinal.topologies._node_names import describe_names_for_ids
+from vicinal.topologies._graphs.native_nodes import describe_unusable_node
+from vicinal.topologies._loading.conventions import StatedGraph, describe_conventions
+from vicinal.topologies._loading.edge_notices import STATE_DIRECTION, describe_doubtful_attributes
+from vicinal.topologies._loading.native_inputs import index_rows_by_node
+from vicinal.topologies._loading.node_names import describe_names_for_ids
+from vicinal.topologies._loading.sizes import ScenarioTooLarge
 from vicinal.topologies._python_api.edge_sources import graph_from_edge_data, is_matrix
 from vicinal.topologies._python_api.sources import make_graph_reusable
-from vicinal.topologies._sizes import ScenarioTooLarge
 
 if TYPE_CHECKING:
     from vicinal.node._async.agent_function import Agent

@@ -13,7 +13,7 @@ from types import FrameType
 from typing import NamedTuple
 
 from vicinal.node._async.package_frames import format_package_location
-from vicinal.node.protocol._user_code import format_location, is_user_file
+from vicinal.node._user_code.source_files import format_location, is_user_file
 
 
 class SourceLine(NamedTuple):

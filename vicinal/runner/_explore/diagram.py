@@ -7,7 +7,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._explore.trace import DELIVERED
-from vicinal.topologies._agent_names import name_agent, name_agents_in_event
+from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in_event
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.trace import TraceEvent

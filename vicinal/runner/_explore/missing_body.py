@@ -12,7 +12,7 @@ import linecache
 from collections import Counter
 from collections.abc import Iterator
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 _CLASSES_OF_A_MESSAGE = ("Message", "tuple", "Sequence", "object")
 

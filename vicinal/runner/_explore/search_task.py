@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node._shared_state.comparison import describe_differences, digest_variables
 from vicinal.node._shared_state.variables import CACHED_FUNCTION
-from vicinal.node.protocol._user_code import is_bundled
+from vicinal.node._user_code.source_files import is_bundled
 from vicinal.runner._explore.setup import log_notice
 from vicinal.runner._scripts.copying import copy_with_labels
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol._script_copy import ScriptCopy
+    from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.runner._explore.search_options import SearchOptions
     from vicinal.runner._explore.setup import Setup
 

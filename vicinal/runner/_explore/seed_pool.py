@@ -12,7 +12,7 @@ from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._explore.errors import is_verdict
 from vicinal.runner._explore.explorer import Explorer
 from vicinal.runner._explore.search_task import NeedsOneProcess, SearchTask, VariablesDiffer

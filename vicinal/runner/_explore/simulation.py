@@ -23,7 +23,7 @@ from vicinal.runner._explore.seeded_run import DIAGRAM_EVENTS, World, describe_g
 from vicinal.runner._explore.setup import list_edges, parse_faults, require_whole_number
 from vicinal.runner._explore.traced_run import resolve_trace
 from vicinal.runner._user_code.agent_traceback import with_short_traceback
-from vicinal.topologies._node_names import find_agent_id, number_groups
+from vicinal.topologies._loading.node_names import find_agent_id, number_groups
 from vicinal.topologies.faults import NO_COPY_WITH_FIFO
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 
-from vicinal.node.protocol._user_code import format_location, is_user_file
+from vicinal.node._user_code.source_files import format_location, is_user_file
 
 
 def name_callback(callback: object) -> str:

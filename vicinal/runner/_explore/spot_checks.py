@@ -15,7 +15,7 @@ from collections.abc import Callable
 from types import FrameType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._explore.audit import EXEMPT_PACKAGES, describe_builtin_call
 from vicinal.runner._explore.call_sites import is_called_through, locate_agent_code
 from vicinal.runner._explore.running_thread import RAN_PROGRAM

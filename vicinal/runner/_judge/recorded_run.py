@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface._record import Record
     from vicinal.runner._judge.result import Result
-    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 # These versions gave the agents on a Dask worker as many threads as the worker had.
 _VERSIONS_WITH_THREADED_WORKERS = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.")

@@ -14,9 +14,9 @@ from vicinal.interface._default_evaluation import NO_OPTIMUM
 from vicinal.interface._missing_results import is_about_unheard
 from vicinal.interface._user_protocols.answer_check import describe_wrong_value
 from vicinal.interface._user_protocols.bare_protocol import BareProtocol
+from vicinal.node._notice import case_of, with_name
+from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED, describe_gap
-from vicinal.node.protocol._notice import case_of, with_name
-from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._record.stored_notices import restore_cases
 
 if TYPE_CHECKING:

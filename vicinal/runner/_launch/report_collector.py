@@ -21,9 +21,9 @@ from vicinal.node._arrays.returned import detach_arrays
 from vicinal.node._driver import status
 from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
+from vicinal.node._notice import Notice
 from vicinal.node._process import report_format
 from vicinal.node.protocol._async_rules import has_async_agents
-from vicinal.node.protocol._notice import Notice
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (

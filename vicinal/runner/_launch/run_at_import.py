@@ -14,14 +14,14 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.node.protocol._script_objects import SCRIPT_PREFIX
+from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol.imports import ask_for_guard
 from vicinal.runner._threads.caller import list_waiting_imports
 from vicinal.runner._user_code.user_state import list_scenario_agent_code
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol._script_copy import ScriptCopy
+    from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 
 _STARTS_A_RUN = 97  # the exit code of a trial that has found a run

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 
 class SnapshotNotices:

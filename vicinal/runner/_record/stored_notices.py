@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from vicinal.node.protocol._notice import Notice, NoticeCase
+from vicinal.node._notice import Notice, NoticeCase
 
 _MATRIX_ISLANDS = re.compile(
     r"""the graph is not connected: .*was read as format = "matrix", [^;]*; '[^']*' is read as no edge$""",

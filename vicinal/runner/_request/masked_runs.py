@@ -8,7 +8,7 @@ from vicinal.interface._masking import BECAUSE_MASKED, is_masked
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from vicinal.topologies._loaded_scenario import LoadedScenario
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 
 def refuse_masked_sums(loaded: LoadedScenario, feature: str, reason: str) -> None:

@@ -16,7 +16,7 @@ from rich.table import Table
 from rich.text import Text
 
 from vicinal.interface.errors import format_name_list
-from vicinal.topologies._agent_names import name_agents_in
+from vicinal.topologies._graphs.agent_names import name_agents_in
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -34,7 +34,7 @@ from vicinal.runner._show.outcome_text import (
 )
 from vicinal.runner._show.plain_checks import list_plain_checks
 from vicinal.runner._show.round_counts import describe_play_rounds, describe_waits
-from vicinal.topologies._agent_names import name_agent
+from vicinal.topologies._graphs.agent_names import name_agent
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface._user_protocols.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal.interface._user_protocols.answer_check import collect_convergence_notices
 from vicinal.interface._user_protocols.bare_protocol import BareProtocol
+from vicinal.node._notice import Notice, is_advisory, name_of, reword
+from vicinal.node._user_code.own_graph import READS
 from vicinal.node.protocol._evidence import NOT_CHECKED
-from vicinal.node.protocol._notice import Notice, is_advisory, name_of, reword
-from vicinal.node.protocol._own_graph import READS
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.costs import count_sent_messages, read_total_costs
 from vicinal.runner._record.directory import keep_path_valid

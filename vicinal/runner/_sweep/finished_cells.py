@@ -60,7 +60,7 @@ from vicinal.runner._sweep.recorded_columns import (
 )
 from vicinal.runner._sweep.released_hashes import RESTATED_SCENARIO_HASHES
 from vicinal.runner.errors import UserError
-from vicinal.topologies._native_nodes import read_native
+from vicinal.topologies._graphs.native_nodes import read_native
 from vicinal.topologies._sections.key_paths import has_index_or_quotes
 from vicinal.topologies._sections.overrides import key_of
 

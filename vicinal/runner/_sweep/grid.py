@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.node._arrays.references import bind_references, summarise_arrays
-from vicinal.node.protocol._native_data import is_json_data, strip_tags
+from vicinal.node._user_code.native_data import is_json_data, strip_tags
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_value
+from vicinal.topologies._loading.validation_errors import fields_by_key, list_settable_keys
 from vicinal.topologies._sections.overrides import parse_toml_value
-from vicinal.topologies._validation_errors import fields_by_key, list_settable_keys
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._compiled_packages import is_in_compiled_package
+from vicinal.node._user_code.compiled_packages import is_in_compiled_package
 from vicinal.runner._sweep.finished_cells import list_all_modules
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_name_list
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._sweep.grid import label_value
 from vicinal.runner._sweep.options import PARTIAL_COUNTS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._sweep.cell import ATTRIBUTES_KEY, LABELS_KEY, READERS_EDITION, READERS_KEY, load_cell
 from vicinal.runner._sweep.finished_cells import read_finished_cells
 from vicinal.runner._sweep.source import InlineScenario

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._own_graph import digest_attributes
+from vicinal.node._user_code.own_graph import digest_attributes
 from vicinal.runner._sweep.finished_cells import (
     FORMAT,
     MANIFEST_FILE,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface import plugins
 from vicinal.node._process.unclosed_archives import free_archives_last
-from vicinal.node.protocol._script_objects import script_objects
+from vicinal.node._user_code.script_objects import script_objects
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._user_code.user_state import digest_agent_variables, list_scenario_agent_code
 from vicinal.runner._user_errors import as_user_error
@@ -20,7 +20,7 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from vicinal.node._shared_state.comparison import VariableDigests
-    from vicinal.node.protocol._script_copy import ScriptCopy
+    from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 
 # The key of a row that lists the variables which its worker has found to differ. It is not stored.

@@ -13,8 +13,8 @@ import traceback
 from collections.abc import Callable, Iterator
 from types import CodeType, FrameType
 
-from vicinal.node.protocol._notice import Notice
-from vicinal.node.protocol._user_code import is_vicinal_file
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.source_files import is_vicinal_file
 from vicinal.runner._request.notices import WARN_AT_ONCE
 from vicinal.runner._threads.stacks import find_step_below
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from types import CodeType, FrameType
 
 from vicinal.node._async.node import Node
+from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 from vicinal.node.protocol import AgentConfig
-from vicinal.node.protocol._user_code import format_location, is_user_file, is_vicinal_file
 
 _MAX_NAMED_LINES = 8
 _CAN_SUSPEND = inspect.CO_GENERATOR | inspect.CO_COROUTINE

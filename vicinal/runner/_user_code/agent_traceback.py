@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import ParamSpec, TypeVar
 
-from vicinal.node.protocol._user_code import find_cell_label
+from vicinal.node._user_code.source_files import find_cell_label
 from vicinal.node.protocol._user_text import USER_TEXTS, keep_user_texts
 from vicinal.node.protocol._user_traceback import format_user_traceback, shorten_traceback
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from vicinal.topologies._user_code.bundle import collect_user_files
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol._script_copy import ScriptCopy
+    from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 
 

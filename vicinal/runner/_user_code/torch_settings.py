@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from vicinal.broker._system.blas_threads import count_torch_threads_under_limit
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 _DEFAULT_TYPE = "torch.float32"
 _TYPE_SETTERS = ("set_default_dtype", "set_default_tensor_type")

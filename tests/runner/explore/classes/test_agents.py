@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 import vicinal
 from tests.runner.explore.classes.samples import PAIR, Bid, Box, Entry, Role, Vote
 from vicinal.agents import Failure, Simulation, explore
-from vicinal.node.protocol._classes import OBJECT_TAG
+from vicinal.node._user_code.classes import OBJECT_TAG
 
 UNKNOWN = (OBJECT_TAG, "elsewhere:Offer", {"price": 2.0})  # as a program with other classes would send it
 

@@ -17,10 +17,10 @@ from pydantic import BaseModel, RootModel, field_validator
 import vicinal
 from tests.runner.explore.classes.samples import Bid, Box, Entry, PreVote, Role, Vote, spell
 from vicinal.broker import codec
-from vicinal.node.protocol._classes import OBJECT_TAG, find_name
-from vicinal.node.protocol._instances import _STANDARD, UnreadableInstance
-from vicinal.node.protocol._native import pack_keys, strip_classes, unpack_keys
-from vicinal.node.protocol._native_data import pack_input, restore_types, split_types, unpack_input
+from vicinal.node._user_code.classes import OBJECT_TAG, find_name
+from vicinal.node._user_code.instances import _STANDARD, UnreadableInstance
+from vicinal.node._user_code.native import pack_keys, strip_classes, unpack_keys
+from vicinal.node._user_code.native_data import pack_input, restore_types, split_types, unpack_input
 
 T = TypeVar("T")
 INTEGERS = st.integers(-(2**63), 2**63)

@@ -20,7 +20,7 @@ import pytest
 
 from tests.runner.explore.programs.running import call, crash, fail, simulate, write
 from vicinal.agents import Simulation, mqtt_broker, run_program
-from vicinal.node.protocol._notice import with_name
+from vicinal.node._notice import with_name
 
 posix = pytest.mark.skipif(os.name != "posix", reason="needs fcntl, uname or Unix sockets")
 

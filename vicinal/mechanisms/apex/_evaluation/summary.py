@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._components import label_first_component
+from vicinal.mechanisms.apex._forms.preference_files import ranking_to_scores
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
-from vicinal.mechanisms.apex._scenario.preference_files import ranking_to_scores
 from vicinal.mechanisms.apex._scenario.stated_ranks import NO_ITEM, rank_scores
 
 if TYPE_CHECKING:

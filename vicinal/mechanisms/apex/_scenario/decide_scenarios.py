@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.mechanisms.apex._scenario.acceptable_outcomes import count_placeable, find_dominated
-from vicinal.mechanisms.apex._scenario.capacities import parse_capacities
+from vicinal.mechanisms.apex._forms.acceptable_outcomes import count_placeable, find_dominated
+from vicinal.mechanisms.apex._forms.capacities import parse_capacities
 from vicinal.mechanisms.apex._scenario.preferences import read_preferences
 from vicinal.mechanisms.apex._scenario.stated_ranks import NO_ITEM, rank_choices
 from vicinal.topologies._files.naming import assign_agent_ids, replace_control_characters

@@ -19,6 +19,8 @@ from vicinal.interface.errors import (
     invalid,
 )
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._forms import preference_files
+from vicinal.mechanisms.apex._forms.score_table import find_row_like_ranks
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
 from vicinal.mechanisms.apex._protocol.schema import (
     TOTAL_RULE,
@@ -27,10 +29,9 @@ from vicinal.mechanisms.apex._protocol.schema import (
     typed_inputs,
     typed_rules,
 )
-from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections, size_limits
-from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
+from vicinal.mechanisms.apex._scenario import forbidden_pairs, sections, size_limits
 from vicinal.mechanisms.apex._scenario.stated_ranks import read_stated_ranks, to_stated_ranks_setting
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:

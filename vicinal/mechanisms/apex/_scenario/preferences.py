@@ -10,13 +10,14 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
-from vicinal.mechanisms.apex._scenario import preference_files, size_limits
-from vicinal.mechanisms.apex._scenario.form_export import GRID_HEADER
-from vicinal.mechanisms.apex._scenario.poll_table import is_known_mark, parse_poll
-from vicinal.mechanisms.apex._scenario.ranking_table import parse_ranking_table
-from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
+from vicinal.mechanisms.apex._forms import preference_files
+from vicinal.mechanisms.apex._forms.form_export import GRID_HEADER
+from vicinal.mechanisms.apex._forms.poll_table import is_known_mark, parse_poll
+from vicinal.mechanisms.apex._forms.ranking_table import parse_ranking_table
+from vicinal.mechanisms.apex._forms.score_table import find_row_like_ranks
+from vicinal.mechanisms.apex._forms.table_options import NO_NAMES, TableOptions
+from vicinal.mechanisms.apex._scenario import size_limits
 from vicinal.mechanisms.apex._scenario.sections import MAX_ALTERNATIVES
-from vicinal.mechanisms.apex._scenario.table_options import NO_NAMES, TableOptions
 from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.table_loading import normalise_name
 
@@ -24,9 +25,9 @@ if TYPE_CHECKING:
     from argparse import Namespace
     from pathlib import Path
 
-    from vicinal.mechanisms.apex._scenario.capacities import Capacities
-    from vicinal.mechanisms.apex._scenario.preference_files import PreferenceFile
-    from vicinal.mechanisms.apex._scenario.ranking_table import RankingTable
+    from vicinal.mechanisms.apex._forms.capacities import Capacities
+    from vicinal.mechanisms.apex._forms.preference_files import PreferenceFile
+    from vicinal.mechanisms.apex._forms.ranking_table import RankingTable
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_got, invalid
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS
+from vicinal.mechanisms.convex._series.time_series import TimeSeries, format_time
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
     TimeError,
@@ -20,7 +21,6 @@ from vicinal.topologies._tables.table_times import (
     locate_time_errors,
     parse_time,
 )
-from vicinal.topologies._tables.time_series import TimeSeries, format_time
 
 if TYPE_CHECKING:
     from datetime import tzinfo

@@ -14,13 +14,13 @@ from vicinal.mechanisms.convex._scenario.periods import (
     require_known_zone,
 )
 from vicinal.mechanisms.convex._scenario.sections import ConvexDevice
+from vicinal.mechanisms.convex._series.time_series import FIRST_DATED_TIME, format_time
 from vicinal.topologies._tables.table_times import (
     UNIX_TIME_RANGE,
     TimeError,
     locate_time_errors,
     parse_time,
 )
-from vicinal.topologies._tables.time_series import FIRST_DATED_TIME, format_time
 from vicinal.topologies._tables.units import seconds_per_unit
 
 _DURATION = re.compile(r"(\d+\.?\d*) ?([a-z]+)", re.I)

@@ -19,20 +19,20 @@ from vicinal.mechanisms.convex._scenario.periods import (
 )
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, PROFILE_QUANTITIES, ConvexDevice
 from vicinal.mechanisms.convex._scenario.stays import convert_stay
+from vicinal.mechanisms.convex._series.series_reading import SeriesReader, is_series
+from vicinal.mechanisms.convex._series.time_series import FIRST_DATED_TIME, TimeSeries, format_time
 from vicinal.topologies._tables.named_values import NODE_NAMES
-from vicinal.topologies._tables.series_reading import SeriesReader, is_series
 from vicinal.topologies._tables.table_times import (
     WrittenTime,
     detect_day_first,
     locate_time_errors,
 )
-from vicinal.topologies._tables.time_series import FIRST_DATED_TIME, TimeSeries, format_time
 from vicinal.topologies._tables.time_zones import read_zone
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.topologies._tables.series_columns import Quantity
+    from vicinal.mechanisms.convex._series.series_columns import Quantity
 
 
 _Keys = tuple[str | int, ...]

@@ -15,6 +15,8 @@ from vicinal.interface._masking import is_masked, masking_conflict
 from vicinal.interface.errors import format_got, format_key_path, invalid
 from vicinal.mechanisms.convex._scenario.cvxpy_models import compile_model
 from vicinal.mechanisms.convex._scenario.validation import ScenarioTable, check_device
+from vicinal.mechanisms.convex._series.series_reading import SeriesReader, is_series
+from vicinal.mechanisms.convex._series.time_series import TimeSeries, format_time, utc_offset
 from vicinal.mechanisms.convex._standing.bids import FirstPeriodBid, ScheduleBid
 from vicinal.mechanisms.convex._standing.capped_bid import CappedBid
 from vicinal.mechanisms.convex._standing.device_plans import GrantedLimits, plan_device
@@ -29,9 +31,7 @@ from vicinal.mechanisms.convex._standing.horizon import (
     series_to_json,
 )
 from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE
-from vicinal.topologies._tables.series_reading import SeriesReader, is_series
 from vicinal.topologies._tables.table_times import anchor_clock_time, locate_time_errors, parse_time
-from vicinal.topologies._tables.time_series import TimeSeries, format_time, utc_offset
 from vicinal.topologies._tables.time_zones import read_zone
 
 if TYPE_CHECKING:

@@ -15,12 +15,12 @@ import numpy as np
 from vicinal._standing.adapters.base import check_input_keys
 from vicinal.interface.errors import format_got, invalid
 from vicinal.mechanisms.convex._scenario.sections import PROFILE_QUANTITIES
-from vicinal.topologies._tables.series_reading import SeriesReader
-from vicinal.topologies._tables.time_series import TimeSeries, utc_offset
+from vicinal.mechanisms.convex._series.series_reading import SeriesReader
+from vicinal.mechanisms.convex._series.time_series import TimeSeries, utc_offset
 from vicinal.topologies._tables.time_zones import parse_zone, read_zone
 
 if TYPE_CHECKING:
-    from vicinal.topologies._tables.series_columns import Quantity
+    from vicinal.mechanisms.convex._series.series_columns import Quantity
 
 EXPECTED_TIME_TEXT = "a time with its UTC offset, such as 2027-01-05T07:00:00+01:00, or Unix seconds"
 # The range of accepted Unix times, in seconds. A smaller number is read as a period index. A larger number is

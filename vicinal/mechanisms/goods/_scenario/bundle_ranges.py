@@ -19,7 +19,7 @@ from vicinal.node.utilities._bundles.newton import HIGHEST_LEVEL, LevelSearch, r
 from vicinal.node.utilities._bundles.shape import require_smooth_and_concave
 from vicinal.node.utilities._bundles.utility import BundleUtility, list_amount_parameters, unwrap_bundle
 from vicinal.node.utilities._function import import_functions
-from vicinal.topologies._scalar_utilities import blame_utility
+from vicinal.topologies._loading.scalar_utilities import blame_utility
 
 if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput

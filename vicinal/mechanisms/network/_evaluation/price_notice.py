@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 # Prices differ if they are apart by this share of the larger one. It is a plain choice.
 _LEAST_DIFFERENCE = 0.01

@@ -20,8 +20,8 @@ from vicinal.interface.section import Section
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.trading._protocol.schema import BandwidthInput, trading_inputs, trading_results
 from vicinal.mechanisms.trading._scenario.sections import TradingPostSection
-from vicinal.topologies._graph_building import build_graph
 from vicinal.topologies._graphs.generators import numbered_agent_ids
+from vicinal.topologies._loading.graph_building import build_graph
 from vicinal.topologies._sections.value_types import AgentId, Number, Seed, conflicting_key_error
 from vicinal.topologies.model import SharedLinkTopology
 

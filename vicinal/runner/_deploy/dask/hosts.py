@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._deploy.dask import worker_tasks
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
 from vicinal.runner._deploy.dask.scheduler import worker_host_name

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, cast
 
 from vicinal.broker._faults.packets import MalformedPacketStream, PacketSplitter
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._explore.interception.mqtt_watch import BrokerRecord
 from vicinal.runner._explore.interception.socket_loop import SocketLoop
 from vicinal.runner._explore.interception.sockets import SimulatedSocket

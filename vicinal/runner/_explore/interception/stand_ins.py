@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._script_objects import copied_namespaces
+from vicinal.node._user_code.script_objects import copied_namespaces
 from vicinal.runner._explore.call_sites import locate_agent_code
 from vicinal.runner._explore.errors import is_verdict
 from vicinal.runner._explore.interception.addresses import LOOK_UPS

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
-from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node._user_code.source_files import is_user_file
 from vicinal.runner._explore.interception.callers import REAL_PACKAGES
 
 _MAX_OBJECTS = 20_000  # for each library and failed run, of which shrinking makes many; a plain choice

@@ -17,7 +17,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node._user_code.source_files import is_user_file
 from vicinal.runner._explore.call_sites import is_outside_program
 from vicinal.runner._explore.programs.internals import list_process_variables
 from vicinal.runner._explore.programs.leftovers import StartMark, name_package, note_leftovers

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from vicinal.broker._errors import VicinalError
 from vicinal.node._async.agent_function import describe_exception
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._explore.interception.stand_ins import EPOCH, restore_real_clocks
 from vicinal.runner._explore.loop import OutsideSimulation, Spinning
 from vicinal.runner._explore.programs import internals
@@ -25,7 +25,7 @@ from vicinal.runner._explore.programs.signals import SIGNAL_STATUS, OwnInterrupt
 from vicinal.runner._explore.programs.threads import Killed, Lock, ProgramThread
 from vicinal.runner._explore.running_thread import RUNNING
 from vicinal.runner._explore.setup import notice_once
-from vicinal.topologies._agent_names import name_agent
+from vicinal.topologies._graphs.agent_names import name_agent
 
 # An agent may import this module, and time-machine crashes unless the functions of `time` are compiled ones.
 with restore_real_clocks():

@@ -21,11 +21,11 @@ from typing import TYPE_CHECKING, Any, Protocol, assert_never
 from vicinal.broker._faults.proxy import FaultInjectingProxy
 from vicinal.broker._system import children
 from vicinal.broker._tasks import cancel_and_wait
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._launch.faults.link_faults import LinkFaultModel, has_message_faults
 from vicinal.runner._launch.workload import workload_with_reports
 from vicinal.runner.errors import UserError
-from vicinal.topologies._membership_checks import late_join_times
+from vicinal.topologies._loading.membership_checks import late_join_times
 from vicinal.topologies._sections.fault_effects import Effect, OutageEvent, has_effect
 from vicinal.topologies.faults import (
     AnyEvent,

@@ -7,7 +7,7 @@ import math
 from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from vicinal.topologies._node_names import find_agent_id, number_groups
+from vicinal.topologies._loading.node_names import find_agent_id, number_groups
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from vicinal.broker._tasks import cancel_and_wait
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 
 if TYPE_CHECKING:
     from vicinal.runner._launch.hosts.host_processes import ControlMessage, HostProcesses

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import networkx as nx
 
-from vicinal.topologies._membership_checks import late_join_times
+from vicinal.topologies._loading.membership_checks import late_join_times
 from vicinal.topologies.faults import CrashEvent, PauseEvent, StateLossEvent, event_end_time
 
 if TYPE_CHECKING:

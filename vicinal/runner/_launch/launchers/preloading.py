@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from vicinal.interface.registry import protocol_path
-from vicinal.node.protocol._user_code import is_bundled, is_user_file
+from vicinal.node._user_code.source_files import is_bundled, is_user_file
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
 
 # The libraries that are known to survive a fork. They seed no generator but NumPy's global one, which each

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from vicinal.broker._system.thread_limit import THREAD_LIMIT_ADVICE, count_missing_threads
-from vicinal.node.protocol._notice import Notice
+from vicinal.node._notice import Notice
 from vicinal.runner._launch.launchers.platform_support import uses_fork
 from vicinal.runner.errors import UserError
 

@@ -18,7 +18,7 @@ from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
 from vicinal.runner._judge.departures import find_departed_agents
 from vicinal.runner._show.figures.thinning import Thinning, find_gaps, has_more_on_disk, read_whole_curves
 from vicinal.runner.errors import UserError
-from vicinal.topologies._agent_names import name_agent
+from vicinal.topologies._graphs.agent_names import name_agent
 
 if TYPE_CHECKING:
     from vicinal.interface._record import Record

@@ -10,8 +10,8 @@ import numpy as np
 
 from vicinal.broker._tasks import cancel_and_wait
 from vicinal.interface._user_protocols.agent_errors import fill_forward
+from vicinal.node._user_code.native import key_from_json
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
-from vicinal.node.protocol._native import key_from_json
 from vicinal.runner._judge.verdict_summary import summarise_stored_verdict
 from vicinal.runner._record import directory
 from vicinal.runner._record.run_folder import list_run_directories
@@ -19,7 +19,7 @@ from vicinal.runner._show.page import scene
 from vicinal.runner._show.page.event_stream import UpdateBroadcaster
 from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.runner.errors import UserError
-from vicinal.topologies._agent_names import name_agents_in
+from vicinal.topologies._graphs.agent_names import name_agents_in
 
 if TYPE_CHECKING:
     from pathlib import Path

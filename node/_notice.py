@@ -1,0 +1,121 @@
+"""Named notices. A notice that a right program can get has a name, by which a scenario ignores it.
+
+A name stands for a topic, and never changes once it is released. A notice that only a mistake or a failure
+of the machine causes has no name, unless some code has to recognise it.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from vicinal.node._plain_yaml import write_in_yaml_as
+
+# Name -> when a notice of that name is given. The reference is generated from this table.
+NOTICE_NAMES = {
+    "changed-types": "A message or snapshot holds a type that arrives as another, such as a list as a tuple.",
+    "cut-trace": "The trace lacks part of the run, as it has reached its limit or is damaged.",
+    "departed-inputs": "The expected answer comes from all inputs, although some agents left or died.",
+    "direction": "Your code runs on one-way edges without `native`, so messages go against the arrows.",
+    "divergence": "With `native`, an agent sent or returned infinity that looks like an overflow.",
+    "doubtful-file": "A file or table could also be read in another way.",
+    "doubtful-record": "A curve, or a number that comes from it, covers less than it seems to.",
+    "early-stop": "`all_settled` returned True although an agent's condition was false in that call.",
+    "dropped-messages": "`node.parse` has refused messages, which the agent therefore never saw.",
+    "edge-attributes": "The weights of the edges have another name, are text, or are not finite.",
+    "faults": "An agent or the broker was restarted, an agent left, or the network split.",
+    "flood": "An async agent's inbox has overflowed, so messages were dropped.",
+    "global-random": "Agents in one process draw from a global random generator.",
+    "hidden-fields": "A model with @vicinal.message is sent with its private or excluded fields.",
+    "incomplete-record": "Some measurements could not be written, or did not reach the recorder.",
+    "interpreted-input": "vicinal has completed, merged or converted some of the input.",
+    "islands": "The graph is not connected.",
+    "leaders": "In a directed graph, some agents hear none of the others.",
+    "lost-labels": "With `native`, labels of a Series, a table or a file do not reach your code as nodes.",
+    "matrix-direction": "With `native`, a matrix is not symmetric, and networkx would read its transpose.",
+    "mechanism-caveat": "With these settings, a mechanism may not give what you expect of it.",
+    "missing-body": "A simulated agent gives `match` or `isinstance` a whole message instead of its body.",
+    "negative-share": "An agent's share of a good is negative.",
+    "none-as-true": "A condition returned None, which counts as true, and its code shows no way to fail.",
+    "not-checked": "A check was skipped, or a pass rests on less than it seems to.",
+    "one-way-edges": "A comment or a column calls the edges directed, but they are read as undirected.",
+    "process-crash": "An agent's process crashed by itself, as after a segmentation fault.",
+    "random-inputs": "The agents' inputs were drawn at random, because none were given.",
+    "round-limit": "Your function runs for more rounds than stopping.max_rounds.",
+    "sampled-record": "The record holds only some rounds or agents.",
+    "shared-state": "A variable or a setting of a library would differ in another mode.",
+    "slow": "A step or a conversion takes long, or the run needs much memory or many threads.",
+    "stored-runs": "A sweep reuses runs that may be stale, or leaves some out.",
+    "stray-message": "A message is addressed to an agent that is no neighbour.",
+    "text-ids": "Without `native`, your code sees nodes that are numbers or tuples as strings.",
+    "unfinished-work": "An agent's thread, task or exit handler failed, or did not run to its end.",
+    "unlisted-file": "Your code mentions a file that the scenario does not list under include.",
+    "unsaved-change": "An agent changed a copy from node.store, and discarded it without saving it.",
+    "unsimulated": "A simulated agent uses something that behaves differently outside a simulation.",
+    "unused-input": "A key, or a part of the graph or of a file, has no effect on this run.",
+}
+
+# What code must tell apart among the notices of one name, or among those that have none.
+NoticeCase = Literal[
+    "changed-variables",  # the agents changed variables that they share
+    "gap",  # a pass lacks a check that the user asked for, which fails a test under --vicinal-strict
+    "matrix-islands",  # the graph has islands, and the only doubt about its file is "missing-entries"
+    "missing-entries",  # entries of a matrix such as `inf` were read as no edge
+]
+
+
+class Notice(str):
+    """The text of a notice, with a ``name`` from ``NOTICE_NAMES`` or None.
+
+    An ``advisory`` notice never fails a run under ``notices.strict``. Set it wherever a release adds or
+    widens a notice, so that the strict runs which passed still do.
+    """
+
+    # SciPy's savemat would store an object's __dict__ in place of its text.
+    __slots__ = ("advisory", "case", "name")
+
+    name: str | None
+    advisory: bool
+    case: NoticeCase | None
+
+    def __new__(
+        cls, name: str | None, text: str, advisory: bool = False, case: NoticeCase | None = None
+    ) -> Notice:
+        notice = super().__new__(cls, text)
+        notice.name = name
+        notice.advisory = advisory
+        notice.case = case
+        write_in_yaml_as(str, Notice)
+        return notice
+
+    def __reduce__(self) -> tuple[type[Notice], tuple[str | None, str, bool, NoticeCase | None]]:
+        return Notice, (self.name, str(self), self.advisory, self.case)
+
+
+def name_of(notice: str) -> str | None:
+    """Return a notice's name, or None if it has none."""
+    return notice.name if isinstance(notice, Notice) else None
+
+
+def case_of(notice: object) -> NoticeCase | None:
+    """Return a notice's case, or None if it has none."""
+    return notice.case if isinstance(notice, Notice) else None
+
+
+def is_advisory(notice: str) -> bool:
+    """Return whether a notice never fails a run under ``notices.strict``."""
+    return isinstance(notice, Notice) and notice.advisory
+
+
+def with_name(name: str | None, text: str) -> Notice:
+    """Return a text as a notice with this name, unless it already has one."""
+    return Notice(name_of(text) or name, text, is_advisory(text), case_of(text))
+
+
+def reword(notice: str, text: str) -> Notice:
+    """Return ``text`` with the name, flag and case of ``notice``, which formatting or joining would drop."""
+    return Notice(name_of(notice), text, is_advisory(notice), case_of(notice))
+
+
+def append_name(notice: str) -> str:
+    """Return a notice as a terminal shows it."""
+    return f"{notice} [{name}]" if (name := name_of(notice)) else notice

@@ -1,0 +1,228 @@
+"""The classes that ``vicinal.message`` has declared, and the names under which their instances travel.
+
+A name is only looked up here, and never imported. ``_instances`` takes instances apart and rebuilds them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import re
+import sys
+import traceback
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextvars import ContextVar
+from dataclasses import is_dataclass
+from enum import Enum
+from typing import Any, TypeVar, get_args, get_origin
+
+from vicinal.node._notice import Notice
+
+OBJECT_TAG = "vicinal:object"
+Notify = Callable[[str, str], None]  # takes a notice's subject and text, and drops repetitions
+NOTIFY: ContextVar[Notify] = ContextVar("notify", default=lambda subject, text: None)
+IN_AGENT = ContextVar("in_agent", default=False)
+FOREIGN: list[type] = []  # the classes that an import of their module would not declare
+DECLARED: dict[type, str] = {}
+BY_NAME: dict[str, Any] = {}  # of several classes with one name, the latest to be declared or sent
+_HINTED: dict[type, list[type]] = {}  # a class's family at its declaration, when local names were in reach
+_Class = TypeVar("_Class", bound=type)
+
+
+def message(cls: _Class) -> _Class:
+    """Declare a dataclass, pydantic model, enum or NamedTuple, so that its instances keep their class.
+
+    With ``native``, they arrive as equal copies in messages, stores, states, results, histories, ``private``
+    and ``rules``. So do its subclasses, and the classes in its annotations. No constructor or validator runs
+    for a copy. For a library's class, call ``vicinal.message(TheClass)``.
+
+    Fields keep their types. Besides plain data and declared classes, they may hold sets, bytes, arrays of
+    numbers, ``Counter``, ``deque``, ``OrderedDict``, a ``defaultdict`` of a built-in type, dates and times,
+    ``UUID``, ``Decimal`` and ``Fraction``. A named time zone becomes its offset.
+
+    An instance travels as ``module:name`` and its fields. The receiver imports nothing, so a container knows
+    only the classes that the agent's own imports declare. After you rename a class, its module or a field,
+    ``node.store`` refuses older instances, and a recorded run shows them as plain data.
+
+    Raises:
+        TypeError: for another kind of class, or one that is defined inside an agent.
+    """
+    if not can_declare(cls):
+        raise TypeError(
+            f"vicinal.message: got {cls!r:.100}; expected a dataclass, pydantic model, enum or NamedTuple. "
+            "Put @vicinal.message above @dataclass"
+        )
+    if IN_AGENT.get() and "<locals>" in cls.__qualname__ and cls not in DECLARED:
+        raise _refuse_local_class(cls)
+    scope = sys._getframe(1).f_locals
+    is_decorator = getattr(sys.modules.get(cls.__module__), cls.__name__, None) is not cls
+    if not is_decorator and scope.get("__name__") != cls.__module__ and cls not in FOREIGN:
+        FOREIGN.append(cls)
+    _HINTED[cls] = list_family([cls], scope)
+    adopt({cls: DECLARED[cls]})
+    return cls
+
+
+def _refuse_local_class(cls: type) -> TypeError:
+    return TypeError(f"each agent would have another class {cls.__name__}; define it outside the agent")
+
+
+def _is_local_to_running_task(cls: type) -> bool:
+    """Return whether one of the coroutines that now await each other has defined a class."""
+    is_in_task = False
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        if frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
+            is_in_task = True
+            if cls.__qualname__.startswith(f"{frame.f_code.co_qualname}.<locals>."):
+                return True
+        elif is_in_task:  # the event loop; beyond it may be an async test with classes of its own
+            break
+    return False
+
+
+def adopt(names: Mapping[type, str], *_: object) -> None:
+    """Declare classes under these names. Copies of a script refer to this."""
+    DECLARED.update(names)
+    BY_NAME.update({name: cls for cls, name in names.items()})
+    _find_name.cache_clear()
+
+
+def is_model(cls: type) -> bool:
+    """Return whether a class is a pydantic model. Agents start faster without importing pydantic."""
+    return hasattr(cls, "model_construct")
+
+
+def can_declare(cls: object) -> bool:
+    """Return whether ``message`` accepts a class."""
+    if not isinstance(cls, type) or cls.__module__.partition(".")[0] in ("enum", "pydantic", "vicinal"):
+        return False
+    is_named_tuple = issubclass(cls, tuple) and hasattr(cls, "_fields")
+    return is_named_tuple or issubclass(cls, Enum) or is_model(cls) or is_dataclass(cls)
+
+
+def list_family(classes: Iterable[type], scope: Mapping[str, Any] | None = None) -> list[type]:
+    """Declare and return these classes, their subclasses, those in their annotations, and so on."""
+    family = list(classes)
+    for cls in family:
+        if cls not in DECLARED:
+            adopt({cls: f"{cls.__module__.replace('__mp_main__', '__main__')}:{cls.__qualname__}"})
+        related = [*cls.__subclasses__(), *_HINTED.get(cls, ())]
+        for base in filter(can_declare, cls.__mro__):
+            module_names = getattr(sys.modules.get(base.__module__), "__dict__", {})
+            names = {**vars(base), **module_names, **(scope or {})}
+            related += _find_classes(_list_annotations(base), names, {})
+        family += [other for other in dict.fromkeys(related) if other not in family]
+    return family
+
+
+def _list_annotations(cls: type) -> Iterable[Any]:
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format, get_annotations
+
+        return get_annotations(cls, format=Format.FORWARDREF).values()
+    return cls.__annotations__.values()
+
+
+def _find_classes(hints: Iterable[Any], names: Mapping[str, Any], seen: dict[int, Any]) -> Iterator[type]:
+    """Yield the classes that could be declared in these annotations. ``seen`` ends recursive aliases."""
+    for hint in hints:
+        if id(hint) not in seen:
+            seen[id(hint)] = hint
+            if can_declare(hint):
+                yield hint
+            yield from _find_classes(_list_parts(hint, names), names, seen)
+
+
+def _list_parts(hint: Any, names: Mapping[str, Any]) -> list[Any]:
+    """Return what an annotation consists of. The names in a quoted one are looked up, and not evaluated."""
+    if type(text := getattr(hint, "__forward_arg__", hint)) is str:
+        return [_look_up(word, names) for word in re.findall(r"[\w.]+", text)]
+    if isinstance(hint, Enum):  # in a Literal
+        return [type(hint)]
+    if type(hint).__name__ == "TypeAliasType":
+        try:
+            return [hint.__value__]
+        except NameError:  # the search is repeated when an undeclared class turns up
+            return []
+    return [get_origin(hint), *get_args(hint)]
+
+
+def _look_up(dotted_name: str, names: Mapping[str, Any]) -> Any:
+    first, *attributes = dotted_name.split(".")
+    found = names.get(first)
+    for attribute in attributes:
+        found = getattr(found, attribute, None)
+    return found
+
+
+@functools.lru_cache(1024)
+def _find_name(cls: type) -> str | None:
+    if cls not in DECLARED and can_declare(cls):
+        list_family(DECLARED)  # it may be a subclass, or in an annotation, and have been defined later
+    if cls in DECLARED and IN_AGENT.get() and _is_local_to_running_task(cls):  # a subclass needs no decorator
+        raise _refuse_local_class(cls)
+    return DECLARED.get(cls)
+
+
+find_name: Callable[[type], str | None] = _find_name
+"""Return the name of a declared class, and None for any other."""
+
+
+def find_class(name: str) -> Any:
+    """Return the declared class of this name, or None."""
+    if name not in BY_NAME:
+        list_family(DECLARED)
+    return BY_NAME.get(name)
+
+
+@contextlib.contextmanager
+def report_conversions(warn: Callable[[str], None]) -> Iterator[None]:
+    """Pass each notice on classes that arises in the ``with`` block to ``warn``, once."""
+    token = NOTIFY.set(functools.cache(lambda subject, text: warn(text)))
+    try:
+        yield
+    finally:
+        NOTIFY.reset(token)
+
+
+def is_kept(value: object, notify: Notify | None = None) -> bool:
+    """Return whether a value's class is declared. Give a notice if it only could be."""
+    cls: Any = type(value)
+    if find_name(cls):
+        return True
+    if notice := _describe_conversion(cls):
+        (notify or NOTIFY.get())(notice, notice)
+    elif isinstance(value, type) and find_name(value):  # a dataclass without fields would arrive as {}
+        raise TypeError(f"got the class {value.__name__} itself; expected an instance, {value.__name__}(...)")
+    return False
+
+
+@functools.lru_cache(1024)
+def _describe_conversion(cls: type) -> Notice | None:
+    if not can_declare(cls):
+        return None
+    if issubclass(cls, Enum):
+        plain = "its value"
+    elif issubclass(cls, tuple):
+        plain = "a tuple"
+    else:
+        plain = "a dict"
+    text = (
+        f"each {cls.__name__} arrives as {plain}, in which `match` and `isinstance` do not find the class; "
+        "to keep it, put @vicinal.message above the class (with native=True)"
+    )
+    return Notice("changed-types", text, advisory=True)
+
+
+def refuse_declared(value: object) -> None:
+    """Raise ``TypeError`` if the data of a run without ``native`` holds a declared instance."""
+    pending = [value]
+    seen = set()
+    while pending and DECLARED:
+        part = pending.pop()
+        if find_name(type(part)):
+            raise TypeError(f"{type(part).__name__} has @vicinal.message, which needs native=True")
+        if isinstance(part, (tuple, list, dict, set, frozenset)) and id(part) not in seen:
+            seen.add(id(part))
+            pending += [*part, *part.values()] if isinstance(part, dict) else part

@@ -1,0 +1,265 @@
+"""With ``native``, show a user's code the nodes of its own graph. Everything else keeps using ids.
+
+Nodes also occur as keys, as in ``{(0, 1): 2.5}``, and the codec takes only strings for those. In a message,
+such a dict therefore travels as the tuple (``KEYS_TAG``, keys, values, whether these hold more tags).
+In rounds, a set travels as (its tag, members). A declared instance is (``OBJECT_TAG``, name, content).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from numpy import generic, ndarray
+
+from vicinal.node._user_code.classes import NOTIFY, OBJECT_TAG, is_kept
+from vicinal.node._user_code.config_copies import copy_config
+from vicinal.node._user_code.instances import (
+    HIDDEN_FIELDS,
+    UnreadableInstance,
+    rebuild,
+    take_apart,
+    to_plain_content,
+)
+from vicinal.node._user_code.instances import sort_members as sort_members
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+KEYS_TAG = "vicinal:keys"
+ATTRIBUTES = "vicinal:attributes"  # the key of ``topology.attributes`` in a scenario's ``graph.graph``
+# In rounds, this precedes a body that holds such a tuple, so that receivers need not search the others.
+BODY_TAG = "vicinal:body"
+SET_TYPES = {"vicinal:set": set, "vicinal:frozenset": frozenset}
+_LEAVES = frozenset({float, int, str, bytes, bool, type(None)})
+_are_scalars = _LEAVES.issuperset
+_UNTOUCHED = _LEAVES | {ndarray}
+_are_texts = frozenset({str, bytes}).issuperset
+_CONTAINERS = (tuple, dict, list)
+
+
+def key_to_json(key: Any) -> Any:
+    """Return a node or a key with lists for its tuples, and Python's numbers for those of NumPy."""
+    if isinstance(key, tuple):
+        return [key_to_json(part) for part in key]
+    return key.item() if getattr(key, "shape", None) == () else key
+
+
+def key_from_json(key: Any) -> Any:
+    """Undo ``key_to_json``."""
+    return tuple(map(key_from_json, key)) if isinstance(key, (list, tuple)) else key
+
+
+def name_set_type(members: object) -> str:
+    """Return the tag of a set or a frozenset."""
+    return "vicinal:frozenset" if isinstance(members, frozenset) else "vicinal:set"
+
+
+class Nodes:
+    """The nodes of some agents, from pairs of an id and a node in the graph's order.
+
+    Attributes:
+        by_id, ids: id -> node, and node -> id.
+    """
+
+    def __init__(self, pairs: Iterable[Any]) -> None:
+        self.by_id: dict[str, Any] = {}
+        self.ids: dict[Hashable, str] = {}
+        for agent, stored in pairs:
+            node = stored if type(stored) in _LEAVES else key_from_json(stored)
+            self.by_id[agent] = node
+            self.ids[node] = agent
+
+    def select(self, ids: Iterable[str]) -> tuple[Any, ...]:
+        """Return the nodes of these agents, in the graph's order."""
+        chosen = set(ids)
+        return tuple([node for agent, node in self.by_id.items() if agent in chosen])
+
+    def index(self, by_id: Mapping[str, Any]) -> dict[Any, Any]:
+        """Return the same values by node, in the graph's order."""
+        return {node: by_id[agent] for agent, node in self.by_id.items() if agent in by_id}
+
+    def show_config(self, config: AgentConfig, **changes: Any) -> AgentConfig:
+        """Return a configuration with nodes for ids. A world is in no graph, and keeps its id."""
+        senders = self.select(config.hears)
+        return copy_config(
+            config,
+            agent=self.by_id.get(config.agent, config.agent),
+            hears=senders,
+            heard_by=senders if config.heard_by == config.hears else self.select(config.heard_by),
+            absent=self.select(config.absent),
+            _used={},
+            **changes,
+        )
+
+
+def tell_nodes(
+    configs: Mapping[str, AgentConfig], nodes: Mapping[str, Hashable], attributes: Any = None
+) -> dict[str, AgentConfig]:
+    """Return the configurations, each with the nodes of its agent and its neighbours, and no others.
+
+    Each also gets its own part of the graph's ``attributes``, which must list both directions of an edge.
+    """
+    places = {agent: place for place, agent in enumerate(nodes)}
+    pairs = [[agent, key_to_json(node)] for agent, node in nodes.items()]
+    told = {}
+    for agent, config in configs.items():
+        known = {places[j] for j in (agent, *config.hears, *config.heard_by) if j in places}
+        own = _select_attributes(config, attributes["nodes"], attributes["edges"]) if attributes else None
+        told[agent] = copy_config(config, _nodes=[pairs[place] for place in sorted(known)], _own_graph=own)
+    return told
+
+
+def _select_attributes(
+    config: AgentConfig, nodes: Mapping[str, Any], edges: Mapping[str, Any]
+) -> dict[str, Any]:
+    i = config.agent
+    return {
+        "node": nodes.get(i, {}),
+        "in": {j: edges[j][i] for j in (i, *config.hears) if i in edges.get(j, ())},
+        "out": edges.get(i, {}),
+    }
+
+
+def pack_keys(body: Any) -> Any:
+    """Return a body that the codec can carry with all its keys, or the body itself if it already is one."""
+    # This runs for every message, so the flat ones come first.
+    if type(body) in _UNTOUCHED or (type(body) is tuple and _are_scalars(map(type, body))):
+        return body
+    if type(body) is dict and _are_scalars(map(type, values := tuple(body.values()))):
+        if _are_texts(map(type, body)):
+            return body
+        if _are_scalars(map(type, body)):
+            return (KEYS_TAG, tuple(body), values, False)
+    try:
+        return _pack_container(body)
+    except RecursionError:  # it contains itself, which the encoder explains
+        return body
+
+
+def _pack_container(body: Any) -> Any:
+    if type(body) not in _CONTAINERS:
+        if is_kept(body):
+            return pack_exactly(body)
+        if not isinstance(body, _CONTAINERS):
+            return body
+    is_dict = isinstance(body, dict)
+    items = body.values() if is_dict else body
+    is_changed = False
+    if not _are_scalars(map(type, items)):
+        packed = [item if type(item) in _UNTOUCHED else _pack_container(item) for item in items]
+        is_changed = any(new is not old for new, old in zip(packed, items, strict=True))
+        items = packed
+    if is_dict and not _are_texts(map(type, body)):
+        keys = _pack_container(given := tuple(body))
+        return (KEYS_TAG, keys, tuple(items), is_changed or keys is not given)
+    if not is_changed:
+        return body
+    return dict(zip(body, items, strict=True)) if is_dict else tuple(items)
+
+
+def pack_exactly(value: Any) -> Any:
+    """Pack a declared instance so that ``unpack_keys`` restores the types of all its parts."""
+    kind = type(value)
+    if kind in _LEAVES:
+        return value
+    if kind is tuple:
+        return value if _are_scalars(map(type, value)) else tuple(map(pack_exactly, value))
+    if kind is dict:
+        if _are_texts(map(type, value)):
+            return {key: item if type(item) in _LEAVES else pack_exactly(item) for key, item in value.items()}
+        return (KEYS_TAG, pack_exactly(tuple(value)), pack_exactly(tuple(value.values())), True)
+    if (kind is ndarray and value.dtype.kind in "biuf") or isinstance(value, generic):
+        return value.copy()
+    name, content = take_apart(value)
+    return (OBJECT_TAG, name, pack_exactly(content))
+
+
+def unpack_keys(body: Any) -> Any:
+    """Undo ``pack_keys``."""
+    if type(body) is dict:
+        return {key: item if type(item) in _LEAVES else unpack_keys(item) for key, item in body.items()}
+    if type(body) is not tuple or not body:
+        return body
+    if type(body[0]) is str and body[0] == KEYS_TAG:
+        _, keys, items, is_nested = body
+        if is_nested:
+            keys = keys if _are_scalars(map(type, keys)) else map(unpack_keys, keys)
+            items = map(unpack_keys, items)
+        return dict(zip(keys, items))  # noqa: B905 (slow)
+    if type(body[0]) is str and body[0] == OBJECT_TAG:
+        if len(body) != 3:
+            raise UnreadableInstance(f"got {body!r:.100}; expected the name of a class and its fields")
+        return rebuild(body[1], unpack_keys(body[2]))
+    if _are_scalars(map(type, body)):
+        return body
+    if type(body[0]) is str and body[0] in SET_TYPES:
+        return SET_TYPES[body[0]](unpack_keys(body[1]))
+    return tuple(map(unpack_keys, body))
+
+
+def strip_classes(packed: Any) -> Any:
+    """Return a packed body in which each instance has become plain data, even if its class is unknown."""
+    if type(packed) is dict:
+        return {key: strip_classes(item) for key, item in packed.items()}
+    if type(packed) is not tuple or not packed:
+        return packed
+    if type(packed[0]) is str and packed[0] == OBJECT_TAG:
+        _, name, content = packed
+        return strip_classes(to_plain_content(name, content))
+    return tuple(map(strip_classes, packed))
+
+
+def notice_hidden_fields(packed: Any) -> None:
+    """Give a notice for each model in a packed message that carries private or excluded fields."""
+    pending = [packed] if HIDDEN_FIELDS else []
+    seen = set()  # a body that contains itself is refused later
+    while pending:
+        part = pending.pop()
+        if type(part) is str and (notice := HIDDEN_FIELDS.get(part)):
+            NOTIFY.get()(notice, notice)
+        elif type(part) in (tuple, dict) and id(part) not in seen:
+            seen.add(id(part))
+            pending += part.values() if type(part) is dict else part
+
+
+def pack_body(body: Any) -> Any:
+    """Do as ``pack_keys``, and mark a body that has changed."""
+    packed = pack_keys(body)
+    if packed is body or (isinstance(body, dict) and type(packed) is tuple):  # that has a tag already
+        return packed
+    return (BODY_TAG, packed)
+
+
+def unpack_body(body: Any) -> Any:
+    """Undo ``pack_body``."""
+    if type(body) is not tuple or not body or type(body[0]) is not str:
+        return body
+    if body[0] == BODY_TAG:
+        return unpack_keys(body[1])
+    return unpack_keys(body) if body[0] == KEYS_TAG else body
+
+
+def measure_tags(body: Any) -> int:
+    """Return the bytes that tags add to a packed body, beyond a map for a dict and an array for a set."""
+    is_packed = type(body) is tuple and body and type(body[0]) is str and body[0] in (BODY_TAG, KEYS_TAG)
+    return _measure_tags_in(body) if is_packed else 0
+
+
+def _measure_tags_in(part: Any) -> int:
+    if type(part) is dict:
+        return sum(map(_measure_tags_in, part.values()))
+    if type(part) is not tuple or not part:
+        return 0
+    # In MessagePack, the tuple around a tag, the tag's length and a bool take one byte each.
+    tag = part[0] if type(part[0]) is str else ""
+    if tag == KEYS_TAG:
+        count = len(part[1])
+        second_header = 1 if count < 1 << 4 else 3 if count < 1 << 16 else 5
+        return len(tag) + 3 + second_header + (_measure_tags_in(part[1:3]) if part[3] else 0)
+    if tag == OBJECT_TAG:
+        size = len(part[1].encode())
+        return len(tag) + 3 + size + (size >= 1 << 5) + _measure_tags_in(part[2])
+    if tag == BODY_TAG or tag in SET_TYPES:
+        return len(tag) + 2 + _measure_tags_in(part[1])
+    return 0 if _are_scalars(map(type, part)) else sum(map(_measure_tags_in, part))

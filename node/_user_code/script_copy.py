@@ -1,0 +1,131 @@
+"""A copy of a script's code, on its way from the runner to a process that works for it."""
+
+from __future__ import annotations
+
+import base64
+import functools
+import io
+import pickle
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from vicinal.node._user_code.script_objects import copied_cell_labels, copied_namespaces, script_objects
+from vicinal.node._user_code.source_files import ModuleChanged
+
+PYTHON_VERSION = f"{sys.implementation.name} {sys.version_info.major}.{sys.version_info.minor}"
+
+# The installed objects. This keeps them in ``script_objects``.
+_installed: dict[str, object] = {}
+
+
+@dataclass(frozen=True)
+class ScriptCopy:
+    """A pickle of a script's code, as JSON data.
+
+    Loading it runs code. So never store it or send it over the broker, and accept it only from the runner.
+    In the runner, use only ``install_temporarily``: loading overwrites the original classes' attributes.
+
+    Attributes:
+        python: the ``PYTHON_VERSION`` of the runner.
+        data: the pickle, in Base64.
+        modules: the modules that loading is known to import.
+        cell_labels: file name -> label, for code from a notebook.
+        private: agent -> a copy of its own utility functions, as data.
+    """
+
+    python: str
+    data: str = field(repr=False)
+    modules: Sequence[str]
+    cell_labels: Mapping[str, str]
+    private: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
+
+    def for_agents(self, agents: Iterable[str]) -> dict[str, Any]:
+        """Return the copy as data, without the utility functions of other agents."""
+        return vars(self) | {"private": {i: self.private[i] for i in agents if i in self.private}}
+
+    def load(self, undo: ExitStack | None = None) -> Any:
+        """Return the copied value.
+
+        Args:
+            undo: receives callbacks that restore the attributes of the copy's classes.
+        Raises:
+            ValueError: if this process has another version of Python, or cannot rebuild the value.
+        """
+        if self.python != PYTHON_VERSION:  # another version's bytecode can crash the interpreter
+            raise ValueError(
+                f"the script runs in {self.python}, but this process in {PYTHON_VERSION}; use the same "
+                "version, or move the code to a module"
+            )
+        try:
+            value, *_, namespaces = _Unpickler(base64.b64decode(self.data), undo).load()
+        except ImportError as error:
+            raise ValueError(f"the script's code needs a module that this process lacks: {error}") from error
+        except ModuleChanged:
+            raise
+        except Exception as error:  # an object's own `__setstate__` may raise anything
+            raise ValueError(
+                f"the copy of the script's code cannot be loaded ({type(error).__name__}: {error}); move the "
+                "code to a module"
+            ) from error
+        copied_namespaces.extend(namespaces.values())
+        copied_cell_labels.update(self.cell_labels)
+        return value
+
+    def install(self) -> None:
+        """Load a copy of objects by their ``__main__:name``, and let ``import_object`` find them."""
+        for copy in (self, *(ScriptCopy(**data) for data in self.private.values())):
+            _installed.update(copy.load())
+        script_objects.update(_installed)
+
+    @contextmanager
+    def install_temporarily(self) -> Iterator[None]:
+        """Install new objects for the ``with`` block. Nothing that it changes in them outlasts it."""
+        with ExitStack() as undo:
+            first_namespace = len(copied_namespaces)
+            objects = self.load(undo)
+            originals = {path: script_objects[path] for path in objects if path in script_objects}
+            script_objects.update(objects)
+            try:
+                yield
+            finally:
+                for path in objects:
+                    del script_objects[path]
+                script_objects.update(originals)
+                del copied_namespaces[first_namespace:]
+
+
+def add_empty_cache(function: Callable[..., object], parameters: Mapping[str, Any]) -> object:
+    """Rebuild a function of ``functools.cache`` or ``lru_cache``. Pickles refer to this."""
+    return functools.lru_cache(**parameters)(function)
+
+
+class _Unpickler(pickle.Unpickler):
+    def __init__(self, data: bytes, undo: ExitStack | None) -> None:
+        super().__init__(io.BytesIO(data))
+        self._undo = undo
+
+    def find_class(self, module: str, name: str) -> Any:
+        if module == "__main__":  # a pool's worker would find one in its own import, with other values
+            raise pickle.UnpicklingError(f"{name} can only be imported")
+        found = super().find_class(module, name)
+        # cloudpickle reuses a class that this process has already, and assigns the copied attributes to it.
+        if self._undo is not None and (module, name) == ("cloudpickle.cloudpickle", "_class_setstate"):
+            return functools.partial(_set_class_state, found, self._undo)
+        return found
+
+
+def _set_class_state(set_state: Callable[..., object], undo: ExitStack, cls: type, state: object) -> None:
+    undo.callback(_restore_attributes, cls, dict(vars(cls)))
+    set_state(cls, state)
+
+
+def _restore_attributes(cls: type, attributes: Mapping[str, object]) -> None:
+    for name in vars(cls).keys() - attributes.keys():
+        if name == "__annotations_cache__" or not name.endswith("__"):  # some of Python's cannot be deleted
+            type.__delattr__(cls, name)
+    for name, value in attributes.items():
+        if name not in vars(cls) or vars(cls)[name] is not value:
+            type.__setattr__(cls, name, value)

@@ -1,0 +1,1 @@
+"""The steps that turn a scenario's sections into a graph and the agents' inputs."""

@@ -1,0 +1,124 @@
+"""Say where the directions or weights of a graph's edges may not be read as the user means them."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import did_you_mean, format_name_list
+from vicinal.node._notice import Notice
+from vicinal.topologies._files.attributes import spells_number
+from vicinal.topologies._files.graph_data import DIRECTED_ADVICE, has_all_reverse_edges
+from vicinal.topologies._graphs.parallel_edges import MergeRules, expand_rules
+
+if TYPE_CHECKING:
+    from vicinal.topologies._files.graph_data import GraphData
+    from vicinal.topologies._graphs.graph_attributes import Arc
+
+EdgeTables = Mapping[str, Mapping[str, Mapping[str, Any]]]  # sender -> receiver -> attributes
+
+STATE_DIRECTION = f"{DIRECTED_ADVICE}, and otherwise false"
+# The comments by which the collections SNAP and KONECT mark a directed graph.
+_DIRECTED_COMMENT = re.compile(r"""^[ \t"]*([#%]+[ \t]*(directed|asym))\b""", re.IGNORECASE | re.MULTILINE)
+_NAMING_ATTRIBUTES = ("id", "label", "key", "name")  # these are rightly text, whatever they spell
+
+
+def describe_ignored_direction(sign: str) -> Notice:
+    """Return the notice for edges that are read as undirected, although ``sign`` says otherwise."""
+    text = f"{sign}, but all edges are read as undirected; {STATE_DIRECTION}"
+    return Notice("one-way-edges", text, advisory=True)
+
+
+def describe_directed_comment(file: str, graph: GraphData) -> Iterator[str]:
+    """Yield a notice if a comment calls a table directed, which is read as undirected."""
+    comment = _DIRECTED_COMMENT.search(graph.table.text) if graph.table else None
+    if comment and not has_all_reverse_edges(graph.links):
+        yield describe_ignored_direction(f"{file} has the comment {comment[1]!r}")
+
+
+def describe_asymmetric_matrix(
+    arcs: Collection[Arc], *, directed: bool, file: str = "", code: str = ""
+) -> Iterator[str]:
+    """Yield a notice if the transpose of a matrix would give native agents other edges or weights.
+
+    The matrix is either in a ``file``, or the value of some ``code``.
+    """
+    weights = {(a, b): table.get("weight") for a, b, table in arcs}
+    lacks_reverse = any((b, a) not in weights for a, b in weights)
+    differs = any(not _are_close(x, weights.get((b, a), x)) for (a, b), x in weights.items())
+    if differs or (directed and lacks_reverse):
+        if file:
+            remedy = (
+                'save its transpose (matrix.T). Once it is right, add "matrix-direction" to notices.ignore'
+            )
+        else:
+            remedy = f"pass nx.DiGraph({code}), and otherwise nx.DiGraph({code}.T)"
+        text = (
+            f"{file or 'the matrix'} is not symmetric, and row i listens to column j: entry (i, j) is the "
+            f"edge from j to i. If you mean from i to j, as nx.to_numpy_array does, {remedy}"
+        )
+        yield Notice("matrix-direction", text, advisory=True)
+
+
+def _are_close(first: object, second: object) -> bool:
+    """A computed matrix is often symmetric only up to rounding."""
+    if isinstance(first, float) and isinstance(second, float):
+        return math.isclose(first, second) or (math.isnan(first) and math.isnan(second))
+    return first == second
+
+
+def describe_doubtful_attributes(edges: EdgeTables) -> Iterator[str]:
+    """Yield a notice if ``weight`` has another spelling, and one if numbers arrive as text."""
+    columns: dict[str, list[Any]] = {}
+    for row in edges.values():
+        for table in row.values():
+            for name, value in table.items():
+                columns.setdefault(name, []).append(value)
+    spellings = [name for name in columns if name.strip().casefold() == "weight"]
+    if spellings and "weight" not in spellings:
+        text = (
+            f"the edges have the attribute {spellings[0]!r}, but no 'weight', so .get('weight', 1) gives 1; "
+            f"read {spellings[0]!r}, or rename it"
+        )
+        yield Notice("edge-attributes", text, advisory=True)
+    examples = [
+        f"{name!r} (such as {example!r:.40})"
+        for name, values in columns.items()
+        if name.casefold() not in _NAMING_ATTRIBUTES
+        and (example := _find_text_among_numbers(values)) is not None
+    ]
+    if examples:
+        text = (
+            f"the edges have text in place of numbers in {format_name_list(examples)}; text compares by its "
+            "characters, so convert it with float(), or correct the data"
+        )
+        yield Notice("edge-attributes", text, advisory=True)
+
+
+def _find_text_among_numbers(values: Collection[Any]) -> str | None:
+    """Return a text among values of which at least half are or spell numbers. Prefer one that spells none."""
+    texts = Counter(value for value in values if isinstance(value, str))
+    if not texts:
+        return None
+    words = [text for text in texts if not spells_number(text)]
+    spelt = texts.total() - sum(texts[word] for word in words)
+    numbers = sum(type(value) in (int, float) for value in values)
+    return next(iter(words or texts)) if 2 * (numbers + spelt) >= len(values) else None
+
+
+def describe_unused_rules(rules: MergeRules | None, edges: EdgeTables, *, native: bool) -> Iterator[str]:
+    """Yield a notice for each part of ``topology.parallel`` that names no attribute of an agent's edge."""
+    if not rules:
+        return
+    if not native:
+        text = "topology.parallel has no effect, because agents get attributes only with mechanism.native"
+        yield Notice("unused-input", text)
+        return
+    names = sorted({name for row in edges.values() for table in row.values() for name in table})
+    for name in expand_rules(rules):
+        if name not in names:
+            known = f"they have {format_name_list(names) or 'none'}{did_you_mean(name, names)}"
+            yield Notice("unused-input", f"topology.parallel: no edge has the attribute {name!r}; {known}")

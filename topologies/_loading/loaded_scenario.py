@@ -1,0 +1,448 @@
+"""A scenario that is ready to run. ``vicinal.topologies.scenario`` loads it."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from vicinal.interface import plugins
+from vicinal.interface._members_share import MEMBERS_SHARE
+from vicinal.interface._payment_rules import load_scenario_mechanism
+from vicinal.interface._user_protocols.answer_forms import get_labels, without_labels
+from vicinal.interface.errors import ScenarioError
+from vicinal.interface.game import Game
+from vicinal.interface.registry import is_user_protocol, select_protocol
+from vicinal.node._arrays.references import bind_references
+from vicinal.node._driver.tracer import share_trace
+from vicinal.node._notice import with_name
+from vicinal.node._user_code.native import ATTRIBUTES, key_to_json
+from vicinal.node._user_code.own_graph import digest_attributes
+from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
+from vicinal.node._user_code.source_files import is_bundled
+from vicinal.node.protocol._async_rules import ASYNC_MECHANISM, has_async_agents
+from vicinal.node.protocol._world import WORLD
+from vicinal.topologies._files.array_files import asks_to_keep_arrays
+from vicinal.topologies._graphs.native_nodes import read_native
+from vicinal.topologies._sections.derived_settings import add_derived_settings
+from vicinal.topologies._sections.utility_families import CustomFamily, MixedFamily
+from vicinal.topologies._user_code import loading
+from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
+from vicinal.topologies.model import RecordSection, Scenario
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.node._arrays.array_file import ArrayFile
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+# By default, a record with at most this many values keeps every round. Version 0.1 merged no larger record.
+_COMPLETE_RECORD_VALUES = 10_000_000
+
+
+@dataclass(frozen=True)
+class LoadedScenario:
+    """A scenario with its defaults filled in, its graph built and its utilities sampled.
+
+    Attributes:
+        spec: the validated sections, with overrides applied.
+        path: the scenario file.
+        text: the contents of that file.
+        hash: the hexadecimal SHA-256 of ``resolved()``, equal for scenarios that describe the same run.
+            It leaves out the attributes of the graph, and the labels of an expected Series.
+        graph: the communication graph, with agents in ascending order. An edge i -> j means that i receives
+            messages from j. An undirected graph has edges in both directions.
+        directed: whether the scenario declares a directed graph.
+        utilities: each agent's private input. A utility has the form that ``vicinal.node.utilities.build``
+            reads, such as ``{"family": "quadratic", "theta": [K numbers], "sigma": [K numbers]}``.
+    """
+
+    spec: Scenario
+    path: Path
+    text: str = field(repr=False)
+    graph: nx.DiGraph = field(repr=False)
+    directed: bool
+    utilities: dict[str, dict[str, Any]] = field(repr=False)
+    hash: str = field(init=False)
+
+    def __post_init__(self) -> None:
+        if self.spec.record.trace and (reason := self._explain_untraceable()):
+            raise ScenarioError(f"record.trace: {reason}")
+        data = self.explicit_sections()
+        # These keys do not affect what the agents compute.
+        data.pop("notices", None)
+        data["topology"].pop("labels", None)
+        data["record"].pop("thin_above", None)
+        data["record"].pop("trace", None)
+        # These do, but 0.11 hashed scenarios without them. Sweeps compare the two digests below.
+        data["topology"].pop("attributes", None)
+        data["mechanism"] = without_labels(data["mechanism"])
+        if self._native is False:
+            del data["mechanism"]["native"]
+        content = json.dumps(data, sort_keys=True, allow_nan=False)
+        object.__setattr__(self, "hash", hashlib.sha256(content.encode()).hexdigest())
+
+    @cached_property
+    def _attributes_digest(self) -> str:
+        """The hash of the graph's attributes, which ``hash`` leaves out."""
+        return digest_attributes(self.graph.graph.get(ATTRIBUTES))
+
+    @property
+    def _labels_digest(self) -> str:
+        """The hash of the labels of an expected Series, which ``hash`` leaves out."""
+        return digest_attributes(get_labels(getattr(self.spec.mechanism, "expected", None)))
+
+    @property
+    def import_path(self) -> tuple[str, ...]:
+        """The folders from which agents import the user's modules; empty if the scenario names none."""
+        if self._user_code_paths():
+            return tuple(dict.fromkeys(str(folder.resolve()) for folder in self._code_folders))
+        return ()
+
+    @property
+    def _code_folders(self) -> tuple[Path, ...]:
+        """The scenario's folder, and the other folders that hold the user's modules."""
+        return (self.path.parent, *self.graph.graph.get("code_folders", ()), *self._bundle.roots)
+
+    @property
+    def own_modules(self) -> tuple[Path, ...]:
+        """The files of the user's modules that the scenario names, and of their local imports."""
+        return tuple(self._bundle.modules.values())
+
+    @cached_property
+    def _bundle(self) -> UserCodeBundle:
+        """The user's modules and data files."""
+        return collect_user_files(
+            self._user_code_paths(), self.path.parent, self.spec.include or (), keep_arrays=self._keeps_arrays
+        )
+
+    @cached_property
+    def _data_digests(self) -> dict[str, str]:
+        """The SHA-256 of each data file that the job has read, by name. ``resolve_scenario`` fills it."""
+        return {}
+
+    @property
+    def _placeholder_mechanism(self) -> Mechanism | None:
+        """A placeholder mechanism that lets a stored run be displayed without importing the user's code. It
+        is None for a normally loaded scenario.
+        """
+        return None
+
+    @property
+    def _has_async_agents(self) -> bool:
+        """Whether the agents are ``async def`` functions. Their runs are measured in seconds, not rounds."""
+        return self.spec.mechanism.name == ASYNC_MECHANISM and has_async_agents(self.contract())
+
+    @property
+    def _keeps_arrays(self) -> bool:
+        """Whether a user's function runs with ``mechanism.keep_arrays``."""
+        return asks_to_keep_arrays(dict(self.spec.mechanism))
+
+    @cached_property
+    def _native(self) -> bool | None:
+        """What a scenario of a user's function states as ``mechanism.native``, and None for other ones."""
+        return read_native(dict(self.spec.mechanism))
+
+    @property
+    def _native_nodes(self) -> dict[str, Hashable]:
+        """With ``native``, each agent's node in the graph's order. It is empty without."""
+        return self.nodes if self._native else {}
+
+    @property
+    def _array_files(self) -> Mapping[str, ArrayFile]:
+        """The arrays of the private inputs, the rules and the expected answer, by name."""
+        files: Mapping[str, ArrayFile] = self.graph.graph.get("array_files", {})
+        return files
+
+    def _bind_arrays(self, value: Any) -> Any:
+        """Return a part of ``spec`` with its references to arrays bound to their content."""
+        return bind_references(value, self._array_files) if self._array_files else value
+
+    @property
+    def _tick_seconds(self) -> float | None:
+        """The seconds between two samples of async agents' measurements, or None for other agents."""
+        return self.spec.synchrony.period if self._has_async_agents else None
+
+    @property
+    def _has_script_code(self) -> bool:
+        """Whether the scenario runs code that no module holds, such as a notebook's or a closure."""
+        functions = (str(getattr(self.spec.mechanism, key, "")) for key in ("function", *self._worlds))
+        return any(path.startswith(SCRIPT_PREFIX) for path in (*functions, *self._user_code_paths()))
+
+    @property
+    def _has_only_bundled_code(self) -> bool:
+        """Whether the scenario runs none of a user's or a plugin's code."""
+        code = (self.family, self.environment, *self._user_code_paths())
+        return not self._has_script_code and all(map(is_bundled, code))
+
+    @cached_property
+    def _script_arguments(self) -> dict[str, object]:
+        """With such code, the arguments of ``vicinal.run``. They keep the name of a closure valid, and hold
+        the tables of inputs that a copy of the code must not contain.
+        """
+        return {}
+
+    def _user_code_paths(self) -> tuple[str, ...]:
+        """Return all ``module:name`` paths that the scenario refers to."""
+        scenario = self.spec
+        utility_classes = [scenario.utilities.class_] if isinstance(scenario.utilities, CustomFamily) else []
+        if isinstance(scenario.utilities, MixedFamily):
+            utility_classes = [str(table.get("class", "")) for table in scenario.utilities.agents.values()]
+        names = [*utility_classes, scenario.learning.dynamics, *list_plugin_names(scenario)]
+        names += [
+            name for plugin in (self.environment, self.family) for name in plugin.classes(scenario).values()
+        ]
+        if ":" in scenario.mechanism.name:
+            names += self.family.plugin_hooks.protocols.values()
+        return tuple(name for name in names if ":" in name)
+
+    @property
+    def environment(self) -> Environment:
+        """The ``Environment`` plugin that ``environment.kind`` selects. It defines the problem to solve."""
+        return plugins.environment(self.spec.environment.kind)
+
+    @property
+    def family(self) -> Mechanism:
+        """The scenario's mechanism."""
+        return load_scenario_mechanism(self.spec)
+
+    @property
+    def rules(self) -> dict[str, Any]:
+        """The mechanism's public rules, which every agent receives.
+
+        Together with ``private`` and ``graph``, this property lets a scenario be used as a ``Game``.
+        """
+        return self.contract()
+
+    @property
+    def own(self) -> dict[str, dict[str, Any]]:
+        """Each agent's private input. This alias of ``utilities`` matches the field ``Game.own``."""
+        return self.utilities
+
+    @property
+    def private(self) -> dict[str, dict[str, Any]]:
+        """Each agent's private input; the same as ``utilities``."""
+        return self.utilities
+
+    def game(self) -> Game:
+        """Return the rules, private inputs and graph as a ``Game``."""
+        rules = self.contract()
+        config_fields: dict[str, Any] = {"_exact": bool(self.spec.synchrony.exact)}
+        if is_user_protocol(rules):
+            config_fields |= {"seed": self.spec.seed, "_is_user_protocol": True}
+        return Game(
+            rules,
+            self.utilities,
+            self.graph,
+            _expected=self._expected,
+            _config_fields=config_fields,
+            _nodes=self._native_nodes,
+        )
+
+    @cached_property
+    def _expected(self) -> ExpectedAnswer | None:
+        """The values that the agents should return, if the scenario gives ``mechanism.expected``."""
+        answer = self.family._load_expected_answer(self)
+        if answer is not None and isinstance(answer.given, str) and loading.skips_user_imports():
+            return None  # a run that is opened without its code must not call the function
+        return answer
+
+    @property
+    def agents(self) -> tuple[str, ...]:
+        """The agents' ids, ascending."""
+        return tuple(self.graph)
+
+    @property
+    def _worlds(self) -> tuple[str, ...]:
+        """The id of the world, if there is one. It runs like an agent, but is not among ``agents``."""
+        return list_worlds(self.spec)
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The display name of each agent whose name differs from its id."""
+        return dict(self.graph.graph.get("labels", {}))
+
+    @property
+    def nodes(self) -> dict[str, Hashable]:
+        """Each agent's node in the graph passed to ``vicinal.run``, or that of ``native``; else empty."""
+        return dict(self.graph.graph.get("nodes", {}))
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """Notices about input that was merged, dropped or interpreted during loading."""
+        return tuple(with_name("interpreted-input", note) for note in self.graph.graph.get("notes", ()))
+
+    def contract(self) -> dict[str, Any]:
+        """Return the public rules that every agent receives, as JSON data."""
+        mechanism, mode = self.family, self.spec.synchrony.mode
+        protocol = mechanism.plugin_hooks.protocols[mode]
+        rules = select_protocol(self._bind_arrays(mechanism.rules(self.spec)), protocol, free=mode == "free")
+        if self.spec.privacy is not None:
+            rules = {**rules, **self.spec.privacy.public_rules()}
+        if self.spec.recovery.capacity != "members":
+            return rules
+        return {
+            **rules,
+            MEMBERS_SHARE: {"key": self.environment.plugin_hooks.capacity_rule, "agents": len(self.graph)},
+        }
+
+    def _explain_untraceable(self) -> str | None:
+        record = self.spec.record
+        if self.spec.privacy is not None and self.spec.privacy.sums == "masked":
+            return 'a trace would reveal what privacy.sums = "masked" hides; turn one of them off'
+        if not record.every:
+            return "a trace needs the recorder, which record.every = 0 turns off; expected record.every >= 1"
+        if (count := len(self.agents)) > record.agents:
+            return (
+                f"a trace needs all {count} agents, but record.agents is {record.agents}; set it to {count}"
+            )
+        return None
+
+    def _why_indivisible(self) -> str | None:
+        """Return the reason why the capacity cannot be scaled in proportion to the number of agents
+        present. Return None if this scenario allows such scaling.
+
+        The setting ``recovery.capacity = "members"`` requests this scaling.
+        """
+        reason = self.environment.plugin_hooks.why_indivisible(self.game())
+        if reason is None and self.spec.synchrony.mode == "free":
+            return 'members are counted in rounds, and synchrony.mode = "free"'
+        return reason
+
+    def parts(self, run: str) -> dict[str, AgentConfig]:
+        """Return each agent's configuration for a run: its private input, its neighbours and the rules."""
+        recovery, recorded = self.spec.recovery, self._recorded_with_world
+        every = self.spec.record.every
+        configs = self.game().parts(
+            run,
+            record_every=every if recorded.issuperset(self.graph) else 0,
+            tick=self.spec.synchrony.period,
+            on_down=recovery.on_down,
+            grace=recovery.grace,
+            on_state_loss=recovery.on_state_loss,
+        )
+        if trace := self.spec.record.trace:
+            configs |= share_trace({i: configs[i] for i in self.recorded}, trace)
+        return configs | {
+            i: replace(configs[i], record_every=every) for i in recorded if not configs[i].record_every
+        }
+
+    @property
+    def recorded(self) -> frozenset[str]:
+        """The agents whose measurements are recorded. Normally these are all agents. If there are more than
+        ``record.agents``, that many are chosen, evenly spaced in id order.
+        """
+        agents, max_recorded = self.agents, self.spec.record.agents
+        if not self.spec.record.every:
+            return frozenset()
+        if len(agents) <= max_recorded:
+            return frozenset(agents)
+        return frozenset(agents[k * len(agents) // max_recorded] for k in range(max_recorded))
+
+    @property
+    def _recorded_with_world(self) -> frozenset[str]:
+        """The senders of measurements. The world is recorded whichever agents are."""
+        return self.recorded.union(self._worlds) if self.spec.record.every else frozenset()
+
+    @property
+    def _thins_record(self) -> bool:
+        """Whether a long run records measurements for only some of its rounds. This is the default, unless
+        the scenario sets ``record.every``.
+        """
+        record = self.spec.record
+        if record.thin is not None:
+            return record.thin
+        if record.thin_above is not None:
+            return True
+        return self.spec.defaults != 1 and "every" not in record.model_fields_set
+
+    @property
+    def _thin_above(self) -> int:
+        """The number of values up to which the record stays complete, even if ``_thins_record`` is true."""
+        record = self.spec.record
+        if record.thin_above is not None:
+            return record.thin_above
+        return 0 if record.thin else _COMPLETE_RECORD_VALUES
+
+    def resolved(self) -> dict[str, Any]:
+        """Return the scenario as JSON data, with an explicit graph and explicit utilities.
+
+        It is itself a scenario: saved as a .json file, ``load_scenario`` reads it back with an equal hash.
+        A password in ``broker.url`` is left out. Settings that the run derives from the problem have their
+        defaults of version 0.1, and are listed under ``derived``.
+        """
+        sections = {"environment": self.spec.environment, "mechanism": self.spec.mechanism}
+        return add_derived_settings(self.explicit_sections(), sections)
+
+    def explicit_sections(self) -> dict[str, Any]:
+        """Return ``resolved()`` without the settings that the run derives."""
+        scenario = self.spec
+        resolved_sections = self.environment.plugin_hooks.resolve(scenario, self.utilities)
+        data = scenario.model_dump(
+            mode="json",
+            exclude_none=True,
+            exclude={"topology", "utilities", *resolved_sections} - {"mechanism"},
+        )
+        edges = [[a, b] for a, senders in self.graph.adjacency() for b in senders if self.directed or a < b]
+        if scenario.defaults == 1:
+            # Version 0.1 had no `defaults` key, and adding it would change the scenario hash of that
+            # version's runs.
+            del data["defaults"]
+        if self._thins_record:
+            # Set record.thin explicitly. It defaults to false if a scenario sets record.every, and the
+            # resolved scenario always does, so reloading would otherwise turn it off.
+            data["record"]["thin"] = True
+            if self._thin_above:
+                data["record"]["thin_above"] = self._thin_above
+        if scenario.record.agents == RecordSection().agents:
+            # Omit record.agents when it has its default value, so that the scenario hash of older runs does
+            # not change.
+            del data["record"]["agents"]
+        if scenario.recovery.on_down == "wait":
+            # Omit recovery.on_down and recovery.grace when on_down has its default. Older runs lack both
+            # keys, and adding them would change those runs' scenario hash.
+            del data["recovery"]["on_down"], data["recovery"]["grace"]
+        if scenario.recovery.on_state_loss == "restart":
+            del data["recovery"]["on_state_loss"]  # older runs lack this key too
+        if plugins.names_async_agents(scenario.mechanism.name):
+            stopping = data.pop("stopping")  # such a scenario has this section only for an expected answer
+            if "expected" in data["mechanism"]:
+                data["stopping"] = {key: stopping[key] for key in ("tolerance", "scale") if key in stopping}
+        data["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
+        if self.labels:
+            data["topology"]["labels"] = self.labels
+        if self._native:
+            if self.directed:
+                data["topology"]["edges"] = sorted([sender, receiver] for receiver, sender in edges)
+            data["topology"]["native_nodes"] = [[i, key_to_json(node)] for i, node in self.nodes.items()]
+            if ATTRIBUTES in self.graph.graph:
+                data["topology"]["attributes"] = self.graph.graph[ATTRIBUTES]
+        data |= resolved_sections
+        if not data["mechanism"].get("unguaranteed"):
+            # Omit mechanism.unguaranteed when it is false. Older runs lack this key, and adding it would
+            # change their scenario hash.
+            data["mechanism"].pop("unguaranteed", None)
+        if scenario.broker.url is not None:
+            parts = urlsplit(scenario.broker.url)
+            data["broker"]["url"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
+        return data
+
+
+def list_worlds(scenario: Scenario) -> tuple[str, ...]:
+    """Return the id of a scenario's world, or nothing."""
+    section = scenario.mechanism
+    return (WORLD,) if section.name == "protocol" and getattr(section, "world", None) else ()
+
+
+def list_plugin_names(scenario: Scenario) -> tuple[str, str]:
+    """Return the environment's kind and the mechanism's name."""
+    return scenario.environment.kind, scenario.mechanism.name

@@ -1,0 +1,57 @@
+"""With ``native``, check and complete the inputs, rules and expected answer that a scenario holds."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping
+from typing import Any
+
+from vicinal.interface._user_protocols.answer_forms import get_labels, without_labels
+from vicinal.interface.errors import ScenarioError, format_got, invalid
+from vicinal.node._user_code.native_data import find_tag, is_json_data, pack_input
+
+_USERS_DATA = (("mechanism", "rules"), ("mechanism", "expected"), ("environment", "values"))
+_ALLOWED = (
+    "numbers other than NaN, text, arrays, lists, tuples, sets, tables, graphs "
+    "or classes with @vicinal.message"
+)
+
+
+def index_rows_by_node(private: Any) -> Any:
+    """Return the entries of a Series or the rows of a DataFrame by label, and any other value as it is."""
+    if not hasattr(private, "iloc"):
+        return private
+    for labels in private.axes:
+        if labels.has_duplicates:
+            label = labels[labels.duplicated()][0]
+            raise ScenarioError(f"private: has the label {label} twice; expected each label once")
+    return private.to_dict() if private.ndim == 1 else private.to_dict("index")
+
+
+def complete_native_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]) -> None:
+    """Pack what files and overrides have added to the unvalidated sections, such as ``inf``.
+
+    Raises:
+        Invalid: naming the first value that cannot be stored.
+    """
+    labels = get_labels(data["mechanism"].get("expected"))
+    names = [*map(str, nodes.values())]
+    if labels == names or set(labels).isdisjoint(names):  # they add nothing
+        data["mechanism"] |= without_labels(data["mechanism"])
+    for name, key in _USERS_DATA:
+        section = data.get(name)
+        if isinstance(section, dict) and not is_json_data(section.get(key)):
+            section[key] = pack_input(section[key])
+            _require_storable(section[key], f"{name}.{key}")
+
+
+def _require_storable(value: object, key: str) -> None:
+    if is_json_data(value):
+        return
+    if isinstance(value, dict):
+        for name, item in value.items():
+            _require_storable(item, key if find_tag(value) else f"{key}.{name}")
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            _require_storable(item, f"{key}[{index}]")
+    got = format_got(value) if isinstance(value, float) else f"got a value of type {type(value).__name__}"
+    raise invalid(key, got, _ALLOWED)

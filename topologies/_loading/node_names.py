@@ -1,0 +1,115 @@
+"""Handle the settings that call an agent by its node's name, although its id differs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
+from typing import Any
+
+from vicinal.broker.topics import LEVEL
+from vicinal.interface.errors import format_for_error
+from vicinal.node._user_code.native import key_from_json, key_to_json
+
+# The keys of a fault that name agents, and how many lists are around each. A list inside those is a tuple.
+_LIST_DEPTHS = {"agents": 1, "links": 2, "groups": 2}
+
+
+def _format_node(node: object) -> str:
+    return str(key_from_json(key_to_json(node)))
+
+
+def replace_names_in_faults(
+    faults: object, find_names: Callable[[], Mapping[str, Hashable] | None]
+) -> object:
+    """Return an unvalidated ``[faults]`` with ids for nodes, and for names that are not ids.
+
+    ``find_names`` returns agent id -> node or name. It may build the graph, so it is called only if needed.
+    """
+    ids: dict[str, str] = {}
+
+    def replace(value: Any, depth: int = 0) -> Any:
+        if depth:
+            return [replace(item, depth - 1) for item in value] if isinstance(value, list | tuple) else value
+        if isinstance(value, str) and LEVEL.match(value) and not value.isdigit():
+            return value
+        if not ids:
+            ids.update((_format_node(name), agent) for agent, name in (find_names() or {}).items())
+        return ids.get(_format_node(value), value)
+
+    def replace_targets(table: Any) -> Any:
+        if not isinstance(table, dict):
+            return table
+        return {key: replace(x, _LIST_DEPTHS[key]) if key in _LIST_DEPTHS else x for key, x in table.items()}
+
+    if not isinstance(faults, dict):
+        return faults
+    replaced = dict(faults)
+    for key in ("event", "link"):
+        if isinstance(faults.get(key), list | tuple):
+            replaced[key] = [replace_targets(table) for table in faults[key]]
+    if isinstance(faults.get("slow"), dict):
+        replaced["slow"] = {replace(name): seconds for name, seconds in faults["slow"].items()}
+    return replaced
+
+
+def describe_names_for_ids(
+    names: Mapping[str, str], rules: object, inputs: Mapping[str, object]
+) -> list[str]:
+    """Return a notice if the rules or the inputs of a user's code hold a node's name that is not its id.
+
+    Args:
+        names: agent id -> name, for all agents.
+        inputs: agent id -> private input. An agent's own name does not count, since it can get it only so.
+    """
+    ids = {name: agent for agent, name in names.items() if name not in names}
+    if not ids:
+        return []
+    holders: list[tuple[str, str | None, object]] = [("the rules hold", None, rules)]
+    holders += [(f"the input of {names[agent]} holds", agent, x) for agent, x in inputs.items()]
+    for holder, owner, value in holders:
+        for text in walk_data(value):
+            if isinstance(text, str) and ids.get(text, owner) != owner:
+                notice = (
+                    f"{holder} {format_for_error(text)}, the name of a node, but your code knows that agent "
+                    f"only by its id {format_for_error(ids[text])}; write the id if you compare it with the "
+                    "agent or its neighbours"
+                )
+                return [notice]
+    return []
+
+
+def walk_data(value: object) -> Iterator[Any]:
+    """Yield nested data, which may contain itself, and all its keys and values except floats."""
+    waiting = [value]
+    seen = set[int]()
+    while waiting:
+        item = waiting.pop()
+        yield item
+        if isinstance(item, dict | list | tuple) and id(item) not in seen:
+            seen.add(id(item))
+            parts = [*item, *item.values()] if isinstance(item, dict) else item
+            waiting += [part for part in reversed(parts) if type(part) is not float]
+
+
+def find_agent_id(agent: Hashable, ids: Mapping[Hashable, str], agents: Collection[str]) -> str:
+    """Return the id of an agent that a user names by its node or its id, or raise ``ValueError``."""
+    if agent in ids:
+        return ids[agent]
+    if agent not in agents:
+        raise ValueError(f"agent {agent!r} is not in the graph; expected one of {list(ids or agents)!r:.200}")
+    return str(agent)
+
+
+def number_groups(
+    groups: Iterable[Iterable[Hashable]], ids: Mapping[Hashable, str], agents: Collection[str]
+) -> dict[str, int]:
+    """Return the number of the group of each agent that a partition lists, or raise ``ValueError``."""
+    group_of: dict[str, int] = {}
+    for number, group in enumerate(groups):
+        if isinstance(group, str) or not isinstance(group, Iterable):
+            raise ValueError(f"partition: got {group!r}; expected a list of agents for each group")
+        for agent in group:
+            if group_of.setdefault(find_agent_id(agent, ids, agents), number) != number:
+                raise ValueError(f"partition: agent {agent!r} is in two groups")
+    if len({group_of.get(name) for name in agents}) < 2:
+        raise ValueError("partition: all agents are in one group; expected at least two groups")
+    return group_of

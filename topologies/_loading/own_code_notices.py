@@ -1,0 +1,101 @@
+"""Name the settings of a scenario that do not reach a user's protocol function or async agent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._user_protocols.private_inputs import PrivateInputs
+from vicinal.interface.errors import format_for_error
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.native import ATTRIBUTES
+from vicinal.topologies._graphs.connectivity import runs_on_any_graph
+from vicinal.topologies._graphs.native_nodes import read_listed_nodes
+from vicinal.topologies._loading.conventions import StatedGraph, describe_conventions
+from vicinal.topologies._loading.edge_notices import describe_doubtful_attributes
+from vicinal.topologies._loading.label_notices import describe_text_keys
+from vicinal.topologies._loading.node_names import describe_names_for_ids
+
+if TYPE_CHECKING:
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
+
+# A run stores every key of these sections, whether the user has stated it or not.
+_STORED_SECTIONS = {"title", "seed", "learning", "synchrony", "broker", "recovery", "record"}
+
+
+def list_own_code_notices(loaded: LoadedScenario) -> list[str]:
+    """Return the notices about keys that a user's function ignores, and about names that it cannot know."""
+    spec = loaded.spec
+    if not runs_on_any_graph(dict(spec.mechanism)):
+        return []
+    notices: list[str] = []
+    for key, reason in _list_ignored_keys(loaded):
+        name, _, field = key.partition(".")
+        section = getattr(spec, name)
+        value = getattr(section, field)
+        is_stored_default = spec.model_fields_set >= _STORED_SECTIONS and value == getattr(
+            type(section)(), field
+        )
+        if field in section.model_fields_set and value is not None and not is_stored_default:
+            notices.append(
+                Notice(
+                    "unused-input",
+                    f"{key} = {format_for_error(value)} has no effect, because {reason}; remove it",
+                )
+            )
+    if loaded.labels and not loaded._native and isinstance(loaded.environment, PrivateInputs):
+        names = {agent: agent for agent in loaded.agents} | loaded.labels
+        inputs = {agent: private["value"] for agent, private in loaded.utilities.items()}
+        notices += describe_names_for_ids(names, spec.mechanism.rules, inputs)
+    if loaded._native and loaded.path.suffix.lower() == ".toml":
+        data = {"mechanism.rules": spec.mechanism.rules}
+        data |= {f"environment.values.{node}": loaded.utilities[i] for i, node in loaded.nodes.items()}
+        notices += describe_text_keys(data, loaded.nodes.values())
+    if attributes := loaded.graph.graph.get(ATTRIBUTES):
+        notices += describe_doubtful_attributes(attributes["edges"])
+    return notices
+
+
+def list_convention_notices(loaded: LoadedScenario, topology: Any, stated: StatedGraph | None) -> list[str]:
+    """Return the notices of ``describe_conventions``, if a user's own code runs and ``native`` is not stated.
+
+    Args:
+        topology: the unvalidated section.
+        stated: describes the graph, if it comes from a file or was passed in Python.
+    """
+    mechanism = dict(loaded.spec.mechanism)
+    if loaded._native is not None or not runs_on_any_graph(mechanism):
+        return []
+    if stated is None and isinstance(topology, dict) and "edges" in topology:
+        stated = StatedGraph(read_listed_nodes(topology), has_arrows=loaded.directed)
+    if stated is None:  # a generator has made the graph
+        return []
+    return describe_conventions(loaded.graph, stated)
+
+
+def _list_ignored_keys(loaded: LoadedScenario) -> Iterator[tuple[str, str]]:
+    """Yield each key that is accepted but would do nothing in this scenario, and the reason."""
+    spec = loaded.spec
+    if spec.mechanism.name == "async":
+        return  # it refuses such keys
+    yield "recovery.capacity", "only a mechanism shares a capacity"
+    yield "stopping.rule", "your function decides when it returns"
+    if spec.mechanism.expected is None:
+        yield "stopping.scale", "it scales the tolerance of mechanism.expected, which is not given"
+    if "stopping" in spec.mechanism.rules:
+        reason = 'your own rule "stopping" takes the place of this section in config.rules'
+        yield "stopping.max_rounds", reason
+        if spec.mechanism.expected is None:
+            yield "stopping.tolerance", reason
+
+
+def describe_passed_round_limit(loaded: LoadedScenario, rounds: int) -> list[str]:
+    """Return a notice if a user's protocol function has run for more than ``stopping.max_rounds``."""
+    limit = loaded.spec.stopping.max_rounds
+    if limit is None or rounds <= limit or not runs_on_any_graph(dict(loaded.spec.mechanism)):
+        return []
+    notice = (
+        f"the run has passed stopping.max_rounds = {limit}: that key does not stop your function, "
+        'which must return after config.rules["stopping"]["max_rounds"] rounds by itself'
+    )
+    return [Notice("round-limit", notice)]

@@ -1,0 +1,233 @@
+"""Read the file of per-agent values that a scenario refers to. Also detect when a scenario omits the agents'
+values, so that they are drawn at random.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel, ValidationError
+from pydantic_core import PydanticCustomError
+
+from vicinal.broker.topics import LEVEL
+from vicinal.interface import plugins
+from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.native import key_from_json
+from vicinal.topologies._files.naming import replace_control_characters
+from vicinal.topologies._files.table_loading import normalise_name
+from vicinal.topologies._graphs.native_nodes import read_listed_nodes, read_native
+from vicinal.topologies._loading.agent_fields import NodeTranslator
+from vicinal.topologies._loading.graph_building import build_any_graph
+from vicinal.topologies._loading.scalar_utilities import ScalarUtilityEnvironment, place_utilities
+from vicinal.topologies._loading.table_graph import name_graph_after_table
+from vicinal.topologies._loading.table_insertion import ParsedAgents, insert_agent_table, split_off_code
+from vicinal.topologies._sections.value_types import Seed  # noqa: TC001 - pydantic reads the annotation
+from vicinal.topologies._tables.agent_table import is_file_reference, read_agent_table, restore_node_name
+from vicinal.topologies._tables.named_values import NODE_NAMES
+from vicinal.topologies.catalog import SCENARIO_FOLDER
+from vicinal.topologies.model import (
+    ExplicitTopology,
+    Scenario,
+    SharedLinkTopology,
+    Topology,
+    fill_default_plugins,
+    plugin_section_model,
+)
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.environment import Environment
+
+# A scenario that has any of these keys states explicitly how the agents' values are read or sampled.
+_EXPLICIT_SOURCE_KEYS = frozenset({"uniform", "draw", "seed", "file", "counts", "opening"})
+
+
+class _GraphKeys(BaseModel):
+    """The keys of a scenario that determine its graph."""
+
+    topology: Topology
+    seed: Seed = None
+
+
+def map_ids_to_node_names(data: Mapping[str, Any], folder: Path) -> dict[str, Hashable] | None:
+    """Map each agent id to the name of its node in the scenario's graph.
+
+    Return None if the ``[topology]`` section is invalid, or if it derives the graph from the network links
+    that the agents share.
+    """
+    try:
+        keys = _GraphKeys.model_validate({key: data[key] for key in ("topology", "seed") if key in data})
+    except ValidationError:
+        return None  # validating the whole scenario reports the error
+    if isinstance(keys.topology, SharedLinkTopology):
+        return None
+    native = bool(read_native(data.get("mechanism")))
+    if native and isinstance(keys.topology, ExplicitTopology):
+        noted = {agent: key_from_json(node) for agent, node in keys.topology.native_nodes or ()}
+        return noted or read_listed_nodes(data["topology"])
+    graph, _ = build_any_graph(keys.topology, keys.seed or 0, folder, native)
+    if native:
+        return dict(graph.graph["nodes"])
+    names = {agent: graph.graph.get("labels", {}).get(agent, agent) for agent in graph}
+    times = Counter(names.values())
+    return {i: name if times[name] == 1 and name not in names else i for i, name in names.items()}
+
+
+def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
+    """If the scenario's ``[utilities]`` section names a file with one row per agent, replace the section with
+    the data from that file. Raise ``Invalid`` if the file cannot be used.
+    """
+    if not is_file_reference(data.get("utilities")):
+        return ParsedAgents()
+    if "environment" not in data:
+        implied = fill_default_plugins({**data, "environment": {}})["environment"]
+        if "kind" in implied:  # the table is all that a user's own mechanism needs
+            data["environment"] = implied
+    table, section = data.pop("utilities"), fill_default_plugins(data).get("environment")
+    if not isinstance(section, dict):
+        # Do not raise here if [environment] is malformed or its `kind` is unknown. Scenario validation
+        # reports both errors later.
+        return ParsedAgents()
+    try:
+        environment = plugins.environment(str(section.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
+    except KeyError:
+        return ParsedAgents()
+    notes = derive_graph_from_table(data, table, folder)
+    nodes = map_ids_to_node_names(data, folder)
+    parsed = insert_agent_table(data, environment, table, nodes, folder=folder)
+    if environment.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
+        raise invalid(
+            "utilities", f"{table['file']}: nothing for {format_name_list(missing)}", "a row for every agent"
+        )
+    return replace(parsed, notes=(*notes, *parsed.notes))
+
+
+def derive_graph_from_table(data: dict[str, Any], table: object, folder: Path) -> list[str]:
+    """Take the graph's nodes from the table if the graph is missing or generated. Return notices."""
+    table, _ = split_off_code(table)
+    if "topology" not in data:
+        rows = read_agent_table(table, "utilities", folder=folder)
+    elif isinstance(data["topology"], dict) and "generator" in data["topology"]:
+        try:
+            rows = read_agent_table(table, "utilities", folder=folder)
+        except Invalid:  # The generator's ids may identify the agents' column. Otherwise the error recurs.
+            return []
+        ids = map_ids_to_node_names(data, folder) or {}
+        if any(normalise_name(str(cell)) in ids for row in rows for cell in (row.agent, *row.said.values())):
+            return []
+    else:
+        return []
+    return name_graph_after_table(data, [str(restore_node_name(row.agent)) for row in rows], folder)
+
+
+def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:
+    """Let the scenario's environment rewrite its unvalidated section, and return its notices."""
+    notes: list[str] = []
+    filled = fill_default_plugins(data).get("environment")
+    if isinstance(filled, dict):
+        try:
+            environment = plugins.environment(str(filled.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
+        except KeyError:
+            return notes  # validation reports the unknown kind
+        if isinstance(environment, ScalarUtilityEnvironment) and isinstance(data.get("utilities"), dict):
+            place_utilities(data, environment, lambda: map_ids_to_node_names(data, folder) or ())
+        if not isinstance(section := data.get("environment"), dict):
+            return notes
+        _replace_names_with_ids(data, environment.plugin_hooks.agent_table or "", folder)
+        token = NODE_NAMES.set(lambda: map_ids_to_node_names(data, folder))
+        try:
+            environment.plugin_hooks.expand_section(section, folder, notes)
+        finally:
+            NODE_NAMES.reset(token)
+    return notes
+
+
+def _replace_names_with_ids(data: dict[str, Any], key: str, folder: Path) -> None:
+    """In the table of agents under the dotted ``key``, replace node names that are not valid ids."""
+    table: Any = data
+    for segment in key.split("."):
+        table = table.get(segment) if isinstance(table, dict) else None
+    if isinstance(table, dict) and (names := [name for name in table if not LEVEL.match(str(name))]):
+        ids = {name: agent for agent, name in (map_ids_to_node_names(data, folder) or {}).items()}
+        for name in names:
+            if name in ids and ids[name] not in table:
+                table[ids[name]] = table.pop(name)
+
+
+def translate_nodes(data: dict[str, Any], folder: Path) -> dict[str, str]:
+    """Put ids in place of the graph's nodes, in the sections of the environment and the mechanism.
+
+    A scenario with links introduces names that are in no graph. Return id -> name for those that need an id.
+    """
+    translator = NodeTranslator(lambda: map_ids_to_node_names(data, folder))
+    _translate_sections(data, translator)
+    sections = (data.get("topology"), data.get("environment"))
+    if not any(isinstance(section, dict) and "links" in section for section in sections):
+        return {}
+    if names := translator.assign_missing_ids():
+        _translate_sections(data, translator)
+    return names
+
+
+def label_agents(graph: nx.DiGraph, names: Mapping[str, str]) -> list[str]:
+    """Label the agents among ``names``, which is by id. Return a notice about the others, such as links."""
+    if labels := {i: replace_control_characters(name) for i, name in names.items() if i in graph}:
+        graph.graph["labels"] = graph.graph.get("labels", {}) | labels
+    others = [f"{format_for_error(name)} as {i}" for i, name in names.items() if i not in graph]
+    if not others:
+        return []
+    text = f"links and groups appear under their ids: {format_name_list(others)}"
+    return [Notice("interpreted-input", text, advisory=True)]
+
+
+def _translate_sections(data: dict[str, Any], translator: NodeTranslator) -> None:
+    filled = fill_default_plugins(data)
+    for name, key in (("environment", "kind"), ("mechanism", "name")):
+        if name in data:
+            with suppress(PydanticCustomError):  # validation reports an unknown plugin
+                data[name] = translator.translate(data[name], plugin_section_model(name, key, filled[name]))
+
+
+def warn_of_default_sampling(
+    path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, object]
+) -> list[str]:
+    """Warn the user if the agents' values were drawn at random although the scenario file did not ask for
+    that. Return the warning in a list, or [] if there is none.
+    """
+    is_user_file = (
+        path.is_file() and path.name != "resolved.json" and path.parent.resolve() != SCENARIO_FOLDER.resolve()
+    )
+    if kind.plugin_hooks.agent_table is None or not is_user_file:
+        return []
+    stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
+    *sections, _ = kind.plugin_hooks.agent_table.split(".")
+    if len(sections) > 1:
+        # Look only at the subtable that holds the agents' values. The section's other subtables may also have
+        # keys such as `file`, but those keys do not specify the values.
+        stated = stated.get(sections[0], {}).get(sections[1], {})
+    if _has_key(stated, _EXPLICIT_SOURCE_KEYS | {kind.plugin_hooks.agent_table.rpartition(".")[2]}):
+        return []
+    notice = (
+        f"values that the scenario does not give were drawn at random (seed {spec.seed}); "
+        f"set {kind.plugin_hooks.agent_table} or utilities.file"
+    )
+    # Find out whether the agents' values are random by rebuilding them with other seeds. Try two seeds,
+    # because one may give the same values by chance.
+    try:
+        others = (spec.model_copy(update={"seed": spec.seed + k}) for k in (1, 2))
+        is_random = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
+    except Invalid:  # The values are invalid with another seed, so they depend on the seed and are random.
+        is_random = True
+    return [Notice("random-inputs", notice)] if is_random else []
+
+
+def _has_key(value: object, keys: frozenset[str]) -> bool:
+    return isinstance(value, dict) and any(k in keys or _has_key(v, keys) for k, v in value.items())

@@ -1,0 +1,524 @@
+"""Insert a user's table with one row per agent into a scenario. The scenario's environment determines which
+section receives the data.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache, cached_property, lru_cache
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, get_args, get_origin
+
+from pydantic import BaseModel
+
+from vicinal.interface._user_protocols.input_types import list_record_fields
+from vicinal.interface._utility_parameters import infer_utility_family, is_scalar_utility
+from vicinal.interface.errors import (
+    Invalid,
+    format_for_error,
+    format_key_path,
+    format_name_list,
+    invalid,
+)
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.node.protocol.imports import import_object
+from vicinal.topologies._files.table_loading import index_by_normalised_name, normalise_name
+from vicinal.topologies._loading.scalar_utilities import ScalarUtilityEnvironment, ScalarUtilitySection
+from vicinal.topologies._loading.validation_errors import fields_by_key
+from vicinal.topologies._sections.overrides import to_builtin_types
+from vicinal.topologies._sections.utility_families import (
+    FAMILY_PARAMETER_MODELS,
+    FAMILY_SECTIONS,
+    group_into_sections,
+)
+from vicinal.topologies._tables.agent_table import (
+    is_file_reference,
+    nest_dotted_columns,
+    read_agent_table,
+    restore_node_name,
+)
+from vicinal.topologies._tables.function_columns import match_columns_to_signature
+from vicinal.topologies._tables.input_notices import (
+    describe_column_order,
+    describe_doubtful_types,
+    describe_mixed_columns,
+)
+from vicinal.topologies._tables.named_values import NamedValues, order_parameters_by_good
+from vicinal.topologies._tables.table_columns import drop_non_value_columns, match_columns_to_parameters
+from vicinal.topologies._tables.units import apply_time_headings, check_price_headings
+from vicinal.topologies._user_code.loading import import_user_class, names_function
+
+if TYPE_CHECKING:
+    from vicinal.interface.environment import Environment
+    from vicinal.topologies._tables.agent_table import AgentRow
+
+# Where a row goes within the target: the agent's id, and the row's number if the agent has several.
+_RowPath = tuple[str] | tuple[str, int]
+# A row with one of these columns says itself what its utility is.
+_KIND_COLUMN = re.compile(r"function|family|class|(valuation|cost)\..+", re.IGNORECASE)
+_KEYS_BESIDE_FUNCTION = frozenset({"function", "gradient", "times", "family", "floor", "ceiling"})
+
+
+@dataclass(frozen=True, slots=True)
+class ParsedAgents:
+    """The agent ids, source locations and notices that result from reading a table with one row per agent.
+
+    Attributes:
+        agents: the ids of the agents in the table.
+        places: dotted scenario key -> the row and column that it came from.
+        notes: notices for the user.
+    """
+
+    agents: frozenset[str] = frozenset()
+    places: Mapping[str, str] = field(default_factory=dict)
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class _Target:
+    """The place in the scenario ``data`` that receives the table. ``keys`` is its path."""
+
+    data: dict[str, Any]
+    environment: Environment
+    keys: Sequence[str]
+    code_folder: Path
+
+    @cached_property
+    def takes_tables(self) -> bool:
+        """Whether an agent's input is a dict of parameters, and not a number or a list."""
+        if (
+            self.environment.kind == PRIVATE_INPUTS
+            and list_record_fields(self.data.get("mechanism")) is not None
+        ):
+            return True
+        return self.environment.takes_utilities or takes_parameter_tables(
+            self.environment.section, self.keys[1:]
+        )
+
+    @property
+    def takes_several_rows(self) -> bool:
+        """Whether an agent may have several rows, such as a household with one for each device."""
+        return not self.environment.takes_utilities and _takes_several_rows(
+            self.environment.section, self.keys[1:]
+        )
+
+    @cached_property
+    def reserved_keys(self) -> frozenset[str]:
+        """The keys that the environment reads beside a utility function, such as a consumer's source."""
+        if self.environment.takes_utilities:
+            return _KEYS_BESIDE_FUNCTION
+        models = parameter_table_models(self.environment.section, self.keys[1:])
+        return _KEYS_BESIDE_FUNCTION | _collect_keys(
+            x for x in models if not issubclass(x, ScalarUtilitySection)
+        )
+
+    def store(self, inputs: dict[str, object]) -> None:
+        table = self.data
+        for key in self.keys[:-1]:
+            table = table.setdefault(key, {})
+        table[self.keys[-1]] = inputs
+
+
+def insert_agent_table(
+    data: dict[str, Any],
+    kind: Environment,
+    utilities: Any,
+    nodes: Mapping[str, Hashable] | None,
+    goods: Sequence[str] | None = None,
+    *,
+    folder: Path = Path(),
+    code_folder: Path | None = None,
+) -> ParsedAgents:
+    """Write the agents' data from the table ``utilities`` into the scenario ``data``.
+
+    Named values are matched by name; ``goods`` are the names of the capacities, if they have any.
+    ``folder`` is the base of a relative path. The user's modules are in ``code_folder``, or else there too.
+
+    Raises:
+        Invalid: naming row and agent.
+    """
+    if kind.plugin_hooks.agent_table is None:
+        expected = (
+            "no utilities, "
+            f"because environment.kind = {format_for_error(kind.kind)} declares no `agent_table`"
+        )
+        raise invalid("utilities", "given", expected)
+    is_scalar_section = isinstance(kind, ScalarUtilityEnvironment) and _is_scalar_section(utilities)
+    if is_scalar_section or (kind.takes_utilities and _is_utilities_section(utilities, nodes)):
+        data["utilities"] = to_builtin_types(utilities)
+        return ParsedAgents()
+    target = _Target(data, kind, kind.plugin_hooks.agent_table.split("."), code_folder or folder)
+    notes: list[str] = []
+    code: dict[str, object] = {}
+    if isinstance(kind, ScalarUtilityEnvironment):
+        utilities, code = split_off_code(utilities)
+    table = read_agent_table(
+        utilities, "utilities", nodes=nodes, folder=folder, notes=notes, is_positional=not target.takes_tables
+    )
+    rows, paths = _label_rows(_index_rows_by_agent(table, nodes, target.takes_several_rows), notes)
+    plain_rows = _match_function_columns(target, rows, code, notes)
+    chosen_columns = utilities.get("columns") if is_file_reference(utilities) else None
+    if target.takes_tables or not chosen_columns:
+        _match_columns(target, plain_rows, notes, chosen_columns if isinstance(chosen_columns, dict) else {})
+    if target.takes_tables:
+        inputs = {label: _nested_row(label, row) for label, row in rows.items()}
+    else:
+        inputs = _match_named_values(target, rows, nodes, notes)
+    if kind.kind == PRIVATE_INPUTS:
+        is_file = isinstance(utilities, str | Path) or is_file_reference(utilities)
+        if is_file and not (target.takes_tables or chosen_columns):
+            notes += describe_column_order(rows)
+        notes += describe_mixed_columns(rows.values())
+        notes += describe_doubtful_types(rows.values())
+    places = _locate_keys(target, rows, paths)
+    if kind.takes_utilities:
+        order_parameters_by_good(inputs, _describe_rows(rows), goods)
+        _move_bounds_to_environment(inputs, data, kind)
+        data["utilities"] = _build_utilities_section(inputs)
+    else:
+        _merge_rows_of_each_agent(inputs, paths)
+        target.store(inputs)
+        if isinstance(kind, ScalarUtilityEnvironment):
+            data.pop("utilities", None)  # the table replaces that section too
+    return ParsedAgents(frozenset(inputs), places, tuple(notes))
+
+
+def split_off_code(utilities: Any) -> tuple[Any, dict[str, object]]:
+    """Return the reference to a file, and apart from it the function and gradient that it gives all rows."""
+    if not is_file_reference(utilities) or "function" not in utilities:
+        return utilities, {}
+    reference = dict(utilities)
+    return reference, {key: reference.pop(key) for key in ("function", "gradient") if key in reference}
+
+
+def _label_rows(
+    groups: Mapping[str, list[AgentRow]], notes: list[str]
+) -> tuple[dict[str, AgentRow], dict[str, _RowPath]]:
+    """Return the rows and their paths by label. That is the agent's id, or id[0], id[1], ... if it has
+    several rows.
+    """
+    rows: dict[str, AgentRow] = {}
+    paths: dict[str, _RowPath] = {}
+    for agent, group in groups.items():
+        for k, row in enumerate(group):
+            if twin := next((other for other in group[:k] if other.said == row.said), None):
+                notes.append(f"{row.place} repeats {twin.place}, so {row.agent} has this device twice")
+            label = f"{agent}[{k}]" if len(group) > 1 else agent
+            rows[label] = row
+            paths[label] = (agent, k) if len(group) > 1 else (agent,)
+    return rows, paths
+
+
+def _merge_rows_of_each_agent(inputs: dict[str, Any], paths: Mapping[str, _RowPath]) -> None:
+    """Replace the entries id[0], id[1], ... with one list under the agent's id."""
+    for label, (agent, *index) in paths.items():
+        if index:
+            inputs.setdefault(agent, []).append(inputs.pop(label))
+
+
+def _describe_rows(rows: Mapping[str, AgentRow]) -> dict[str, str]:
+    """Return how messages refer to each row."""
+    return {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
+
+
+def _locate_keys(
+    target: _Target, rows: Mapping[str, AgentRow], paths: Mapping[str, _RowPath]
+) -> dict[str, str]:
+    """Return dotted scenario key -> the row and column that it comes from."""
+    places: dict[str, str] = {}
+    for label, row in rows.items():
+        if not row.place:
+            continue
+        key = format_key_path((*target.keys, *paths[label]))
+        if target.takes_tables:
+            places |= {f"{key}.{name}": f"utilities, {row.place}, column {name!r}" for name in row.said}
+        places[key] = f"utilities, {row.place}"
+    return places
+
+
+def _match_named_values(
+    target: _Target, rows: Mapping[str, AgentRow], nodes: Mapping[str, Hashable] | None, notes: list[str]
+) -> dict[str, object]:
+    """Return each agent's input. The environment puts values that have names, such as goods, in its order."""
+    inputs = _extract_agent_inputs(rows)
+    named = {agent: entry for agent, entry in inputs.items() if isinstance(entry, dict)}
+    if named:
+        ids = {str(node): agent for agent, node in (nodes or {}).items()}
+        values = NamedValues(named, _describe_rows(rows), ids, notes)
+        inputs |= target.environment.plugin_hooks.match_names(
+            target.data.setdefault("environment", {}), values
+        )
+    return inputs
+
+
+def _match_function_columns(
+    target: _Target, rows: Mapping[str, AgentRow], code: Mapping[str, object], notes: list[str]
+) -> Mapping[str, AgentRow]:
+    """Match the columns of the rows that have a utility function. Return those with no function or class.
+
+    Args:
+        code: the function and gradient of the rows that name neither their own nor a family.
+    """
+    if not isinstance(target.environment, ScalarUtilityEnvironment):
+        return rows
+    cells = {label: row.said for label, row in rows.items() if row.place and isinstance(row.said, dict)}
+    named = [(row, x) for row in cells.values() for x in row if str(x).lower() == "function"]
+    if not code and not any(names_function(str(row[x]), target.code_folder) for row, x in named):
+        return rows
+    for row, heading in named:
+        row["function"] = row.pop(heading)
+    others = dict(rows)
+    rows_by_function: dict[str, list[dict[str, Any]]] = {}
+    for label, row in cells.items():
+        if not any(_KIND_COLUMN.fullmatch(column) for column in row):
+            row.update(code)
+        if "class" in row:  # a class may take any argument
+            del others[label]
+        elif "function" in row:
+            rows_by_function.setdefault(str(row["function"]), []).append(row)
+            del others[label]
+    for name, group in rows_by_function.items():
+        try:
+            import_user_class(target.code_folder, "utilities.function", name)
+        except Invalid:
+            if name == code.get("function"):
+                raise
+            continue  # validation reports it, with the table's line
+        match_columns_to_signature(group, import_object(name), target.reserved_keys, notes)
+    return others
+
+
+def _match_columns(
+    target: _Target, rows: Mapping[str, AgentRow], notes: list[str], headings: Mapping[str, str]
+) -> None:
+    """Rename the columns of a file or data frame to the parameters that the environment expects, and drop
+    unrelated columns. Rows that were passed in a dict stay unchanged. ``headings`` has the original names of
+    the columns that the user renamed.
+    """
+    environment, data = target.environment, target.data
+    cells = [row.said for row in rows.values() if row.place and isinstance(row.said, dict)]
+    takes_scalars = isinstance(environment, ScalarUtilityEnvironment)
+    if environment.takes_utilities:
+        parameters = _collect_keys(FAMILY_PARAMETER_MODELS.values()) - {"agents", "parameters", "seed"}
+        # Beside the parameters of another family, columns with these short names are unrelated.
+        if takes_scalars and not all(re.search("sigma|theta|class", str([*row]).lower()) for row in cells):
+            parameters |= {"w", "s", "alpha", "function"}
+        match_columns_to_parameters(cells, parameters | {"floor", "ceiling"}, notes)
+    elif models := parameter_table_models(environment.section, target.keys[1:]):
+        _match_columns_to_models(cells, models, headings, notes)
+    elif environment.kind != PRIVATE_INPUTS:
+        lists = [value for value in data.get("environment", {}).values() if isinstance(value, list | dict)]
+        declared = [name for names in (rows, ["family"], *lists) for name in names if isinstance(name, str)]
+        drop_non_value_columns(cells, declared, notes, scores=target.keys[-1] == "scores")
+    elif fields := list_record_fields(data.get("mechanism")):
+        match_columns_to_parameters(cells, fields, notes)
+
+
+def _match_columns_to_models(
+    cells: list[dict[str, Any]],
+    models: Sequence[type[BaseModel]],
+    headings: Mapping[str, str],
+    notes: list[str],
+) -> None:
+    """Apply the units in the headings and match the columns, unless a model accepts any key."""
+    if any(model.model_config.get("extra") == "allow" for model in models):
+        return
+    names = dict.fromkeys(headings.get(name, name) for row in cells for name in row)
+    for model in models:
+        check_price_headings(names, getattr(model, "price_keys", ()), notes)
+        apply_time_headings(cells, getattr(model, "time_keys", ()), headings)
+    match_columns_to_parameters(cells, _collect_keys(models), notes)
+
+
+def _collect_keys(models: Iterable[type[BaseModel]]) -> set[str]:
+    return {key for model in models for key in fields_by_key(model)}
+
+
+def _move_bounds_to_environment(
+    inputs: Mapping[str, Any], data: dict[str, Any], environment: Environment
+) -> None:
+    """Move each agent's ``floor`` and ``ceiling`` from its utility parameters to ``environment.floors`` and
+    ``environment.ceilings``. Do nothing if the environment does not support these keys.
+    """
+    for key in {"floors", "ceilings"} & fields_by_key(environment.section).keys():
+        bounds = {
+            agent: row.pop(key[:-1])
+            for agent, row in inputs.items()
+            if isinstance(row, dict) and key[:-1] in row and "class" not in row
+        }
+        if bounds and data["environment"].setdefault(key, bounds) is not bounds:
+            raise invalid(f"environment.{key}", f"given beside a column {key[:-1]}", "one of them")
+
+
+def _nested_row(agent: str, row: AgentRow) -> object:
+    """Return an agent's row with dotted column names, such as ``theta.0``, converted to nested lists and
+    dicts.
+    """
+    try:
+        return nest_dotted_columns(row.said) if isinstance(row.said, dict) else row.said
+    except ValueError as error:
+        got = f"{row.place or agent}: {error} is both a column and a prefix of other columns"
+        raise invalid("utilities", got, "one of them") from None
+
+
+def _extract_agent_inputs(rows: Mapping[str, AgentRow]) -> dict[str, object]:
+    """Extract each agent's input from the user's table.
+
+    The input is normally the agent's whole row. If the table has a single column that holds lists or dicts,
+    it is the agent's cell.
+    """
+    entries = {agent: row.said for agent, row in rows.items()}
+    named = {agent: entry for agent, entry in entries.items() if isinstance(entry, dict)}
+    if len({name for entry in named.values() for name in entry}) == 1:
+        cells = {agent: next(iter(entry.values()), None) for agent, entry in named.items()}
+        if any(isinstance(cell, list | dict) for cell in cells.values()):
+            return entries | cells
+    return entries
+
+
+def _is_utilities_section(utilities: object, nodes: Mapping[str, Hashable] | None) -> bool:
+    """Return whether a dict is a ``[utilities]`` section, as opposed to a mapping from agents to
+    their data.
+    """
+    if not isinstance(utilities, Mapping) or not utilities:
+        return False
+    known = {name for model in FAMILY_SECTIONS.values() for name in fields_by_key(model)}
+    agents = {name for pair in (nodes or {}).items() for name in pair}
+    return set(utilities) <= known - agents
+
+
+def _is_scalar_section(utilities: Any) -> bool:
+    """Return whether a dict is a ``[utilities]`` section with one function or textbook family for all."""
+    if not isinstance(utilities, Mapping) or is_file_reference(utilities):
+        return False
+    return isinstance(utilities.get("function", utilities.get("family")), str) and is_scalar_utility(
+        utilities
+    )
+
+
+def _build_utilities_section(inputs: dict[str, Any]) -> dict[str, Any]:
+    """Build the ``[utilities]`` section from each agent's parameters. A missing utility family is inferred
+    from the parameter names. If the agents' families differ, the section's family is "mixed".
+    """
+    tables = {
+        agent: {"family": _utility_family_of(parameters), **parameters}
+        if isinstance(parameters, dict)
+        else parameters
+        for agent, parameters in inputs.items()
+    }
+    if not all(isinstance(table, dict) for table in tables.values()):
+        return {"agents": tables}  # validation will report the malformed entries
+    sections = group_into_sections(tables)
+    return sections[0] if len(sections) == 1 else {"family": "mixed", "agents": tables}
+
+
+def _utility_family_of(parameters: Mapping[str, object]) -> str:
+    if is_scalar_utility(parameters):
+        return str(infer_utility_family(parameters))
+    return "custom" if "class" in parameters else _family_with_parameters(tuple(parameters))
+
+
+@lru_cache(maxsize=64)
+def _family_with_parameters(names: tuple[str, ...]) -> str:
+    """Return the first utility family that has all these parameters, or the default family if none has."""
+    fitting = (
+        family for family, model in FAMILY_PARAMETER_MODELS.items() if fields_by_key(model).keys() >= {*names}
+    )
+    return next(fitting, next(iter(FAMILY_PARAMETER_MODELS)))
+
+
+def _index_rows_by_agent(
+    rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None, several: bool
+) -> dict[str, list[AgentRow]]:
+    """Index the rows by agent id.
+
+    Raises:
+        Invalid: for an agent that is not in the graph, or that has two rows unless ``several`` is true.
+    """
+    ids: dict[Any, str] = {}
+    for agent, node in (nodes or {}).items():
+        ids |= {agent: agent, str(node): agent}
+    ids |= {node: agent for agent, node in (nodes or {}).items()}
+    folded = cache(lambda: index_by_normalised_name((str(name), agent) for name, agent in ids.items()))
+    rows_by_agent: dict[str, list[AgentRow]] = {}
+    for row in rows:
+        place = f"{row.place}: " if row.place else ""
+        known_id = ids.get(row.agent) if isinstance(row.agent, Hashable) else None
+        known_id = (
+            known_id
+            or ids.get(str(row.agent))
+            or folded().get(normalise_name(str(restore_node_name(row.agent))))
+        )
+        known_id = known_id or ids.get(str(row.agent).removesuffix(".0"))
+        if known_id is None and nodes is not None:
+            names = sorted(map(str, nodes.values()))
+            choices = format_name_list(names) + did_you_mean(str(row.agent), names)
+            raise invalid(
+                "utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {choices}"
+            )
+        agent = known_id or str(row.agent)
+        if agent in rows_by_agent and not several:
+            got = f"{place}agent {row.agent!r} already appears in {rows_by_agent[agent][0].place}"
+            raise invalid("utilities", got, "one row per agent")
+        rows_by_agent.setdefault(agent, []).append(row)
+    return rows_by_agent
+
+
+def _takes_several_rows(model: type[BaseModel], keys: Sequence[str]) -> bool:
+    """Return whether a scenario field takes a list of parameter tables for an agent."""
+    return takes_parameter_tables(model, keys) and any(
+        map(_has_list_of_models, _agent_value_types(model, keys))
+    )
+
+
+def _has_list_of_models(annotation: object) -> bool:
+    if get_origin(annotation) is list:
+        return any(_models_in_annotation(annotation))
+    return any(map(_has_list_of_models, get_args(annotation)))
+
+
+def takes_parameter_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
+    """Return whether a scenario field takes a dict of parameters for each agent, rather than a number or a
+    list.
+
+    ``keys`` is the field's path within the pydantic ``model``.
+    """
+    return bool(parameter_table_models(model, keys))
+
+
+def parameter_table_models(model: type[BaseModel], keys: Sequence[str]) -> list[type[BaseModel]]:
+    """Return the pydantic models that can validate one agent's parameters in a scenario field.
+
+    The field is a dict by agent, and ``keys`` is its path within ``model``.
+    """
+    return [
+        table_model
+        for value in _agent_value_types(model, keys)
+        for table_model in _models_in_annotation(value)
+    ]
+
+
+def _agent_value_types(model: type[BaseModel], keys: Sequence[str]) -> Iterator[object]:
+    *tables, last = keys
+    for name in tables:
+        model = fields_by_key(model)[name].annotation  # type: ignore[assignment]
+    return _dict_value_types(fields_by_key(model)[last].annotation)
+
+
+def _dict_value_types(annotation: object) -> Iterator[object]:
+    """Yield the value types of all dicts in an annotation."""
+    if get_origin(annotation) is dict:
+        yield get_args(annotation)[1]
+        return
+    for argument in get_args(annotation):
+        yield from _dict_value_types(argument)
+
+
+def _models_in_annotation(annotation: object) -> Iterator[type[BaseModel]]:
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        yield annotation
+    for argument in get_args(annotation):
+        yield from _models_in_annotation(argument)

@@ -1,0 +1,1 @@
+"""Read preferences from polls, ballots and the exports of forms."""

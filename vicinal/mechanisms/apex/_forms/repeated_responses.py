@@ -1,0 +1,94 @@
+"""Keep only each person's last response to a form."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_for_error
+from vicinal.mechanisms.apex._forms.form_export import (
+    find_identity_columns,
+    identify_voter,
+    table_error,
+)
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.apex._forms.form_export import Responses
+    from vicinal.topologies._files.cells import Rows
+
+_TIME_HEADER = re.compile(r"timestamp|(start|completion) time|submitted.*|date submitted", re.I)
+_TIMESTAMP = re.compile(
+    r"(\d{1,4})[-/.](\d\d?)[-/.](\d{1,4})(?:[ T,]+(\d\d?):(\d\d)(?::(\d\d))?\s*([ap]m)?.*)?", re.I
+)
+
+
+def keep_last_responses(responses: Responses, notes: list[str]) -> Rows:
+    """Return the rows without those that a later response of the same person replaces.
+
+    Timestamps decide which response is later. Without them, or if they are equal, the lower row is later.
+
+    Raises:
+        Invalid: if the table does not show whose response a row is, or which response is the last.
+    """
+    file, header = responses.file, responses.header
+    padded = responses.padded()
+    rows = dict(padded.body)
+    columns, address = find_identity_columns(padded)
+    if not columns:
+        raise table_error(
+            f"{file}: got no column that names people", '"Name", "Email" or --names for --keep-last'
+        )
+    lines_by_person: dict[str, list[int]] = {}
+    for line, cells in rows.items():
+        if person := identify_voter(header[columns[0]], " ".join(cells[k] for k in columns).strip()):
+            lines_by_person.setdefault(person, []).append(line)
+    readings = _read_timestamps(header, rows)
+    replaced = set()
+    for lines in lines_by_person.values():
+        name = format_for_error(" ".join(rows[lines[0]][k] for k in columns))
+        got = f"{file}, lines {' and '.join(map(str, lines))}: got {name}"
+        if address is not None and len({rows[line][address].casefold() for line in lines} - {""}) > 1:
+            raise table_error(
+                f"{got} with different email addresses", "one address, or different names for two people"
+            )
+        latest = {max((times[line], line) for line in lines)[1] for times in readings} or {lines[-1]}
+        if len(latest) > 1:
+            raise table_error(f"{got} with dates whose day and month are unclear", "dates like 2027-01-31")
+        last = latest.pop()
+        for line in sorted(set(lines) - {last}):
+            replaced.add(line)
+            notes.append(f"line {line} is left out, because line {last} is a later response of {name}")
+    return [row for row in responses.body if row[0] not in replaced]
+
+
+def _read_timestamps(header: Sequence[str], rows: dict[int, list[str]]) -> list[dict[int, tuple[int, ...]]]:
+    """Return a sortable time for each line, once for every possible order of day and month.
+
+    Forms append responses, so if one order leaves the rows sorted, it is the only one returned. The list is
+    empty if the table has no timestamps.
+    """
+    column = next((k for k, name in enumerate(header) if _TIME_HEADER.fullmatch(name)), 0)
+    stamps = {line: match for line, cells in rows.items() if (match := _TIMESTAMP.fullmatch(cells[column]))}
+    if not stamps:
+        return []
+    readings = []
+    for day_first in (True, False):
+        times = {}
+        time: tuple[int, ...] = (0, 0)
+        for line in rows:
+            # A row that was added by hand may have no timestamp. It counts as following the row above.
+            time = times[line] = _parse_timestamp(stamps[line], day_first) if line in stamps else time
+        if all(time[1] <= 12 for time in times.values()):
+            readings.append(times)
+    return [times for times in readings if list(times.values()) == sorted(times.values())] or readings
+
+
+def _parse_timestamp(match: re.Match[str], day_first: bool) -> tuple[int, ...]:
+    first, second, third, hour, minute, seconds = (int(part or 0) for part in match.groups()[:6])
+    if match[7]:
+        hour = hour % 12 + 12 * (match[7].lower() == "pm")
+    if len(match[1]) == 4:
+        return first, second, third, hour, minute, seconds
+    month, day = (second, first) if day_first else (first, second)
+    return third, month, day, hour, minute, seconds
