@@ -45,8 +45,22 @@ def message(cls: _Class) -> _Class:
     only the classes that the agent's own imports declare. After you rename a class, its module or a field,
     ``node.store`` refuses older instances, and a recorded run shows them as plain data.
 
+    Args:
+        cls: the class, which is returned.
     Raises:
         TypeError: for another kind of class, or one that is defined inside an agent.
+
+    Examples:
+        >>> from typing import NamedTuple
+        >>> import vicinal
+        >>> @vicinal.message
+        ... class Bid(NamedTuple):
+        ...     price: int
+        >>> def bid(config):
+        ...     heard = yield vicinal.Say(Bid(price=config.agent + 5))
+        ...     return heard.broadcasts[1 - config.agent]
+        >>> vicinal.run([(0, 1)], protocol=bid, native=True, virtual=True).values
+        {0: Bid(price=6), 1: Bid(price=5)}
     """
     if not can_declare(cls):
         raise TypeError(

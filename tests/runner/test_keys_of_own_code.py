@@ -74,6 +74,10 @@ def has_plot(loaded):
     return any(Path(run(loaded, plot=True).run_dir).glob("*.png"))
 
 
+def has_trace(loaded):
+    return Path(run(loaded).run_dir, "trace.jsonl").exists()
+
+
 def may_crash(loaded):
     faults = FaultsSection.model_validate({"event": [{"kind": "crash", "at": 1.0, "agents": ["a"]}]})
     try:
@@ -116,6 +120,7 @@ KEYS = {
     "record.thin": (True, (rows, LONG), (rows, LONG)),
     "record.thin_above": (1, (rows, LONG), (rows, LONG)),
     "record.plot": (False, (has_plot, {}), (has_plot, {})),
+    "record.trace": (True, (has_trace, {}), (has_trace, {})),
 }
 RUNS_LONGER = [f"record.{key}-{agents}" for key in ("thin", "thin_above", "plot") for agents in FUNCTIONS]
 

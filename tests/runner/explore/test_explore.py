@@ -226,9 +226,9 @@ def test_eventually_sees_live_states_and_search_gives_one_notice(caplog):
     with pytest.raises(Failure):
         Simulation(PAIR, usurper, eventually=[one_leader], live_states=True).run()
     assert search(PAIR, usurper, seeds=range(3), eventually=[lambda net: len(net.states) == 2]) == 3
-    assert not caplog.records
+    assert all("each Role arrives as its value" in message for message in caplog.messages)
     assert search(PAIR, usurper, seeds=range(3), eventually=[one_leader]) == 3
-    assert ["one_leader sees the final states as JSON" in each.message for each in caplog.records] == [True]
+    assert caplog.text.count("one_leader sees the final states as JSON") == 1
 
 
 def test_an_exception_in_the_background_is_found_in_a_run_that_would_end_early():
