@@ -1,7 +1,8 @@
 """Measure the CPU time of runs without and with a trace, and of saving the traced page.
 
 Each run has a process of its own. Its time includes the agents, the broker and the recorder, but not the
-caller's imports. The variants take turns, and each figure is the least of its repetitions.
+caller's imports. The variants run at the same time, so that a machine whose speed varies affects them alike.
+Each figure is the least of its repetitions.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -115,10 +117,13 @@ def main() -> None:
         case = (function, mode, messages)
         before, plain, traced = [], [], []
         for _ in range(arguments.repeats):
-            if arguments.before:
-                before.append(measure(arguments.before, case, 0)["run"])
-            plain.append(measure(sys.executable, case, 0)["run"])
-            traced.append(measure(sys.executable, case, ALL_ENTRIES))
+            with ThreadPoolExecutor(2) as pool:
+                without_trace = pool.submit(measure, sys.executable, case, 0)
+                with_trace = pool.submit(measure, sys.executable, case, ALL_ENTRIES)
+                if arguments.before:
+                    before.append(measure(arguments.before, case, 0)["run"])
+            plain.append(without_trace.result()["run"])
+            traced.append(with_trace.result())
         best = {name: min(figures[name] for figures in traced) for name in traced[0]}
         cells = [
             "async" if function == "average_freely" else "in rounds",
