@@ -68,3 +68,11 @@ def test_a_constraint_that_one_agent_fills_has_its_whole_multiplier():
     assert result.passed
     # All get 3, so the first slope is 1/3 = flour, and the last is 1 = flour + 4 oven.
     assert result.link_prices == pytest.approx({"flour": 1 / 3, "oven": 1 / 6})
+
+
+def test_the_quadratic_family_is_constant_beyond_its_peak_too():
+    family = [{"theta": -0.5, "sigma": w} for w in (10, 8)]
+    functions = [lambda d, w=w: w * d - d * d / 2 for w in (10, 8)]
+    result, reference = (run([*buyers, PLANT, PLANT], mechanism=MARKET) for buyers in (family, functions))
+    assert result.passed
+    assert result.taxes == pytest.approx(reference.taxes, rel=1e-5)

@@ -114,8 +114,8 @@ def test_a_market_reads_both_spellings():
 
     assert load({"w": 2.0, "s": 3.0}) == load({"valuation": {"form": "log", "weight": 2.0, "scale": 3.0}})
     assert load({"theta": 0, "sigma": 2.0}) == load({"valuation": {"form": "linear", "slope": 2.0}})
-    with pytest.raises(ScenarioError, match="increasing"):
-        load({"theta": -1, "sigma": 2.0})
+    with pytest.raises(ScenarioError, match="rises from"):
+        load({"theta": -1, "sigma": 0.0})
 
 
 def test_an_environment_that_loses_the_floor_of_a_shared_capacity_gets_a_notice(caplog):

@@ -112,7 +112,7 @@ def test_virtual_time_faults_are_placed_between_the_right_rounds(tmp_path: Path)
     crash = 'faults.event=[{kind = "crash", at = 0.3, agents = ["a03"], down = 0.5}]'
     run("star-9", virtual=True, plot=False, out=out, overrides=[crash])
     (event,) = read_events(out)
-    assert (event["kind"], event["agents"], event["lasts"]) == ("crash", ["a03"], 0.0)
+    assert (event["kind"], event["agents"], event["lasts"]) == ("crash", ["a03"], 0.5)
     assert event["text"] == "crash a03 for 0.5 s, at 0.3 virtual s"
     times = record.read_record(out).time
     assert times.min() < event["time"] < times.max()
