@@ -43,16 +43,6 @@ def find_returned_categories(runs: Sequence[PlottedRun]) -> Categories:
     return returned if are_whole and _are_few_and_repeated(returned) else []
 
 
-def find_recorded_categories(
-    runs: Sequence[PlottedRun], recorded: Sequence[Mapping[str, float]]
-) -> Categories:
-    """Return the last values that users' functions recorded, if they are a few repeated whole numbers."""
-    are_whole = all(float(x).is_integer() for by_agent in recorded for x in by_agent.values())
-    if are_whole and _are_few_and_repeated(recorded) and all(runs_users_function(x.loaded) for x in runs):
-        return [{agent: int(x) for agent, x in by_agent.items()} for by_agent in recorded]
-    return []
-
-
 def _read_return_values(run: PlottedRun) -> dict[str, Any]:
     """Return what a user's function returned by agent id, without None. Files of arrays are not loaded."""
     stored = run.result.numbers.get("values") if runs_users_function(run.loaded) else None
