@@ -38,7 +38,7 @@ def test_a_run_on_a_full_disk_is_judged_and_leaves_only_complete_files(tmp_path)
     *runs, export = done.stdout.splitlines()
     for mode, line in zip(("lockstep", "virtual"), runs, strict=True):
         assert line.startswith(f"{mode} kept the record is incomplete")
-        assert f"File too large: '{mode}/result.json'" in line
+        assert f"the result could not be saved: [Errno 27] File too large: '{mode}/meta.json'" in line
         left = {path.name for path in (tmp_path / mode).rglob("*") if path.is_file()}
         clock = {"virtual-clock.json"} if mode == "virtual" else set()
         assert left == {"meta.json", "resolved.json", "scenario.toml", *clock}
