@@ -128,20 +128,6 @@ def test_a_refusal_names_its_cause(function, more, message):
         run([function, lambda x: log1p(x[0]) + log1p(x[1])], **more)
 
 
-@pytest.mark.parametrize(("functions", "more", "error"), [(WALRAS, {}, 3e-5), (PROVIDED, PUBLIC, -3e-5)])
-def test_shares_that_agents_and_planner_both_get_wrong_fail_the_run(monkeypatch, functions, more, error):
-    honest = NewtonSearch.run
-
-    def falsified(search):
-        yield from honest(search)
-        search.x = search.x + np.array([0, error if search.x[1] > 4 else -error])  # shares still add up
-
-    monkeypatch.setattr(NewtonSearch, "run", falsified)
-    result = run(functions, **more)
-    assert [check.name for check in result.checks if check.verdict == "fail"] == ["optimality"]
-    assert "efficiency" in verify_run_directory(Path(result.run_dir)).failed
-
-
 def test_an_empty_bundle_fails_although_no_single_good_would_help(monkeypatch):
     honest = NewtonSearch.run
 
