@@ -76,7 +76,8 @@ class NativeStore(MutableMapping[Any, Any]):
         if key in self:
             return self[key]
         self[key] = default
-        self._watch(_name_key(key), default)
+        if type(default) not in _IMMUTABLE_TYPES:
+            self._watch(_name_key(key), default)
         return default
 
     def __setitem__(self, key: Hashable, value: object) -> None:

@@ -114,7 +114,7 @@ class UdpStack:
         body: Any = message.body
         _, source, target, data = body
         if target in self.endpoints:
-            self._port.count_received(message)
+            self._port.count_received(message.src, message.raw)
             self.endpoints[target].receive_soon(
                 data, (message.src, source), by_ip=message.kind == _DATAGRAM_TO_IP
             )
