@@ -1,6 +1,6 @@
 """The classes that ``vicinal.message`` has declared, and the names under which their instances travel.
 
-A name is only looked up here, and never imported. ``_instances`` takes instances apart and rebuilds them.
+A name is only looked up here, and never imported. ``instances`` takes instances apart and rebuilds them.
 """
 
 from __future__ import annotations
