@@ -122,5 +122,5 @@ def test_the_page_of_a_long_failure_keeps_its_end(tmp_path, monkeypatch):
 def test_a_snapshot_without_a_trace_says_how_to_get_one():
     final = Simulation(PAIR, count, native=True, trace=False).run()
     for view in (final.to_frame, lambda: final.save_page("run.html")):
-        with pytest.raises(UserError, match="trace=True"):
+        with pytest.raises(ValueError, match="trace=True"):
             view()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, Self, Unpack
 
 from vicinal.broker._faults.virtual_links import LinkOutage
 from vicinal.node._async.agent_function import require_seconds
-from vicinal.node._async.conditions import require_conditions
+from vicinal.node._async.conditions import require_conditions, require_trace
 from vicinal.node._driver.tracer import share_trace
 from vicinal.runner._explore.arguments import DEFAULT_DURATION, build_setup, to_seed
 from vicinal.runner._explore.audit import needs_audit
@@ -311,15 +311,11 @@ class Simulation:
 
     def to_frame(self, library: FrameLibrary | None = None, *, of: str = "messages") -> Any:
         """With ``trace=True``, return the messages so far, as ``Result.to_frame`` does."""
-        from vicinal.runner._explore.trace_page import trace_to_frame
-
-        return trace_to_frame(self._world.traced, library, of)
+        return require_trace(self._world.traced).to_frame(library, of)
 
     def save_page(self, file: str | os.PathLike[str]) -> None:
         """With ``trace=True``, save one HTML file in which to step through the run so far."""
-        from vicinal.runner._explore.trace_page import save_trace_page
-
-        save_trace_page(self._world.traced, file)
+        require_trace(self._world.traced).save_page(file)
 
     def _changed_world(self) -> World:
         self._world.require_open()

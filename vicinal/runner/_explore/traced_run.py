@@ -7,11 +7,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._async.agent_function import function_name
+from vicinal.node.protocol.imports import import_object
 from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
 
 if TYPE_CHECKING:
+    import os
+
     from vicinal.runner._explore.setup import Setup
     from vicinal.runner._record.run_trace import RunTrace
+
+_VIEWS = "vicinal.runner._explore.trace_page"
 
 
 @dataclass(frozen=True)
@@ -42,6 +47,14 @@ class TracedRun:
             attributes={"nodes": {i: own[i]["node"] for i in own}, "edges": {i: own[i]["out"] for i in own}},
             has_sockets=bool(setup.intercept),
         )
+
+    def to_frame(self, library: str | None, of: str) -> Any:
+        """Return the messages as a data frame."""
+        return import_object(f"{_VIEWS}:trace_to_frame")(self, library, of)
+
+    def save_page(self, file: str | os.PathLike[str]) -> None:
+        """Save the page in which to step through the run."""
+        import_object(f"{_VIEWS}:save_trace_page")(self, file)
 
 
 def resolve_trace(trace: object) -> bool | int:
