@@ -44,6 +44,7 @@ def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
 
 def _before_the_last(gate: Path, round_: int, accepts: Accepts | None) -> Accepts:
     def readable(body: Any, src: str) -> bool:
-        return round_ < float(gate.read_text()) and (accepts is None or accepts(body, src))
+        last = float(gate.read_text() or 0)  # the file is empty while the test rewrites it
+        return round_ < last and (accepts is None or accepts(body, src))
 
     return readable
