@@ -97,15 +97,8 @@ def _set_addresses_aside(
     ambiguous = [(place, row, name) for place, row, name in addresses if possible_decimal_marks(row[name])]
     if not ambiguous:
         return {}
-    others = [
-        row[name]
-        for _, row, name in cells
-        if not is_remark_column(name) and (name in types or not is_address(row[name]))
-    ]
-    try:
-        mark = table.decimal or detect_table_decimal_mark((("", cell) for cell in others), separator)
-    except UnreadableFile:
-        mark = None  # the other cells leave it open, or contradict each other
+    others = _list_cells_beside_addresses(records, types)
+    mark = table.decimal or _detect_decimal_mark(others, separator)
     is_point = mark == "." and (table.decimal == "." or "." in map(possible_decimal_marks, others))
     # A column that holds 192.168.1.7 is no column of hundreds of billions.
     of_addresses = {name for _, row, name in addresses if not possible_decimal_marks(row[name])}
@@ -116,6 +109,24 @@ def _set_addresses_aside(
         if not is_point:
             first_places.setdefault(name, place)
     return first_places
+
+
+def _list_cells_beside_addresses(records: Records, types: Mapping[str, ColumnType]) -> list[str]:
+    """Return the cells that may show the decimal mark: all but remarks and what may be an address."""
+    return [
+        cell
+        for _, row in records
+        for name, cell in row.items()
+        if not is_remark_column(name) and (name in types or not is_address(cell))
+    ]
+
+
+def _detect_decimal_mark(cells: list[str], separator: str) -> str | None:
+    """Return the decimal mark of these cells, or None if they leave it open or contradict each other."""
+    try:
+        return detect_table_decimal_mark((("", cell) for cell in cells), separator)
+    except UnreadableFile:
+        return None
 
 
 def _describe_address(

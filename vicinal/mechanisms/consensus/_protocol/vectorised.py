@@ -41,6 +41,7 @@ from vicinal.node.protocol.protocol import pair_validator
 from vicinal.node.protocol.segments import IncomingEdges
 
 if TYPE_CHECKING:
+    from vicinal.node.consensus._vectorised.averaging import VectorisedAveraging
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
     from vicinal.node.protocol.numbers import Vector
@@ -133,12 +134,7 @@ def _run_averaging(
     primitive = rules["primitive"]
     stopping = rules["stopping"]
     rule = synchronous_run.stopping_rule_name(first)
-    x = np.array(
-        [validate_input(synchronous_run.algorithm_and_input(config)[1][0]) for config in configs.values()]
-    )
-    vectorise = SCALAR_AVERAGES[primitive].vectorise
-    assert vectorise is not None
-    averaging = vectorise(edges, x, rules)
+    averaging = _start_averaging(configs, edges)
     tolerance = float(stopping["tolerance"])
     progress = StallDetectorState(diameter, proved=True)
     windowed = VectorisedWindows(edges, diameter, tolerance)
@@ -160,9 +156,7 @@ def _run_averaging(
         uncentred_estimate = None if math.isnan(estimate) else undo_centring(estimate, bounds)
         return Say(
             (averaging.message_of(k), stopping_rule.message_of(k)),
-            to={j: (direct, None) for j, direct in averaging.direct_messages_of(k).items()}
-            if averaging.private
-            else {},
+            to=_pair_direct_messages(averaging, k) if averaging.private else {},
             kind=kind,
             accepts=accepts,
             accepts_told=any_pair,
@@ -183,7 +177,6 @@ def _run_averaging(
             kind, says, configs.keys() if averaging.private else (), _measure=measure
         )
         stopping_messages = {j: outside[j].body[1] for j in edges.outside}
-        direct = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
         if schedule:
             tolerance = windowed.tolerance = schedule(round_ if rule == "windows" else averaging.rounds)
         # Ignore floating-point warnings, because np.where also evaluates the branch that it discards.
@@ -196,7 +189,7 @@ def _run_averaging(
                 should_stop = stopping_rule.process_round(
                     averaging.residual <= tolerance / max(1, diameter), stopping_messages, round_
                 )
-            averaging.process_round([outside[j].body[0] for j in edges.outside], direct)
+            _advance_averaging(averaging, edges, outside)
         round_ += 1
         if averaging.rounds and (should_stop or averaging.rounds == stopping.get("max_rounds")):
             stalled = None if schedule else progress.stalled
@@ -207,3 +200,28 @@ def _run_averaging(
                 )
                 for i, estimate in zip(configs, averaging.estimate.tolist(), strict=True)
             }
+
+
+def _start_averaging(configs: Mapping[AgentId, AgentConfig], edges: IncomingEdges) -> VectorisedAveraging:
+    """Return the algorithm that the rules name, with the agents' inputs as its first values."""
+    rules = typed_rules(next(iter(configs.values())).rules)
+    inputs = np.array(
+        [validate_input(synchronous_run.algorithm_and_input(config)[1][0]) for config in configs.values()]
+    )
+    vectorise = SCALAR_AVERAGES[rules["primitive"]].vectorise
+    assert vectorise is not None
+    return vectorise(edges, inputs, rules)
+
+
+def _pair_direct_messages(averaging: VectorisedAveraging, k: int) -> dict[AgentId, object]:
+    """Return the k-th agent's direct messages as pairs, in which the stopping rule's part is empty."""
+    return {j: (direct, None) for j, direct in averaging.direct_messages_of(k).items()}
+
+
+def _advance_averaging(
+    averaging: VectorisedAveraging, edges: IncomingEdges, outside: Mapping[AgentId, Say]
+) -> None:
+    """Take one step of the algorithm, with its part of what the agents outside the group have sent."""
+    broadcasts = [outside[j].body[0] for j in edges.outside]
+    direct = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
+    averaging.process_round(broadcasts, direct)
