@@ -50,17 +50,17 @@ ROWS = {
 }
 
 
-def run_rounds(native, *, sent=0, private=0, returned=0):
+def run_rounds(native, *, sent=0, private=0, rule=0, returned=0):
     seen = {}
 
     def protocol(config):
         heard = yield vicinal.Say(sent)
         (seen["sent"],) = heard.broadcasts.values()
         seen["private"] = config.private["x"]
-        assert repr(config.rules["x"]) == repr(seen["private"])
+        seen["rule"] = config.rules["x"]
         return returned
 
-    inputs = {"private": {agent: {"x": private} for agent in "ab"}, "rules": {"x": private}}
+    inputs = {"private": {agent: {"x": private} for agent in "ab"}, "rules": {"x": rule}}
     result = vicinal.run(nx.path_graph("ab"), protocol=protocol, native=native, virtual=True, **inputs)
     return seen | {"returned": result.values["a"]}
 
@@ -83,7 +83,7 @@ def run_async(native, *, sent=0, stored=0, state=0, returned=0):
 COLUMNS = [
     [(run_rounds, "sent")],
     [(run_async, "sent"), (run_async, "stored")],
-    [(run_rounds, "private")],
+    [(run_rounds, "private"), (run_rounds, "rule")],
     [(run_rounds, "returned")],
     [(run_async, "returned"), (run_async, "state")],
 ]

@@ -79,8 +79,10 @@ def test_links_floors_and_partners_are_given_as_nodes(nodes):
     result = run(nodes, utilities=utilities, capacities=[14], environment={"floors": {a: 5}})
     assert [result.allocation[node][0] for node in nodes] == pytest.approx([5, 2, 3, 4], rel=1e-4)
     partners = {"kind": "partners", "side": [a, b], "forbidden": {a: [c]}, "alone": {d: 0}}
+    partners["scores"] = {node: [1, 1] for node in nodes}
     result = run(nodes, environment=partners)
     assert result.passed
+    assert result.allocation[a][:2] == pytest.approx([0, 1])  # its chances of c and of d
 
 
 @pytest.mark.parametrize("nodes", NODES, ids=["integers", "names", "tuples"])

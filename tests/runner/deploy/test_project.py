@@ -302,7 +302,9 @@ def test_every_container_has_resource_limits_and_no_privileges(compose, override
         # Ports are published on loopback only.
         assert all(re.match(r"127\.0\.0\.1:(\d+):\1\Z", port) for port in service.get("ports", ()))
         assert ("outside" in service["networks"]) == outside
-    assert document["networks"]["agents"] == {"internal": True}
+        assert ("agents" in service["networks"]) == (name != "page")
+    for network in document["networks"].keys() - {"outside"}:
+        assert document["networks"][network] == {"internal": True}
     assert re.search(r":[0-9.]+@sha256:[0-9a-f]{64}\Z", MOSQUITTO_IMAGE)
 
 

@@ -226,7 +226,7 @@ def test_eventually_sees_live_states_and_search_gives_one_notice(caplog):
     with pytest.raises(Failure):
         Simulation(PAIR, usurper, eventually=[one_leader], live_states=True).run()
     assert search(PAIR, usurper, seeds=range(3), eventually=[lambda net: len(net.states) == 2]) == 3
-    assert all("each Role arrives as its value" in message for message in caplog.messages)
+    assert ["each Role arrives as its value" in message for message in caplog.messages] == [True]
     assert search(PAIR, usurper, seeds=range(3), eventually=[one_leader]) == 3
     assert caplog.text.count("one_leader sees the final states as JSON") == 1
 

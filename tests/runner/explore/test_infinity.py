@@ -34,7 +34,8 @@ def test_only_suspect_infinity_gets_a_notice(sent, returned, notices, caplog):
     assert caplog.text.count("may have diverged") == notices
 
 
-@pytest.mark.extended("processes")
+@pytest.mark.processes
+@pytest.mark.extended("starts processes")
 def test_every_mode_gives_the_notice_and_no_strict_run_fails(caplog, tmp_path, monkeypatch):
     rules = {"sent": [1.0], "returned": [inf, inf]}
     launch([(0, 1)], send_in_turn, native=True, hosts=1, rules=rules)

@@ -91,11 +91,14 @@ def test_the_name_of_a_class_is_the_word_of_a_hold():
 @pytest.mark.parametrize("native", [True, False])
 @pytest.mark.parametrize(
     ("body", "name", "plain"),
-    [((Plain(1),), "Plain", {"term": 1}), (Level.LOW, "Level", 1), (Point(4), "Point", 4)],
+    [((Plain(1),), "Plain", ({"term": 1},)), (Level.LOW, "Level", 1), (Point(4), "Point", (4,))],
 )
 def test_an_undeclared_class_is_converted_with_one_advisory_notice(body, name, plain, native, caplog):
-    _, state = prepare_sending(body, body, native=native).run().states.values()
-    assert state["got"][0] in (plain, [plain], (plain,))
+    async def agent(node):
+        node.broadcast(body)
+        return repr((await node.receive()).body)  # a Level or a Point would equal its plain form
+
+    assert list(Simulation(PAIR, agent, native=native).run().results.values()) == [repr(plain)] * 2
     (notice,) = list_notices(caplog, "changed-types")
     assert notice.advisory
     assert name in notice
