@@ -17,6 +17,7 @@ import numpy as np
 from scipy.optimize import LinearConstraint, minimize
 
 import vicinal
+from vicinal.broker._system.blas_threads import limit_to_one_thread
 
 
 def time_run(mechanism: str, exponents: Any) -> tuple[vicinal.Result, float]:
@@ -59,7 +60,10 @@ def time_scipy(exponents: Any) -> tuple[Any, float]:
         constraints=LinearConstraint(np.tile(np.eye(goods), agents), agents, agents),
         options={"ftol": 1e-12, "maxiter": 1000},
     )
-    return solution.x.reshape(agents, goods), time.process_time() - began
+    seconds = time.process_time() - began
+    if not solution.success:
+        raise RuntimeError(f"SciPy: {solution.message}")
+    return solution.x.reshape(agents, goods), seconds
 
 
 def main() -> None:
@@ -73,8 +77,9 @@ def main() -> None:
     print("|---" * 6 + "|")
     for agents, goods in itertools.product(chosen.agents, chosen.goods):
         exponents = np.random.default_rng(1).uniform(0.3, 0.9, (agents, goods)) / goods
-        best, scipy_seconds = time_scipy(exponents)
-        runs = [time_run(mechanism, exponents) for mechanism in ("private-goods", "summary")]
+        with limit_to_one_thread():  # waiting threads would count as CPU time
+            best, scipy_seconds = time_scipy(exponents)
+            runs = [time_run(mechanism, exponents) for mechanism in ("private-goods", "summary")]
         difference = max(np.abs(run.allocation[i] - best[i]).max() for run, _ in runs for i in range(agents))
         cells = [f"{run.rounds} rounds, {seconds:.1f} s |" for run, seconds in runs]
         print(f"| {agents} | {goods} |", *cells, f"{scipy_seconds:.3f} s | {difference:.0e} |", flush=True)

@@ -34,7 +34,7 @@ def shortest(config: AgentConfig) -> Protocol:
 def average(config: AgentConfig) -> Protocol:
     """Approach the mean of the private numbers, with Metropolis weights."""
     x = config.private
-    degree = len(config.in_neighbours)
+    degree = len(config.neighbours)
     for _ in range(100):
         heard = yield vicinal.Say((x, degree), record={"estimate": x})
         x = x + sum((y - x) / (1 + max(degree, theirs)) for y, theirs in heard.broadcasts.values())

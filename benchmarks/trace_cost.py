@@ -1,8 +1,7 @@
 """Measure the CPU time of runs without and with a trace, and of saving the traced page.
 
 Each run has a process of its own. Its time includes the agents, the broker and the recorder, but not the
-caller's imports. The variants run at the same time, so that a machine whose speed varies affects them alike.
-Each figure is the least of its repetitions.
+caller's imports. The variants take turns, and each figure is the median of its repetitions.
 """
 
 from __future__ import annotations
@@ -16,8 +15,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from statistics import median
 from typing import TYPE_CHECKING, Any
 
 import vicinal
@@ -92,13 +91,14 @@ def measure_here(function: str, mode: str, messages: int, trace: int) -> dict[st
     return figures
 
 
-def measure(python: str, case: tuple[str, str, int], trace: int) -> dict[str, float]:
-    """Run one case outside the checkout, so that ``python`` imports its own version of vicinal."""
+def measure(case: tuple[str, str, int], trace: int) -> dict[str, float]:
+    """Run one case in a new process and an empty folder."""
     with tempfile.TemporaryDirectory() as folder:
         shutil.copy(__file__, folder)
         code = f"import json, trace_cost; print(json.dumps(trace_cost.measure_here(*{case}, {trace})))"
         environment = {**os.environ, "PYTHONPATH": folder}
-        return dict(json.loads(subprocess.check_output([python, "-c", code], cwd=folder, env=environment)))
+        output = subprocess.check_output([sys.executable, "-c", code], cwd=folder, env=environment)
+    return dict(json.loads(output))
 
 
 def main() -> None:
@@ -106,34 +106,24 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--repeats", type=int, default=3)
     parser.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of messages")
-    parser.add_argument(
-        "--before", metavar="PYTHON", help="a Python with another version, to run untraced too"
-    )
     arguments = parser.parse_args()
-    print("| agents | mode | messages | before | untraced | traced | ratio | saving the page |")
-    print("|---|---|--:|--:|--:|--:|--:|--:|")
+    print("| agents | mode | messages | untraced | traced | ratio | saving the page |")
+    print("|---|---|--:|--:|--:|--:|--:|")
     for function, mode, usual in CASES:
         messages = round(usual * arguments.scale / (2 * AGENTS)) * 2 * AGENTS
         case = (function, mode, messages)
-        before, plain, traced = [], [], []
-        for _ in range(arguments.repeats):
-            with ThreadPoolExecutor(2) as pool:
-                without_trace = pool.submit(measure, sys.executable, case, 0)
-                with_trace = pool.submit(measure, sys.executable, case, ALL_ENTRIES)
-                if arguments.before:
-                    before.append(measure(arguments.before, case, 0)["run"])
-            plain.append(without_trace.result()["run"])
-            traced.append(with_trace.result())
-        best = {name: min(figures[name] for figures in traced) for name in traced[0]}
+        pairs = [(measure(case, 0), measure(case, ALL_ENTRIES)) for _ in range(arguments.repeats)]
+        plain_runs, traced_runs = zip(*pairs, strict=True)
+        plain_seconds = median(run["run"] for run in plain_runs)
+        traced = {name: median(run[name] for run in traced_runs) for name in traced_runs[0]}
         cells = [
             "async" if function == "average_freely" else "in rounds",
             mode,
             f"{messages:,}",
-            f"{min(before):.2f} s" if before else "",
-            f"{min(plain):.2f} s",
-            f"{best['run']:.2f} s",
-            f"{best['run'] / min(plain):.2f}",
-            f"{best['save']:.1f} s, {best['megabytes']:.1f} MB",
+            f"{plain_seconds:.2f} s",
+            f"{traced['run']:.2f} s",
+            f"{traced['run'] / plain_seconds:.2f}",
+            f"{traced['save']:.1f} s, {traced['megabytes']:.1f} MB",
         ]
         print(f"| {' | '.join(cells)} |", flush=True)
 
