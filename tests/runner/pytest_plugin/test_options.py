@@ -11,17 +11,18 @@ from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
 
 NOTICES = """
 import logging, pytest
+from vicinal.node._notice import Notice
 from vicinal.node.protocol._evidence import log_unchecked
 
 say = logging.getLogger("vicinal").warning
 log_unchecked("on import")
 
 @pytest.fixture
-def doubtful(): log_unchecked("in setup")
+def doubtful(): say("not checked: in setup")
 @pytest.fixture
 def broken(doubtful): raise OSError
 
-def test_sound(): say("not checked: is quoted in another notice")
+def test_sound(): say("another notice"); say("%s", Notice(None, "not checked: is only quoted"))
 def test_twice(): log_unchecked("twice"); log_unchecked("twice")
 def test_setup(doubtful): pass
 def test_error(broken): pass

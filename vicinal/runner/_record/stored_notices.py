@@ -1,6 +1,6 @@
 """Read notices from ``result.json`` and from the rows of a sweep, which hold their texts but not their cases.
 
-Only this module knows a notice by its words. If one is reworded, add the new words and keep the old.
+If a notice that is recognised here is reworded, add the new words and keep the old.
 """
 
 from __future__ import annotations
