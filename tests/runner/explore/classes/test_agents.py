@@ -96,6 +96,7 @@ def test_the_name_of_a_class_is_the_word_of_a_hold():
 def test_an_undeclared_class_is_converted_with_one_advisory_notice(body, name, plain, native, caplog):
     async def agent(node):
         node.broadcast(body)
+        node.broadcast(body)  # a repetition gets no second notice
         return repr((await node.receive()).body)  # a Level or a Point would equal its plain form
 
     assert list(Simulation(PAIR, agent, native=native).run().results.values()) == [repr(plain)] * 2
