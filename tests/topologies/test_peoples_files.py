@@ -93,7 +93,12 @@ PARTITION = "*Partition Districts\n*Vertices 3\n1\n1\n2\n"
 
 
 @pytest.mark.parametrize(
-    "text", [NETWORK + PARTITION + "*Vector V\n*Vertices 3\n.5\n1\n2\n", PARTITION + NETWORK]
+    "text",
+    [
+        NETWORK + PARTITION + "*Vector V\n*Vertices 3\n.5\n1\n2\n",
+        PARTITION + NETWORK,
+        NETWORK.replace("*Network", "*Partition"),
+    ],
 )
 def test_a_pajek_project_gives_its_network(text):
     assert run(write("valley.paj", text), add_weights).values == {"Mill": 4, "Farm": 10, "Dairy": 6}

@@ -27,7 +27,7 @@ def read_pajek(text: str) -> GraphData:
         UnreadableFile: naming the line.
     """
     graph = GraphData(by_label=True, default_weight=1)
-    for section, head, line, rows in _select_network(_split_sections(text)):
+    for section, head, line, rows in _select_network(list(_split_sections(text))):
         match section:
             case "vertices":
                 if graph.nodes:
@@ -55,15 +55,16 @@ def read_pajek(text: str) -> GraphData:
     return graph
 
 
-def _select_network(sections: Iterator[_Section]) -> Iterator[_Section]:
+def _select_network(sections: list[_Section]) -> Iterator[_Section]:
     """Yield the sections that hold a network's vertices and edges."""
+    is_project = sum(name == "vertices" for name, *_ in sections) > 1
     awaits_numbers = False
     for section in sections:
         name, _, _, rows = section
         is_vertex_data = name in _VERTEX_DATA or (awaits_numbers and name == "vertices")
         if not is_vertex_data and name != "network":
             yield section
-        awaits_numbers = name in _VERTEX_DATA and not rows
+        awaits_numbers = is_project and name in _VERTEX_DATA and not rows
 
 
 def _take_numbers(words: list[str]) -> list[str]:
