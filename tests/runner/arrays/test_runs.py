@@ -155,9 +155,8 @@ def test_without_the_key_large_arrays_become_lists_with_a_notice():
     assert sorted(warned) == sorted(result.notices)
     assert result.values["a"]["private"] == [False] * 100_001
     assert result.values["b"]["private"] == private["b"]
-    assert ["mechanism.agent" in x or "graph, agent" in x for x in result.notices] == [
-        True
-    ] * 3  # file, input and result
+    names_the_door = ["mechanism.agent" in x or "graph, agent" in x for x in result.notices]
+    assert names_the_door == [True] * 3  # file, input and result
 
 
 def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, monkeypatch):

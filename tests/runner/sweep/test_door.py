@@ -136,7 +136,7 @@ def test_keys_of_links_vary_what_the_agents_meet():
 def test_a_whole_sweep_says_once_that_faults_are_repaired(caplog):
     grid = {"faults.loss": [0.0, 0.1, 0.2], "agent": [largest, describe]}
     sweep(nx.path_graph(2), grid, private={0: 1, 1: 2}, seeds=2)
-    assert len([text for text in caplog.messages if "links" in text]) == 1
+    assert caplog.text.count("repairs faults.loss") == 1
 
 
 @pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=pytest.mark.processes)])

@@ -87,9 +87,8 @@ def read_legend(axes):
 @pytest.mark.parametrize(("x", "per_message"), [("messages", 1), ("bytes", MESSAGE_BYTES)])
 def test_each_error_stands_at_what_was_sent_to_reach_it(gossip, x, per_message):
     positions, errors = draw(gossip, x=x).lines[0].get_xydata().T
-    assert positions.tolist() == [
-        2 * EDGES * per_message * k for k in range(ROUNDS + 1)
-    ]  # from start to return
+    # The curve reaches from the start to the return.
+    assert positions.tolist() == [2 * EDGES * per_message * k for k in range(ROUNDS + 1)]
     assert errors == pytest.approx(compute_errors([0.0] + [0.25] * ROUNDS), **ROUNDING)
 
 
