@@ -27,7 +27,7 @@ from vicinal.broker._system.blas_threads import limit_to_one_thread
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-PROGRAMS = ("Bellman-Ford", "echo wave", "`average`", "`average`, `plot=False`")
+PROGRAMS = ("Bellman-Ford", "echo wave", "`average`, `plot=True`", "`average`")
 COLUMNS = ("program", "agents", "rounds", "plain loop, ms", "lockstep, ms", "ratio", "MiB before", "peak MiB")
 DEGREE = 6
 TURN_SECONDS = 0.1  # shorter jobs are repeated within a turn
@@ -46,7 +46,7 @@ def prepare_jobs(program: str, agents: int) -> tuple[Callable[[], Any], Callable
     numbers = {i: draw.uniform(0, 10) for i in graph}
     mean = statistics.fmean(numbers.values())
     return (
-        partial(run, programs.average, private=numbers, expected=mean, plot=program == "`average`"),
+        partial(run, programs.average, private=numbers, expected=mean, plot="plot" in program),
         partial(programs.plain_average, graph, numbers, mean),
     )
 
