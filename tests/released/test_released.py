@@ -16,6 +16,7 @@ import pytest
 from pydantic import BaseModel
 
 from tests.released.parameters import format_parameters, parse_parameters, read_parameters
+from tests.unrendered import skip_rendering
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Environment, Mechanism
 from vicinal.runner._sweep import figure
@@ -52,14 +53,16 @@ def test_a_program_runs_beside_modules_of_the_user_s_own(commit, tmp_path):
     assert "runs" in python("-P", str(commit / "program.py"), folder=tmp_path)
 
 
-@pytest.mark.extended(but=[NEWEST.name])
-@pytest.mark.parametrize("commit", COMMITS, ids=lambda path: path.name)
-def test_every_public_function_and_class_is_found_by_its_old_name(commit, tmp_path):
-    names = (commit / "names.txt").read_text().split()
-    code = f"""
-import importlib
+@pytest.mark.extended(only=["unprefixed"])
+@pytest.mark.parametrize("is_prefixed", [True, False], ids=["prefixed", "unprefixed"])
+def test_every_public_function_and_class_is_found_by_its_old_name(is_prefixed, tmp_path):
+    # Importing a name without the prefix installs a hook, which the others must not need.
+    commits = [commit for commit in COMMITS if (commit.name != UNPREFIXED) == is_prefixed]
+    (tmp_path / "names.txt").write_text("\n".join((commit / "names.txt").read_text() for commit in commits))
+    code = """
+import importlib, pathlib
 missing = []
-for name in {names!r}:
+for name in sorted(set(pathlib.Path("names.txt").read_text().split())):
     module, _, what = name.partition(":")
     try: getattr(importlib.import_module(module), what)
     except (ImportError, AttributeError): missing.append(name)
@@ -78,8 +81,11 @@ def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys, monkeypatc
     directory = shutil.copytree(run, tmp_path / run.name)
     assert main(["check", str(directory), "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["verdict"] == "pass"
+    is_rendered = run.is_relative_to(NEWEST) or run.parents[1] in VERSION_0_1
+    if not is_rendered:
+        skip_rendering(monkeypatch)
     assert main(["plot", str(directory), "--out", str(tmp_path / "figure.png")]) == 0
-    assert (tmp_path / "figure.png").stat().st_size > 10_000
+    assert ((tmp_path / "figure.png").stat().st_size > 10_000) == is_rendered
 
 
 @pytest.mark.parametrize("run", RUNS, ids=name_run)

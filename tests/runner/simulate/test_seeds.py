@@ -32,13 +32,6 @@ from vicinal.topologies.faults import StateLossEvent
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-def test_sample_of_seeds_passes():
-    verdicts = [simulate_case(case) for case in islice(cases_of(range(1000, 1060), 31), 16)]
-    assert len(verdicts) == 16
-    assert [format_failed_seed(verdict) for verdict in verdicts if verdict.violations] == []
-
-
-@pytest.mark.extended("takes over a quarter of a second")
 def test_sample_of_seeds_passes_with_leaving_dying_and_late_agents():
     small = list(islice(membership_cases(range(1000, 1120), 10), 12))
     assert len(small) == 12

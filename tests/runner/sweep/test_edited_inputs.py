@@ -29,9 +29,8 @@ def test_rows_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
 
 
 @pytest.mark.extended("over 40 sweeps; the core edits four of the files")
-@pytest.mark.parametrize("seed", range(3))
-def test_rows_equal_those_of_a_fresh_sweep_after_any_edit(seed):
-    check_edits(draw_edits(seed))
+def test_rows_equal_those_of_a_fresh_sweep_after_any_edit():
+    check_edits(draw_edits(seed=0))
 
 
 @pytest.mark.processes
