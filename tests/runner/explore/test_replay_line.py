@@ -106,6 +106,7 @@ def test_what_the_caller_can_name_is_reproduced(arguments):
         {"always": [wrap(is_small, -1)]},
         {"eventually": [linearizable(Constant(1))]},
         {"graph": [(1, 2)] * 200},
+        {"always": [is_small, lambda net: False]},
     ],
 )
 def test_anything_else_gets_a_variable_that_is_yet_to_be_defined(arguments):
