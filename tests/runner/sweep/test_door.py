@@ -49,7 +49,7 @@ def sweep(*arguments, **options):
     return vicinal.sweep(*arguments, library="pyarrow", **options).to_pylist()
 
 
-def without_names(rows):
+def list_row_values(rows):
     """Return each row's values in order, without those that depend on the machine."""
     return [[x for name, x in row.items() if name != "cpu_seconds"] for row in rows]
 
@@ -68,7 +68,7 @@ def test_a_sweep_of_a_function_equals_its_released_spelling(graph, lockstep, tmp
     released = sweep(graph, {"mechanism.rules.step": [0.1, 0.2]}, lockstep=lockstep, **common, **former)
     assert [row["rules.step"] for row in door] == [0.1, 0.1, 0.2, 0.2]
     assert len({row["distance"] for row in door}) == 4
-    assert without_names(door) == without_names(released)
+    assert list_row_values(door) == list_row_values(released)
 
 
 def test_a_sweep_of_a_mechanism_equals_its_released_spelling_on_reversed_arrows():
@@ -83,7 +83,7 @@ def test_a_sweep_of_a_mechanism_equals_its_released_spelling_on_reversed_arrows(
         lockstep=True,
     )
     assert door[0]["rounds"] != door[1]["rounds"]
-    assert without_names(door) == without_names(released)
+    assert list_row_values(door) == list_row_values(released)
 
 
 def test_each_agent_of_the_grid_gets_the_run_that_it_would_get_alone():
