@@ -174,6 +174,17 @@ def test_a_bundled_mechanism_declares_each_of_its_numbers_by_agent(name):
     assert keyed
 
 
+class WithOwnNumbers(ShareBySenders):
+    def judge(self, run):
+        return {**super().judge(run), "by_agent": {"10": 1.0, "2": 2.0}, "by_room": {"2": 3.0, "3": 4.0}}
+
+
+def test_a_number_of_a_users_judge_is_keyed_by_node_only_if_its_keys_are_the_agents():
+    result = vicinal.run([(2, 10)], WithOwnNumbers, private={2: 1.0, 10: 3.0}, lockstep=True)
+    assert list(result.by_agent.items()) == [(2, 2.0), (10, 1.0)]
+    assert result.by_room == {"2": 3.0, "3": 4.0}
+
+
 def test_prices_of_items_that_are_named_like_the_agents_keep_their_names():
     scores = {1: {"0": 1, "1": 5}, 0: {"0": 4, "1": 2}}
     result = vicinal.run([(1, 0)], "apex-allocation", utilities=scores, rules={"rounds": 12}, lockstep=True)
