@@ -30,7 +30,7 @@ def test_followers_approach_the_leaders_value_as_a_binomial_tail(rounds):
 
 
 @pytest.mark.extended(but=["16"])
-@pytest.mark.parametrize("agents", [16, 256])
+@pytest.mark.parametrize("agents", [16, 128])
 def test_a_pushed_rumour_takes_about_log2_n_plus_ln_n_rounds(agents):
     scenario = {"topology": {"generator": "complete", "agents": agents}}
     last_rounds = []

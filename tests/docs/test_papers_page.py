@@ -7,10 +7,13 @@ import pytest
 
 from tests.docs.blocks import DOCS
 from vicinal._cli.entry_point import main
+from vicinal.topologies import bundled
 
 TABLE = (DOCS / "mechanisms/papers.md").read_text("utf-8").partition("\n## ")[0]
 ROWS = [line.split("|")[1:-1] for line in TABLE.splitlines() if line.startswith("|")][2:]
 EXAMPLES = [example for row in ROWS for example in re.findall(r"`(.+?)`", row[3])]
+# tests/released/test_pinned_results.py runs every bundled scenario as it is.
+BUNDLED = {name for name, _, _ in bundled()}
 
 
 def test_every_row_has_an_example():
@@ -19,6 +22,6 @@ def test_every_row_has_an_example():
 
 
 @pytest.mark.extended("runs whole scenarios")
-@pytest.mark.parametrize("example", EXAMPLES)
-def test_an_example_passes(example):
+@pytest.mark.parametrize("example", [example for example in EXAMPLES if example not in BUNDLED])
+def test_an_example_with_settings_passes(example):
     assert main(["run", *shlex.split(example), "--lockstep", "--set=record.plot=false"]) == 0

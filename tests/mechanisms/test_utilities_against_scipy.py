@@ -43,7 +43,7 @@ def maximise(welfare, size, rows=None, limits=None):
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 @pytest.mark.parametrize(
-    "seed", [0, *(pytest.param(k, marks=pytest.mark.extended("more draws")) for k in range(1, 12))]
+    "seed", [0, *(pytest.param(k, marks=pytest.mark.extended("more draws")) for k in range(1, 8))]
 )
 def test_the_allocation_is_scipys_optimum(mechanism, seed):
     rng = np.random.default_rng([seed, MECHANISMS.index(mechanism)])

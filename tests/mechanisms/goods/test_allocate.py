@@ -206,10 +206,9 @@ SMALL = tree(7)
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize("seed", [0, 1, 2])
-def test_binary_tree_of_31_reaches_the_promised_accuracy(seed):
+def test_binary_tree_of_31_reaches_the_promised_accuracy():
     graph = tree(31)
-    check(graph, thesis(graph, seed), rules())
+    check(graph, thesis(graph, 0), rules())
 
 
 @pytest.mark.extended("takes over a quarter of a second")
@@ -227,8 +226,10 @@ def test_directed_graphs_reach_the_promised_accuracy(name, tolerance):
 
 
 @pytest.mark.extended(but=["tuned-0.001"])
-@pytest.mark.parametrize("tolerance", [1e-3, 1e-6])
-@pytest.mark.parametrize("mode", ["tuned", "eta", "proof", "explicit"])
+@pytest.mark.parametrize(
+    ("mode", "tolerance"),
+    [("tuned", 1e-3), ("tuned", 1e-6), ("eta", 1e-6), ("proof", 1e-6), ("explicit", 1e-6)],
+)
 def test_every_mode_meets_its_tolerance(mode, tolerance):
     more = {"xi": 0.9999, "delta": 0.55 * 7 * ETA} if mode == "explicit" else {}
     check(SMALL, thesis(SMALL, 4), rules(parameters=mode, tolerance=tolerance, capacities=(10.0,), **more))

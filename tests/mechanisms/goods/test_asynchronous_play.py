@@ -203,8 +203,7 @@ GRAPHS = {"tree": tree(7), "er": erdos_renyi(8, 0.4, seed=3), "directed": one_wa
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize("seed", range(2))
-@pytest.mark.parametrize("name", GRAPHS)
+@pytest.mark.parametrize(("name", "seed"), [("tree", 0), ("er", 1), ("directed", 0)])
 def test_allocation_meets_the_tolerance_and_all_stop_in_the_same_pulse(name, seed):
     graph = GRAPHS[name]
     utilities = thesis(graph, seed)

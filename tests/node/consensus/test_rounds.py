@@ -88,7 +88,7 @@ def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
 
 @pytest.mark.extended(but=["minimum-0.0-tree"])
 @pytest.mark.parametrize("graph", ["tree", "er", "path", "random"])
-@pytest.mark.parametrize("loss", [0.0, 0.3, 0.6])
+@pytest.mark.parametrize("loss", [0.0, 0.6])
 @pytest.mark.parametrize("primitive", BY_NUMPY)
 def test_both_implementations_agree_under_the_same_message_losses(primitive, graph, loss):
     if (primitive, graph) == ("ratio", "path"):

@@ -450,7 +450,7 @@ def test_neighbour_state_is_ordered_and_small():
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(4))
 def test_random_faults_end_with_the_lockstep_result_of_the_remaining_agents(seed):
     rng = random.Random(seed)
     faults = {

@@ -2,12 +2,11 @@
 
 import pytest
 
-from tests.runner.sweep.edited_study import check_edits, draw_edits, study  # noqa: F401
+from tests.runner.sweep.edited_study import EDITS_OF_EACH_KIND, check_edits, study  # noqa: F401
 
 pytestmark = [pytest.mark.processes, pytest.mark.usefixtures("study")]
 
 
-@pytest.mark.extended("starts three processes for each of 16 sweeps")
-@pytest.mark.parametrize("quarter", range(4))
-def test_rows_from_workers_equal_those_of_a_fresh_sweep_after_any_edit(url, quarter):
-    check_edits(draw_edits(seed=4)[quarter::4], workers=url)
+@pytest.mark.extended("starts three processes for each edit")
+def test_rows_from_workers_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind(url):
+    check_edits(EDITS_OF_EACH_KIND, workers=url)

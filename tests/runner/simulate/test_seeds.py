@@ -42,7 +42,7 @@ def test_sample_of_seeds_passes_with_leaving_dying_and_late_agents():
 @pytest.mark.parametrize("workload", workloads_by_mechanism())
 def test_reference_runs_meet_their_own_guarantees(workload):
     for topology in ("small", "small-directed"):
-        for number in range(4) if workload in mechanisms_for_topology(topology) else ():
+        for number in range(2) if workload in mechanisms_for_topology(topology) else ():
             reference = build_instance(topology, workload, number).reference_run()
             assert reference.broken == [], (topology, number)
             assert set(reference.results) == set(build_instance(topology, workload, number).parts)

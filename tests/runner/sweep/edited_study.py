@@ -65,6 +65,14 @@ WATCHED = {
 FILES = KEPT | WATCHED
 GRID = {"topology.file": ["first.csv", "second.csv"]}
 SEEDS = 3  # so that two jobs or three workers start some runs only after the first row
+# Other processes get data, modules and included files in different ways. See ``draw_edits`` for the form.
+EDITS_OF_EACH_KIND = [
+    ("values.csv", 1, 1),
+    ("edited_helper.py", 1, 1),
+    ("second.csv", 1, 0),
+    ("edited_mean.py", 1, 0),
+    ("gain.txt", 1, 0),
+]
 
 
 def write(name, version):

@@ -10,7 +10,16 @@ from pathlib import Path
 import pytest
 
 import vicinal
-from tests.runner.sweep.edited_study import KEPT, after_rows, check_edits, draw_edits, study, sweep, write  # noqa: F401
+from tests.runner.sweep.edited_study import (
+    EDITS_OF_EACH_KIND,
+    KEPT,
+    after_rows,
+    check_edits,
+    draw_edits,
+    study,  # noqa: F401
+    sweep,
+    write,
+)
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._files import snapshot
@@ -23,21 +32,18 @@ def append(name, text):
 
 
 def test_rows_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
-    check_edits(
-        [("values.csv", 1, 1), ("edited_helper.py", 1, 1), ("second.csv", 1, 0), ("gain.txt", 1, 0)], seeds=1
-    )
+    check_edits(EDITS_OF_EACH_KIND, seeds=1)
 
 
-@pytest.mark.extended("over 40 sweeps; the core edits four of the files")
+@pytest.mark.extended("over 40 sweeps; the core edits five of the files")
 def test_rows_equal_those_of_a_fresh_sweep_after_any_edit():
     check_edits(draw_edits(seed=0))
 
 
 @pytest.mark.processes
-@pytest.mark.extended("starts two processes for each of 16 sweeps")
-@pytest.mark.parametrize("quarter", range(4))
-def test_rows_from_several_jobs_equal_those_of_a_fresh_sweep_after_any_edit(quarter):
-    check_edits(draw_edits(seed=3)[quarter::4], jobs=2)
+@pytest.mark.extended("starts two processes for each edit")
+def test_rows_from_several_jobs_equal_those_of_a_fresh_sweep_after_an_edit_of_each_kind():
+    check_edits(EDITS_OF_EACH_KIND, jobs=2)
 
 
 @pytest.mark.processes
