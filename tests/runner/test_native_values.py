@@ -297,6 +297,13 @@ def test_expected_takes_what_agents_can_return(form):
     assert not run(own_input, private=private, expected=wrong).passed
 
 
+def test_a_failed_check_names_the_wrong_entry_of_a_table():
+    right = {"via": "hub", "cost": 0.5}
+    result = run(own_input, private={0: right, 1: right | {"cost": 0.75}, 2: right}, expected=right)
+    assert result.numbers["worst_agent"] == "1"
+    assert result.numbers["worst_entry"] == "0.75 in entry ['cost']; expected 0.5"
+
+
 def test_expected_still_needs_every_agent():
     with pytest.raises(ScenarioError, match=r"nothing for 2.*None"):
         run(own_input, expected={0: "a", 1: "b"})
