@@ -18,6 +18,7 @@ from vicinal.agents import Register, launch, linearizable
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case
 from vicinal.node._user_code.native import key_to_json
+from vicinal.runner._judge.node_keys import has_same_keys_as_any
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -183,6 +184,13 @@ def test_a_number_of_a_users_judge_is_keyed_by_node_only_if_its_keys_are_the_age
     result = vicinal.run([(2, 10)], WithOwnNumbers, private={2: 1.0, 10: 3.0}, lockstep=True)
     assert list(result.by_agent.items()) == [(2, 2.0), (10, 1.0)]
     assert result.by_room == {"2": 3.0, "3": 4.0}
+
+
+def test_a_number_may_have_the_keys_of_all_agents_or_of_those_that_finished():
+    everyone, finished = {"2": 2, "10": 10}, {"2": [1.0]}
+    assert has_same_keys_as_any({"10": 0.5, "2": 0.5}, [everyone, finished])
+    assert has_same_keys_as_any({"2": 0.5}, [everyone, finished])
+    assert not has_same_keys_as_any({"10": 0.5}, [everyone, finished])
 
 
 def test_prices_of_items_that_are_named_like_the_agents_keep_their_names():
