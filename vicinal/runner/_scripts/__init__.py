@@ -1,1 +1,1 @@
-"""Copy the code of a script or notebook to other processes, as Dask and joblib do."""
+"""Handle the code of a script or notebook: copy it to other processes, digest it, or write it as a module."""

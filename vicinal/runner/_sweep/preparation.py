@@ -12,15 +12,10 @@ from typing import TYPE_CHECKING
 from vicinal.broker._spelling import choose_spelling, spell_option
 from vicinal.runner._request import limits as _limits
 from vicinal.runner._sweep import grid as grids
-from vicinal.runner._sweep.cell import (
-    RESULT_COLUMNS,
-)
+from vicinal.runner._sweep.cell import RESULT_COLUMNS
 from vicinal.runner._sweep.prepared_sweep import PreparedSweep
 from vicinal.runner._sweep.progress import show_sweep_progress
-from vicinal.runner._sweep.resuming import (
-    default_sweep_directory,
-    restore_original_settings,
-)
+from vicinal.runner._sweep.resuming import default_sweep_directory, restore_original_settings
 from vicinal.runner._sweep.row_digests import RowDigests
 from vicinal.runner._threads.hidden_interrupts import reveal_interrupt
 from vicinal.runner._user_errors import as_user_error
