@@ -137,7 +137,7 @@ def test_all_commands_give_the_verdict_that_a_program_has_by_construction(seed, 
         "simulate": 2 if is_refused else code,
     }, program
     violations = [line for line in capsys.readouterr().out.splitlines() if line.startswith("  ! ")]
-    assert all(re.match("  ! fails even in lockstep: (expected|are_even)", line) for line in violations)
+    assert all(re.match("  ! fails even in lockstep: (agent|expected|are_even)", line) for line in violations)
 
 
 def simulate_pair(function, capsys, **sections):
