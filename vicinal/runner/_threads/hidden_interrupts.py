@@ -1,4 +1,4 @@
-"""Keep a Ctrl-C from being lost in code that catches errors and goes on.
+"""Keep a Ctrl-C from being lost in code that catches errors, and out of code that cannot bear one.
 
 A ``KeyboardInterrupt`` strikes anywhere. A ``finally`` block may then fail on half-written state, a library
 may wrap it in an error of its own, and Python itself drops one that strikes in a finalizer.
@@ -31,6 +31,23 @@ def reveal_interrupt() -> Iterator[Callable[[], bool]]:
             raise
     if interrupts:
         raise interrupts[0] from None
+
+
+@contextlib.contextmanager
+def defer_ctrl_c() -> Iterator[None]:
+    """Handle a SIGINT only at the end of the ``with`` block. A signal mask would pass to child processes."""
+    handler = signal.getsignal(signal.SIGINT)
+    if not callable(handler) or threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    received: list[int] = []
+    signal.signal(signal.SIGINT, lambda number, frame: received.append(number))
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, handler)
+        if received:
+            handler(signal.SIGINT, None)
 
 
 @contextlib.contextmanager

@@ -9,15 +9,14 @@ from __future__ import annotations
 
 import contextlib
 import json
-import signal
 import socket
 import subprocess
 import sys
-import threading
 from collections.abc import Iterator, Mapping, Sequence
 
 from vicinal.runner._launch.launchers import launcher
 from vicinal.runner._launch.launchers.platform_support import require_fork_support
+from vicinal.runner._threads.hidden_interrupts import defer_ctrl_c
 
 # The maximum number of file descriptors in one message to the fork server. It matches the number that the
 # server reads at once.
@@ -137,26 +136,9 @@ def prestart_fork_server() -> Iterator[ForkServer]:
     block, stop it.
     """
     try:
-        with _defer_ctrl_c():  # amid ``Popen``, it would leave a process that nobody knows
+        with defer_ctrl_c():  # amid ``Popen``, it would leave a process that nobody knows
             _prestarted.append(ForkServer())
         yield _prestarted[-1]
     finally:
         while _prestarted:
             _prestarted.pop().stop_unused()
-
-
-@contextlib.contextmanager
-def _defer_ctrl_c() -> Iterator[None]:
-    """Handle a SIGINT only at the end of the ``with`` block. A signal mask would pass to child processes."""
-    handler = signal.getsignal(signal.SIGINT)
-    if not callable(handler) or threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    received: list[int] = []
-    signal.signal(signal.SIGINT, lambda number, frame: received.append(number))
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGINT, handler)
-        if received:
-            handler(signal.SIGINT, None)

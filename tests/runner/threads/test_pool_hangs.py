@@ -1,4 +1,4 @@
-"""A pool goes on after a worker is killed, at whatever moment."""
+"""A pool does not hang, at whatever moment a worker is killed or Ctrl-C is pressed."""
 
 import signal
 import sys
@@ -21,3 +21,20 @@ def test_a_worker_that_dies_while_it_asks_whether_to_stop_blocks_nobody():
     """If that question took a lock, about every second death would leave it locked."""
     outcomes = map_in_processes(die_while_polling, range(4), 2, if_killed=lambda: "killed")
     assert dict(outcomes) == dict.fromkeys(range(4), "killed")
+
+
+@pytest.mark.processes
+def test_ctrl_c_ends_a_pool_while_python_has_its_futures_locked():
+    def press_before_unlocking(frame, event, argument):
+        if frame.f_code.co_qualname == "_AcquireFutures.__exit__":
+            sys.settrace(None)
+            signal.raise_signal(signal.SIGINT)
+
+    tracer, handler = sys.gettrace(), signal.signal(signal.SIGINT, signal.default_int_handler)
+    sys.settrace(press_before_unlocking)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            list(map_in_processes(abs, [-1], 2))
+    finally:
+        sys.settrace(tracer)
+        signal.signal(signal.SIGINT, handler)
