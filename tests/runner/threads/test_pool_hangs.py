@@ -1,4 +1,4 @@
-"""A pool does not hang, at whatever moment a worker is killed or Ctrl-C is pressed."""
+"""A pool does not hang, at whatever moment a worker is killed or a signal asks it to stop."""
 
 import signal
 import sys
@@ -24,17 +24,18 @@ def test_a_worker_that_dies_while_it_asks_whether_to_stop_blocks_nobody():
 
 
 @pytest.mark.processes
-def test_ctrl_c_ends_a_pool_while_python_has_its_futures_locked():
-    def press_before_unlocking(frame, event, argument):
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=["Ctrl-C", "SIGTERM"])
+def test_a_signal_ends_a_pool_while_python_has_its_futures_locked(number):
+    def signal_before_unlocking(frame, event, argument):
         if frame.f_code.co_qualname == "_AcquireFutures.__exit__":
             sys.settrace(None)
-            signal.raise_signal(signal.SIGINT)
+            signal.raise_signal(number)
 
-    tracer, handler = sys.gettrace(), signal.signal(signal.SIGINT, signal.default_int_handler)
-    sys.settrace(press_before_unlocking)
+    tracer, handler = sys.gettrace(), signal.signal(number, signal.default_int_handler)
+    sys.settrace(signal_before_unlocking)
     try:
         with pytest.raises(KeyboardInterrupt):
             list(map_in_processes(abs, [-1], 2))
     finally:
         sys.settrace(tracer)
-        signal.signal(signal.SIGINT, handler)
+        signal.signal(number, handler)

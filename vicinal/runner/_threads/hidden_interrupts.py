@@ -34,20 +34,27 @@ def reveal_interrupt() -> Iterator[Callable[[], bool]]:
 
 
 @contextlib.contextmanager
-def defer_ctrl_c() -> Iterator[None]:
-    """Handle a SIGINT only at the end of the ``with`` block. A signal mask would pass to child processes."""
-    handler = signal.getsignal(signal.SIGINT)
+def defer_interrupts() -> Iterator[None]:
+    """Handle Ctrl-C and SIGTERM only at the end of the ``with`` block."""
+    with _defer_signal(signal.SIGINT), _defer_signal(signal.SIGTERM):
+        yield
+
+
+@contextlib.contextmanager
+def _defer_signal(number: int) -> Iterator[None]:
+    """Handle a signal only at the end of the ``with`` block. A signal mask would pass to child processes."""
+    handler = signal.getsignal(number)
     if not callable(handler) or threading.current_thread() is not threading.main_thread():
         yield
         return
     received: list[int] = []
-    signal.signal(signal.SIGINT, lambda number, frame: received.append(number))
+    signal.signal(number, lambda number, frame: received.append(number))
     try:
         yield
     finally:
-        signal.signal(signal.SIGINT, handler)
+        signal.signal(number, handler)
         if received:
-            handler(signal.SIGINT, None)
+            handler(number, None)
 
 
 @contextlib.contextmanager

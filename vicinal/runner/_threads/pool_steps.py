@@ -13,7 +13,7 @@ from multiprocessing.context import SpawnContext, SpawnProcess
 from typing import Any
 
 from vicinal.runner._threads.deadline import GRACE_SECONDS, HINT_SECONDS, POLL_SECONDS, UNWIND_SECONDS
-from vicinal.runner._threads.hidden_interrupts import defer_ctrl_c
+from vicinal.runner._threads.hidden_interrupts import defer_interrupts
 
 _NOTHING, _NAME, _INTERRUPT = range(3)
 # How often a worker looks for a request.
@@ -112,7 +112,7 @@ def _wait_for_all(running: Collection[futures.Future[Any]], seconds: float) -> b
     """Return whether the futures end in this time. On Windows, Ctrl-C does not end a wait, so poll."""
     give_up_at = time.monotonic() + seconds
     while True:
-        with defer_ctrl_c():  # it could leave a future locked
+        with defer_interrupts():  # one could leave a future locked
             pending = [future for future in running if not future.done()]
             if not pending or time.monotonic() >= give_up_at:
                 return not pending

@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from vicinal.runner._launch.launchers import launcher
 from vicinal.runner._launch.launchers.platform_support import require_fork_support
-from vicinal.runner._threads.hidden_interrupts import defer_ctrl_c
+from vicinal.runner._threads.hidden_interrupts import defer_interrupts
 
 # The maximum number of file descriptors in one message to the fork server. It matches the number that the
 # server reads at once.
@@ -136,7 +136,7 @@ def prestart_fork_server() -> Iterator[ForkServer]:
     block, stop it.
     """
     try:
-        with defer_ctrl_c():  # amid ``Popen``, it would leave a process that nobody knows
+        with defer_interrupts():  # amid ``Popen``, one would leave a process that nobody knows
             _prestarted.append(ForkServer())
         yield _prestarted[-1]
     finally:
