@@ -128,7 +128,7 @@ def test_a_command_whose_json_is_redirected_asks_no_question_at_the_terminal(wra
     keyboard, terminal = os.openpty()
     try:
         os.write(keyboard, b"n\n")  # a question would get this answer
-        command = [sys.executable, "-m", "vicinal._cli.entry_point", "check", "run", "--json"]
+        command = [sys.executable, "-m", "vicinal", "check", "run", "--json"]
         done = subprocess.run(
             command, cwd=wrapper.folder, stdin=terminal, stdout=subprocess.PIPE, stderr=terminal, check=False
         )
