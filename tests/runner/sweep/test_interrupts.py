@@ -1,6 +1,7 @@
 """Press Ctrl-C at seeded moments of a sweep: it stops, keeps its rows, and resumes to the same table."""
 
 import contextlib
+import gc
 import itertools
 import random
 import signal
@@ -53,12 +54,12 @@ def list_rows(table):
 
 
 @contextlib.contextmanager
-def press_at(moment):
+def press_at(moment, counts=lambda frame: True):
     """Raise a real SIGINT as this thread enters its Python function of that number. Yield the counter."""
     calls = itertools.count()
 
     def count_call(frame, event, argument):
-        if next(calls) == moment:
+        if counts(frame) and next(calls) == moment:
             sys.settrace(None)
             signal.raise_signal(signal.SIGINT)
 
@@ -107,3 +108,34 @@ def test_an_interrupted_sweep_stops_and_resumes_to_the_same_table(jobs, moments,
             assert all(row.items() <= whole[row["cell"]].items() for row in kept)  # a column may be missing
         assert sweep(out) == whole
     assert tables > 0
+
+
+def ends_use_of_snapshot(frame):
+    generator = getattr(frame.f_locals["self"], "gen", None) if frame.f_code.co_name == "__exit__" else None
+    return generator is not None and generator.__name__ == "use_snapshot"
+
+
+def assert_that_an_edit_is_read():
+    for edges, agents in (("a,b", 2), ("a,b\nb,c", 3)):
+        Path("edges.csv").write_text(f"source,target\n{edges}\n")
+        result = vicinal.run("edges.csv", say_nothing, lockstep=True)
+        assert len(result.values) == agents
+
+
+def say_nothing(config):
+    yield vicinal.Say(None)
+    return 0
+
+
+def test_calls_after_an_interrupted_sweep_read_their_files_anew(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with press_at(None, ends_use_of_snapshot) as calls:
+        sweep("counted")
+    total = next(calls)
+    for moment in (total - 2, total - 1):  # in the last run, the loader's block and the sweep's around it
+        with pytest.raises(KeyboardInterrupt) as stop, press_at(moment, ends_use_of_snapshot):
+            sweep(f"study-{moment}")
+        assert_that_an_edit_is_read()  # a notebook keeps the last exception
+        del stop
+        gc.collect()
+        assert_that_an_edit_is_read()
