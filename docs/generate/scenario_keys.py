@@ -20,12 +20,12 @@ import annotated_types as limits
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
+from vicinal._functions.async_agents import AsyncAgentsSection
+from vicinal._functions.function_mechanism import ProtocolFunctionSection
+from vicinal._functions.private_inputs import PrivateInputsSection
 from vicinal._standing.files.input_times import TimeOptions
 from vicinal._standing.files.network import _DecisionsSection
 from vicinal.interface import plugins
-from vicinal.interface._user_protocols.async_agents import AsyncAgentsSection
-from vicinal.interface._user_protocols.bare_protocol import ProtocolFunctionSection
-from vicinal.interface._user_protocols.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
 from vicinal.mechanisms.convex._series.series_options import SeriesOptions
 from vicinal.node._notice import NOTICE_NAMES

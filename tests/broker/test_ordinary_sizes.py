@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.interface.drawn_functions import describe
+from vicinal._functions.ordinary_bodies import inspect_body
 from vicinal.broker import codec
 from vicinal.broker._body_size import measure_ascii, measure_integer, measure_vector
-from vicinal.interface._user_protocols.ordinary_bodies import inspect_body
 
 WIRE = codec.NativeFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)

@@ -10,9 +10,9 @@ import pytest
 
 import vicinal
 from tests.runner.records import record_of_rows, rows_of
+from vicinal._functions.estimate_errors import EstimateComparison
 from vicinal.interface._component import Component
 from vicinal.interface._record import align_final_epochs, select_rows
-from vicinal.interface._user_protocols.estimate_errors import EstimateComparison
 from vicinal.mechanisms import Say
 from vicinal.runner._record.parquet import read_record
 from vicinal.runner._show.figures.convergence import trace_error_line

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import numpy as np
 
+from vicinal._functions.estimate_errors import EstimateComparison
 from vicinal.interface._record import Record
-from vicinal.interface._user_protocols.estimate_errors import EstimateComparison
 
 
 def test_only_other_targets_or_another_scale_read_the_disk_again():

@@ -17,8 +17,8 @@ import pytest
 import vicinal
 from tests.interface.drawn_functions import draw_case, drawn_function, observe_run
 from vicinal import Say
+from vicinal._functions import one_loop
 from vicinal.interface import registry
-from vicinal.interface._user_protocols import one_loop
 from vicinal.node.protocol import Heard
 
 LINKS = [None, {"loss": 0.0}, {"loss": 0.4}, {"up": 0.5}, {"delay": [0, 2], "up": 0.8}]

@@ -9,7 +9,7 @@ import pytest
 
 import vicinal
 from tests.interface.guessing import Guess
-from vicinal.interface._user_protocols.measurements import flatten_measurements
+from vicinal._functions.measurements import flatten_measurements
 from vicinal.mechanisms import Say
 from vicinal.runner._show.figures.plotted_run import open_runs
 from vicinal.runner._show.page.run_follower import RunFollower

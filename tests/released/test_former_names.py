@@ -73,7 +73,9 @@ def test_every_module_that_moved_is_found_by_its_old_name(tmp_path):
     [
         ("runner._agents.errors", "Failure", "runner._explore.errors"),
         ("runner._agents.world", "World", "runner._explore.seeded_run"),
-        ("interface._generic.bare_protocol", "BareProtocol", "interface._user_protocols.bare_protocol"),
+        ("interface._generic.bare_protocol", "BareProtocol", "_functions.function_mechanism"),
+        ("interface._user_protocols.bare_agent", "ReturnValue", "_functions.function_agent"),
+        ("interface._user_protocols.expected_answer", "ExpectedAnswer", "_functions.expected_answer"),
         ("runner._virtual.lockstep", "run_protocol_in_lockstep", "runner._modes.lockstep"),
         ("runner._record.columns", "Record", "interface._record"),
     ],

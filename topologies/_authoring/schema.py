@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic.json_schema import models_json_schema
 
+from vicinal._functions.async_agents import AsyncAgentsSection
+from vicinal._functions.function_mechanism import BareProtocolSection, ProtocolFunctionSection
 from vicinal.interface import plugins
-from vicinal.interface._user_protocols.async_agents import AsyncAgentsSection
-from vicinal.interface._user_protocols.bare_protocol import BareProtocolSection, ProtocolFunctionSection
 from vicinal.topologies._loading.validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies._sections.derived_settings import DERIVED_KEY
 from vicinal.topologies._tables.column_types import AgentTableFile

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping
 from typing import Any
 
-from vicinal.interface._user_protocols.answer_forms import get_labels, without_labels
+from vicinal._functions.answer_forms import get_labels, without_labels
 from vicinal.interface.errors import ScenarioError, format_got, invalid
 from vicinal.node._user_code.native_data import find_tag, is_json_data, pack_input
 

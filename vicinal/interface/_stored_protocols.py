@@ -31,8 +31,8 @@ _CURRENT_PATHS = {
     "vicinal.mechanisms.trading.freely:trading_freely": (
         "vicinal.mechanisms.trading._protocol.asynchronous:asynchronous_trading_protocol"
     ),
-    "vicinal.interface._bare_agent:run_agent": "vicinal.interface._user_protocols.bare_agent:run_agent",
-    "vicinal.interface._generic.world:run_in_world": "vicinal.interface._user_protocols.world:run_in_world",
+    "vicinal.interface._bare_agent:run_agent": "vicinal._functions.function_agent:run_agent",
+    "vicinal.interface._generic.world:run_in_world": "vicinal._functions.world:run_in_world",
     "vicinal.interface.direct:_run_agent": "vicinal.interface.direct:run_agent",
 }
 _STORED_NAMES = {current: stored for stored, current in _CURRENT_PATHS.items()}

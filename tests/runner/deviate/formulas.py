@@ -9,7 +9,7 @@ from unittest import mock
 from pydantic import Field, TypeAdapter
 
 import vicinal
-from vicinal.interface._user_protocols.input_types import backport_typed_dicts
+from vicinal._functions.input_types import backport_typed_dicts
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism
 from vicinal.runner._deviate import equilibria, input_search
 from vicinal.runner._deviate.climb import Climb

@@ -8,8 +8,8 @@ import pytest
 from rich.console import Console
 
 from tests.runner.results import column, quantity, result_of, result_showing
+from vicinal._functions.answer_check import ROUNDS_TO_TOLERANCE
 from vicinal.interface._component import Component
-from vicinal.interface._user_protocols.answer_check import ROUNDS_TO_TOLERANCE
 from vicinal.interface.checks import measured, shown, unchecked
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
 from vicinal.runner._show.result_table import final_values_table, print_result, result_sections

@@ -151,9 +151,7 @@ def test_a_refused_argument_shows_only_the_call(call):
     assert list_frames(raised.value)[1:] == ["<lambda>"]
 
 
-@pytest.mark.parametrize(
-    "broken", ["runner.api.conclude_run", "interface._user_protocols.bare_agent.start_protocol"]
-)
+@pytest.mark.parametrize("broken", ["runner.api.conclude_run", "_functions.function_agent.start_protocol"])
 def test_a_bug_of_vicinal_keeps_its_whole_traceback(broken, monkeypatch):
     def idle(config):
         yield Say()

@@ -29,7 +29,7 @@ print(json.dumps(results))
 IMPORT_ALL = """
 import importlib, pathlib, vicinal
 root = pathlib.Path(vicinal.__file__).parent
-for layer in ("broker", "node", "interface", "topologies", "runner", "_standing", "mechanisms", "_cli"):
+for layer in "broker node interface _functions topologies runner _standing mechanisms _cli".split():
     for path in (root / layer).rglob("*.py"):
         name = ".".join(("vicinal", *path.relative_to(root).with_suffix("").parts))
         if any(word in path.read_text("utf-8") for word in ("os.", "signal", "resource", "fcntl", "pwd")):

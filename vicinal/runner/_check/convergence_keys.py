@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._user_protocols.answer_check import CONVERGENCE_MEASURES
+from vicinal._functions.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._record.costs import has_costs
 from vicinal.runner._record.damage import describe_missing_record
 from vicinal.runner._record.directory import is_written_before, read_meta

@@ -11,7 +11,7 @@ from typing import Any
 from pydantic import PydanticUserError, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from vicinal.interface._user_protocols.input_types import backport_typed_dicts, find_input_type
+from vicinal._functions.input_types import backport_typed_dicts, find_input_type
 
 # A range of whole numbers, the subsets of a set and the combinations of a report's parts are listed up to
 # this count. It is a plain choice, which keeps one reply below a second in a small game.

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._functions.function_mechanism import BareProtocolSection
 from vicinal.broker.codec import MAX_MESSAGE_MIB
 from vicinal.broker.workload import Workload
-from vicinal.interface._user_protocols.bare_protocol import BareProtocolSection
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario

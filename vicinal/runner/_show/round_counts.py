@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.interface._user_protocols.ending_notes import explain_unknown_waits
+from vicinal._functions.ending_notes import explain_unknown_waits
 
 if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result

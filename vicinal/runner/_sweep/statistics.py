@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 import numpy as np
 
-from vicinal.interface._user_protocols.answer_check import CONVERGENCE_MEASURES
+from vicinal._functions.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._sweep.options import EXPECTED_COLUMN, PARTIAL_COUNTS, SAMPLE_COLUMN, SCALE_COLUMN
 from vicinal.runner._sweep.recorded_columns import FINAL_PREFIX
 

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._functions.measurements import ESTIMATE
 from vicinal.interface._default_evaluation import flatten_numbers
-from vicinal.interface._user_protocols.measurements import ESTIMATE
 from vicinal.runner._judge.returned_arrays import summarise_returned_arrays
 from vicinal.runner._record.final_reports import read_final_reports
 from vicinal.runner._show.page.frames import MAX_FLOAT32, MAX_SERIES

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._user_protocols.agent_sample import AGENT_SAMPLE, count_sample, note_sample
-from vicinal.interface._user_protocols.answer_forms import Mismatch, measure_difference
-from vicinal.interface._user_protocols.estimate_errors import (
+from vicinal._functions.agent_sample import AGENT_SAMPLE, count_sample, note_sample
+from vicinal._functions.answer_forms import Mismatch, measure_difference
+from vicinal._functions.estimate_errors import (
     ERROR_LABEL,
     FINAL_ERRORS,
     NEVER_FINITE,
@@ -18,13 +18,13 @@ from vicinal.interface._user_protocols.estimate_errors import (
     EstimateComparison,
     scale_differences,
 )
-from vicinal.interface._user_protocols.expected_answer import to_number_array
-from vicinal.interface._user_protocols.measurements import ESTIMATE
-from vicinal.interface._user_protocols.record_endings import (
+from vicinal._functions.expected_answer import to_number_array
+from vicinal._functions.measurements import ESTIMATE
+from vicinal._functions.record_endings import (
     count_own_rounds,
     describe_not_finite_endings,
 )
-from vicinal.interface._user_protocols.start_check import (
+from vicinal._functions.start_check import (
     START_DIFFERENCE,
     describe_passing_start,
     measure_passing_start,
@@ -40,8 +40,8 @@ from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.interface._user_protocols.agent_errors import AgentErrors
-    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal._functions.agent_errors import AgentErrors
+    from vicinal._functions.expected_answer import ExpectedAnswer
     from vicinal.interface.game import FinishedRun, Results
 
 EXPECTED_CHECK = "expected"

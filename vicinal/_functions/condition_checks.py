@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import Field
 
-from vicinal.interface._user_protocols.expected_answer import ValuesByAgent
+from vicinal._functions.expected_answer import ValuesByAgent
 from vicinal.interface.checks import Check
 from vicinal.node._arrays.references import bind_references, list_files, load_arrays
 from vicinal.node._async.agent_function import describe_exception

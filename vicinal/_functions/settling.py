@@ -18,8 +18,8 @@ from functools import lru_cache
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from vicinal._functions.diameter_bound import DiameterBound, encode_bits
 from vicinal.interface._message_copies import copy_say
-from vicinal.interface._user_protocols.diameter_bound import DiameterBound, encode_bits
 from vicinal.node._user_code.native import Nodes
 from vicinal.node.protocol import Heard, Say, shapes, together
 from vicinal.node.protocol._stopping import SETTLE_TOGETHER, SETTLING_KIND

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, PydanticUserError, TypeAdapter, ValidationError
 
+from vicinal._functions.input_types import backport_typed_dicts, find_input_type
+from vicinal._functions.long_lists import NOTICE_ABOVE_ARRAYS, STACKING_ADVICE
+from vicinal._functions.random_inputs import draw_inputs
 from vicinal.interface import plugins
-from vicinal.interface._user_protocols.input_types import backport_typed_dicts, find_input_type
-from vicinal.interface._user_protocols.long_lists import NOTICE_ABOVE_ARRAYS, STACKING_ADVICE
-from vicinal.interface._user_protocols.random_inputs import draw_inputs
 from vicinal.interface.claims import get_claims
 from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
 from vicinal.interface.environment import Environment

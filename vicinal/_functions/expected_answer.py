@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._functions import answer_forms
 from vicinal.interface._agent_dict import AgentDict
-from vicinal.interface._user_protocols import answer_forms
 from vicinal.interface.errors import (
     Invalid,
     find_agent_entry_problems,

@@ -9,11 +9,9 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 import numpy as np
 from pydantic import Field
 
-from vicinal.broker._spelling import spell_option
-from vicinal.interface._user_protocols.agent_sample import note_sample
-from vicinal.interface._user_protocols.answer_check import JUDGED_ESTIMATES
-from vicinal.interface._user_protocols.bare_protocol import BareProtocol, BareProtocolSection
-from vicinal.interface._user_protocols.condition_checks import (
+from vicinal._functions.agent_sample import note_sample
+from vicinal._functions.answer_check import JUDGED_ESTIMATES
+from vicinal._functions.condition_checks import (
     FUNCTION_NAME,
     ConditionNames,
     condition_to_check,
@@ -22,8 +20,10 @@ from vicinal.interface._user_protocols.condition_checks import (
     find_flaw,
     name_check,
 )
-from vicinal.interface._user_protocols.expected_answer import KEY
-from vicinal.interface._user_protocols.measurements import ESTIMATE
+from vicinal._functions.expected_answer import KEY
+from vicinal._functions.function_mechanism import BareProtocol, BareProtocolSection
+from vicinal._functions.measurements import ESTIMATE
+from vicinal.broker._spelling import spell_option
 from vicinal.interface.checks import Check, shown, unchecked
 from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.game import Precheck
@@ -46,7 +46,7 @@ from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
-    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal._functions.expected_answer import ExpectedAnswer
     from vicinal.interface.game import FinishedRun, Game, Results, Rules
     from vicinal.node._async.history import Operation
     from vicinal.runner._judge.recorded_run import RecordedRun

@@ -13,11 +13,11 @@ from enum import Enum
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal._functions.gradient_mode import GradientMode
+from vicinal._functions.measurements import AgentMeasurements, add_initial_names
+from vicinal._functions.native_messages import NativeMessages
+from vicinal._functions.plain_messages import PlainMessages
 from vicinal.interface._message_copies import copy_say, copy_with_record
-from vicinal.interface._user_protocols.gradient_mode import GradientMode
-from vicinal.interface._user_protocols.measurements import AgentMeasurements, add_initial_names
-from vicinal.interface._user_protocols.native_messages import NativeMessages
-from vicinal.interface._user_protocols.plain_messages import PlainMessages
 from vicinal.interface.outcome import AgentResult
 from vicinal.node._arrays.array_file import ArrayFileError
 from vicinal.node._arrays.references import keeps_arrays

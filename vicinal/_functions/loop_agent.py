@@ -6,15 +6,15 @@ from collections.abc import Collection, Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._user_protocols.bare_agent import FunctionAgent, ReturnValue
-from vicinal.interface._user_protocols.ordinary_bodies import Opener, inspect_body
-from vicinal.interface._user_protocols.round_mail import RoundMail
+from vicinal._functions.function_agent import FunctionAgent, ReturnValue
+from vicinal._functions.ordinary_bodies import Opener, inspect_body
+from vicinal._functions.round_mail import RoundMail
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._links import EdgeSwitches, find_links
 from vicinal.node.protocol._stopping import SETTLING_KIND
 
 if TYPE_CHECKING:
-    from vicinal.interface._user_protocols.native_messages import NativeMessages
+    from vicinal._functions.native_messages import NativeMessages
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol._lockstep_wire import LockstepWire
 

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from numpy import ndarray
 
+from vicinal._functions.body_packer import BodyPacker
+from vicinal._functions.imperfect_links import ImperfectLinks
+from vicinal._functions.plain_messages import copy_inputs
 from vicinal.interface._message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.interface._user_protocols.body_packer import BodyPacker
-from vicinal.interface._user_protocols.imperfect_links import ImperfectLinks
-from vicinal.interface._user_protocols.plain_messages import copy_inputs
 from vicinal.interface.outcome import AgentResult
 from vicinal.node._arrays.references import keeps_arrays
 from vicinal.node._async.plain_values import list_converted_types
@@ -26,7 +26,7 @@ from vicinal.node.protocol.protocol import read_takes
 from vicinal.node.protocol.shapes import IDS_ARE_NODES
 
 if TYPE_CHECKING:
-    from vicinal.interface._user_protocols.settling import SettlingRule
+    from vicinal._functions.settling import SettlingRule
     from vicinal.node.protocol import AgentConfig, Protocol
     from vicinal.node.protocol._links import AgentLinks
     from vicinal.node.protocol.protocol import Accepts
@@ -65,7 +65,7 @@ class NativeMessages:
                 "late; expected a fixed number of rounds"
             )
         if self.settling is None:
-            from vicinal.interface._user_protocols.settling import SettlingRule
+            from vicinal._functions.settling import SettlingRule
 
             self.settling = SettlingRule(self._config)
         return self.settling.answer_call(condition, phase)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._user_protocols.estimate_errors import ENDS_NOT_FINITE
+from vicinal._functions.estimate_errors import ENDS_NOT_FINITE
 from vicinal.interface.errors import format_name_list
 from vicinal.node._user_code.native_data import holds_infinity
 

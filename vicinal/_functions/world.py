@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._functions.body_packer import BodyPacker
+from vicinal._functions.function_agent import run_agent
 from vicinal.interface._message_copies import copy_if_mutable, copy_received, copy_say
-from vicinal.interface._user_protocols.bare_agent import run_agent
-from vicinal.interface._user_protocols.body_packer import BodyPacker
 from vicinal.interface.errors import format_name_list
 from vicinal.node._user_code.native import pack_body, unpack_body
 from vicinal.node._user_code.source_files import (

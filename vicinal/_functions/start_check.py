@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._user_protocols.expected_answer import to_number_array
+from vicinal._functions.expected_answer import to_number_array
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE
@@ -15,8 +15,8 @@ from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.interface._user_protocols.agent_errors import AgentErrors
-    from vicinal.interface._user_protocols.expected_answer import ExpectedAnswer
+    from vicinal._functions.agent_errors import AgentErrors
+    from vicinal._functions.expected_answer import ExpectedAnswer
     from vicinal.interface.game import Results
 
 # The number of a result that holds what ``measure_passing_start`` returns, if anything.

@@ -21,13 +21,8 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
-from vicinal.broker.codec import MAX_MESSAGE_MIB
-from vicinal.interface import _default_evaluation
-from vicinal.interface._array_comparison import measure_array_agreement
-from vicinal.interface._stored_protocols import stored_protocol_name
-from vicinal.interface._user_protocols import answer_check
-from vicinal.interface._user_protocols.bare_agent import run_agent
-from vicinal.interface._user_protocols.condition_checks import (
+from vicinal._functions import answer_check
+from vicinal._functions.condition_checks import (
     FUNCTION_NAME,
     ConditionNames,
     condition_to_check,
@@ -35,18 +30,23 @@ from vicinal.interface._user_protocols.condition_checks import (
     explain_unusable_conditions,
     judge_return_values,
 )
-from vicinal.interface._user_protocols.ending_notes import evaluate_ending_notes, list_ending_notices
-from vicinal.interface._user_protocols.estimate_errors import ENDS_NOT_FINITE, FINAL_ERRORS
-from vicinal.interface._user_protocols.expected_answer import (
+from vicinal._functions.ending_notes import evaluate_ending_notes, list_ending_notices
+from vicinal._functions.estimate_errors import ENDS_NOT_FINITE, FINAL_ERRORS
+from vicinal._functions.expected_answer import (
     KEY,
     ExpectedAnswer,
     find_excepted_agents,
     names_function,
 )
-from vicinal.interface._user_protocols.links_section import LinksSection, require_usable_links
-from vicinal.interface._user_protocols.long_lists import describe_long_results
-from vicinal.interface._user_protocols.measurements import ESTIMATE, INITIAL_PREFIX, TOO_LONG
-from vicinal.interface._user_protocols.record_endings import find_not_finite_endings
+from vicinal._functions.function_agent import run_agent
+from vicinal._functions.links_section import LinksSection, require_usable_links
+from vicinal._functions.long_lists import describe_long_results
+from vicinal._functions.measurements import ESTIMATE, INITIAL_PREFIX, TOO_LONG
+from vicinal._functions.record_endings import find_not_finite_endings
+from vicinal.broker.codec import MAX_MESSAGE_MIB
+from vicinal.interface import _default_evaluation
+from vicinal.interface._array_comparison import measure_array_agreement
+from vicinal.interface._stored_protocols import stored_protocol_name
 from vicinal.interface.checks import shown, unchecked
 from vicinal.interface.errors import invalid
 from vicinal.interface.game import Precheck
@@ -203,7 +203,7 @@ class BareProtocol(Mechanism):
 
     section: ClassVar[type[Section]] = ProtocolFunctionSection
     protocols: ClassVar[Mapping[str, str]] = dict.fromkeys(
-        ("rounds", "free"), "vicinal.interface._user_protocols.bare_agent:run_agent"
+        ("rounds", "free"), "vicinal._functions.function_agent:run_agent"
     )
     outcome = _OUTCOME
     judge_accepts_sampled_record = True
@@ -230,7 +230,7 @@ class BareProtocol(Mechanism):
         if keeps_arrays(rules) and spec.mechanism.expected is not None:
             rules[REPORTS_ESTIMATE] = True
         if find_world(rules):
-            rules["life"] = stored_protocol_name("vicinal.interface._user_protocols.world:run_in_world")
+            rules["life"] = stored_protocol_name("vicinal._functions.world:run_in_world")
         return rules
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:

@@ -13,8 +13,8 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._user_protocols.bare_agent import run_agent
-from vicinal.interface._user_protocols.loop_agent import OUTSIDE_SETTLING, Island, LoopAgent
+from vicinal._functions.function_agent import run_agent
+from vicinal._functions.loop_agent import OUTSIDE_SETTLING, Island, LoopAgent
 from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol._stopping import SETTLING_KIND, is_settling, list_returning_peers
 from vicinal.node.protocol._wire_format import wire_format_of

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 from numpy import ndarray
 
+from vicinal._functions.native_messages import open_body
 from vicinal.interface._message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.interface._user_protocols.native_messages import open_body
 from vicinal.node._user_code.native import BODY_TAG, KEYS_TAG
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from vicinal.interface._user_protocols.ordinary_bodies import Opener
+    from vicinal._functions.ordinary_bodies import Opener
 
 
 class RoundMail:

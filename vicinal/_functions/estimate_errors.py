@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from vicinal.interface._user_protocols.agent_errors import AgentErrors, fill_forward
+from vicinal._functions.agent_errors import AgentErrors, fill_forward
 from vicinal.node.protocol._long_estimate import ESTIMATE, ESTIMATE_ERROR
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 

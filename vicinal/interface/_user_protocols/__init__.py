@@ -1,1 +1,0 @@
-"""The mechanism and the environment that run a bare protocol on plain private inputs."""
