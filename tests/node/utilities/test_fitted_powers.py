@@ -1,0 +1,16 @@
+"""The fit of a power such as s**2.2, whose small tail looks like noise, does not fall at 0."""
+
+import numpy as np
+import pytest
+
+from vicinal.node.utilities._fitted_slope import fit_pieces
+
+
+@pytest.mark.parametrize("exponent", [1.05, 2, 2.05, 2.1, 2.2, 2.6, 3, 4.1, 4.5, 4.9, 6.5])
+@pytest.mark.parametrize("sign", [1, -1])
+def test_the_fit_of_a_power_leaves_zero_in_its_direction(exponent, sign):
+    pieces = list(fit_pieces(lambda s: sign * s**exponent, 0.0, 1.0, False))
+    assert sign * pieces[0].slope(pieces[0].low) >= -pieces[0].error
+    middles = np.array([0.5 * (piece.low + piece.high) for piece in pieces])
+    slopes = [piece.slope(x) for piece, x in zip(pieces, middles, strict=True)]
+    assert slopes == pytest.approx(sign * exponent * middles ** (exponent - 1), rel=1e-6, abs=1e-9)
