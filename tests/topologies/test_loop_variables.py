@@ -1,10 +1,11 @@
-"""Without source text, as at a prompt, only the variables that a loop may change get a notice."""
+"""Only the variables that a loop can change are suspects, with source text or without, as at a prompt."""
 
 from math import log
 
 import pytest
 
 from vicinal.interface._importable import assign_import_path
+from vicinal.interface.errors import Invalid
 from vicinal.topologies._user_code.loop_variables import check_loop_variables
 
 FACTORY = "def utility(weight):\n    return lambda q: weight * log(1 + q) - {0} * q\n"
@@ -16,9 +17,9 @@ def list_suspects(utilities):
     return [notice.split("last value of ")[1].partition(";")[0] for notice in check_loop_variables(paths)]
 
 
-def define(source):
+def define(source, filename="<stdin>"):
     namespace = {"__name__": "__main__", "log": log, "COST": 1.0, "cost": 1.0, "list_suspects": list_suspects}
-    exec(compile(source, "<stdin>", "exec"), namespace)
+    exec(compile(source, filename, "exec"), namespace)
     return namespace
 
 
@@ -51,3 +52,40 @@ def test_constants_and_functions_are_no_suspects(source, suspects, is_running):
 )
 def test_a_running_script_shows_its_loops_whatever_the_names(source, suspects):
     assert define(source)["found"] == suspects
+
+
+BUILD = "def build(w):\n    return [lambda q, i=i: w[i] * log(q) for i in (0, 1)]\n"
+READ_GLOBAL = "w = [2, 3]\nutilities = [lambda q, i=i: w[i] * log(q) for i in (0, 1)]\n"
+SHOW = "def show(weights):\n    {}\n    for w in weights:\n        print(lambda: w)\n"
+
+
+@pytest.mark.parametrize("has_source", [True, False], ids=["file", "piped"])
+@pytest.mark.parametrize(
+    ("source", "suspects"),
+    [
+        (BUILD + SHOW.format("pass") + "utilities = build([2, 3])\n", []),
+        (BUILD + "for w in (1, 2):\n    pass\nutilities = build([2, 3])\n", []),
+        (READ_GLOBAL + SHOW.format("pass"), []),
+        (READ_GLOBAL + SHOW.format("global w"), ["w"]),
+        (READ_GLOBAL + "for w in ([1, 2], [3, 4]):\n    pass\n", ["w"]),
+    ],
+)
+def test_a_loop_over_a_namesake_is_no_suspect(source, suspects, has_source, tmp_path):
+    script = tmp_path / "script.py"
+    script.write_text(source + "found = list_suspects(utilities)")
+    assert define(script.read_text(), str(script) if has_source else "<stdin>")["found"] == suspects
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "utilities = []\nfor k in (1, 2):\n    utilities.append(lambda q: sum(k * w * q for w in (1, 2)))\n",
+        "utilities = []\nfor k in (1, 2):\n    utilities.append(lambda q: (lambda: k * q)())\n",
+        "utilities = [lambda q: sum(k * w * q for w in (1, 2)) for k in (1, 2)]\n",
+    ],
+)
+def test_nested_code_that_reads_a_loop_variable_is_refused(source, tmp_path):
+    script = tmp_path / "script.py"
+    script.write_text(source)
+    with pytest.raises(Invalid, match="last value of k"):
+        list_suspects(define(source, str(script))["utilities"])

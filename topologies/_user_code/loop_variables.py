@@ -14,7 +14,6 @@ from vicinal.node._notice import Notice
 from vicinal.node.protocol.imports import import_object
 
 _LOOPS = (ast.For, ast.While, ast.DictComp, ast.ListComp, ast.GeneratorExp)
-_SHARED_STORES = ("STORE_NAME", "STORE_GLOBAL", "STORE_DEREF")
 
 
 def check_loop_variables(paths: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -40,7 +39,8 @@ def check_loop_variables(paths: Mapping[str, Sequence[str]]) -> Iterator[str]:
 
 def _list_shared_variables(first: FunctionType, second: FunctionType) -> set[str]:
     cells = zip(first.__code__.co_freevars, first.__closure__ or (), second.__closure__ or (), strict=True)
-    names = {step.argval for step in dis.get_instructions(first) if step.opname == "LOAD_GLOBAL"}
+    steps = (step for code in _list_nested_code(first.__code__) for step in dis.get_instructions(code))
+    names = {step.argval for step in steps if step.opname == "LOAD_GLOBAL"}
     names = {x for x in names & first.__globals__.keys() if not isinstance(first.__globals__[x], ModuleType)}
     return names | {name for name, one, other in cells if one is other}
 
@@ -54,6 +54,10 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
         return set(), _find_without_source(function, names)
     if not tree.body:  # the function was typed at a prompt
         return set(), _find_without_source(function, names)
+    if names.isdisjoint(_list_names(tree, ast.Store)):
+        return set(), set()
+    module = compile(tree, code.co_filename, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
+    stores = [step for scope in _list_nested_code(module) for step in _list_stores_seen_by(code, scope)]
     running = [frame.lineno for frame in traceback.extract_stack() if frame.filename == code.co_filename]
     certain: set[str] = set()
     possible: set[str] = set()
@@ -64,10 +68,11 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
             continue  # this loop starts a run in each turn
         functions = (node for node in ast.walk(loop) if isinstance(node, ast.Lambda | ast.FunctionDef))
         encloses = any(node.lineno == code.co_firstlineno for node in functions)
+        bound = {step.argval for step in stores if step.positions and step.positions.lineno in lines}
         if encloses:
-            certain = _list_changing_names(loop)
+            certain = bound & _list_changing_names(loop)
         if encloses or is_statement:
-            possible |= _list_names(loop, ast.Store)
+            possible |= bound & _list_names(loop, ast.Store)
     return names & certain, names & possible
 
 
@@ -76,8 +81,11 @@ def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:
     for frame, _ in reversed(list(traceback.walk_stack(None))):
         codes = _list_nested_code(frame.f_code)
         if frame.f_code.co_name == "<module>" and function.__code__ in codes:
-            assigned = (_list_assigned_in_loops(x, frame.f_lasti if x is frame.f_code else -1) for x in codes)
-            return names & set().union(*assigned)
+            assigned: set[str] = set()
+            for scope in codes:
+                running = frame.f_lasti if scope is frame.f_code else -1
+                assigned |= _list_assigned_in_loops(function.__code__, scope, running)
+            return names & assigned
     return {name for name in names if not _seems_constant(function, name)}
 
 
@@ -88,12 +96,27 @@ def _list_nested_code(code: CodeType) -> list[CodeType]:
     return codes
 
 
-def _list_assigned_in_loops(code: CodeType, running: int) -> set[str]:
-    """Return the globals and cells that loops assign, except for the loops around the offset ``running``."""
-    steps = list(dis.get_instructions(code))
+def _list_stores_seen_by(reader: CodeType, scope: CodeType) -> Iterator[dis.Instruction]:
+    """Yield the assignments of a scope that can bind a variable of ``reader``, and not only its namesake."""
+    place = reader.co_name, reader.co_firstlineno
+    encloses = any((code.co_name, code.co_firstlineno) == place for code in _list_nested_code(scope))
+    for step in dis.get_instructions(scope):
+        if step.opname == "STORE_DEREF":
+            is_seen = step.argval in reader.co_freevars and (encloses or step.argval in scope.co_freevars)
+        elif step.opname == "STORE_GLOBAL" or (step.opname == "STORE_NAME" and scope.co_name == "<module>"):
+            is_seen = step.argval not in reader.co_freevars
+        else:
+            continue
+        if is_seen:
+            yield step
+
+
+def _list_assigned_in_loops(reader: CodeType, scope: CodeType, running: int) -> set[str]:
+    """Return the variables of ``reader`` that a scope's loops assign, except those around ``running``."""
+    steps = dis.get_instructions(scope)
     loops = [range(x.argval, x.offset) for x in steps if x.opcode in dis.hasjrel and x.argval < x.offset]
     finished = [loop for loop in loops if running not in loop]
-    stores = (step for step in steps if step.opname in _SHARED_STORES)
+    stores = _list_stores_seen_by(reader, scope)
     return {step.argval for step in stores if any(step.offset in loop for loop in finished)}
 
 
