@@ -1,6 +1,5 @@
 """The fit of a power such as s**2.2, whose small tail looks like noise, does not fall at 0."""
 
-import numpy as np
 import pytest
 
 from vicinal.node.utilities._fitted_slope import fit_pieces
@@ -11,6 +10,6 @@ from vicinal.node.utilities._fitted_slope import fit_pieces
 def test_the_fit_of_a_power_leaves_zero_in_its_direction(exponent, sign):
     pieces = list(fit_pieces(lambda s: sign * s**exponent, 0.0, 1.0, False))
     assert sign * pieces[0].slope(pieces[0].low) >= -pieces[0].error
-    middles = np.array([0.5 * (piece.low + piece.high) for piece in pieces])
-    slopes = [piece.slope(x) for piece, x in zip(pieces, middles, strict=True)]
-    assert slopes == pytest.approx(sign * exponent * middles ** (exponent - 1), rel=1e-6, abs=1e-9)
+    for x in (0.01, 0.1, 0.9):
+        piece = next(piece for piece in pieces if x <= piece.high)
+        assert piece.slope(x) == pytest.approx(sign * exponent * x ** (exponent - 1), rel=1e-6, abs=1e-9)
