@@ -210,9 +210,7 @@ def jacobian_row_sum(routes: Routes, eps: float, delta: float, a: float) -> floa
     This is L_i(a) in the module docstring. Here a = -1/v'' > 0 is the inverse curvature, delta > 0 the price
     scale, and xi = 1 - eps the damping.
     """
-    n = len(routes.agents)
-    echo = math.exp(-routes.echo * math.log1p(-eps))
-    return decoding_weight_sum(routes, eps) * abs(1.0 / (n - 1) - a / delta) + echo * a / delta
+    return row_bound(routes, eps, delta, a, a)
 
 
 def row_bound(
@@ -227,12 +225,12 @@ def row_bound(
     Args:
         block: whether to use the block norm instead of the maximum norm.
     """
-    if not block:
-        return max(jacobian_row_sum(routes, eps, delta, low), jacobian_row_sum(routes, eps, delta, high))
-    n = len(routes.agents)
+    n, weight = len(routes.agents), decoding_weight_sum(routes, eps)
     echo = math.exp(-routes.echo * math.log1p(-eps))
+    if not block:
+        return max(weight * abs(1.0 / (n - 1) - a / delta) + echo * a / delta for a in (low, high))
     passed_on = max(abs(1.0 / (n - 1) - a / delta) for a in (low, high))
-    return decoding_weight_sum(routes, eps) * passed_on + echo * high / delta
+    return weight * passed_on + echo * high / delta
 
 
 def tuned_delta(agents: int, high: float) -> float:

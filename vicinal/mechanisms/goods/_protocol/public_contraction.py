@@ -73,9 +73,7 @@ def jacobian_row_sum(routes: Routes, eps: float, delta: float, h: float) -> floa
     This is L_i(h) in the module docstring. Here h = -v'' > 0 is the curvature, delta > 0 the price scale, and
     xi = 1 - eps the damping.
     """
-    n = len(routes.agents)
-    passed_on = abs(delta / n - h / n**2) * decoding_weight_sum(routes, eps)
-    return (_own_demand_feedback(routes, eps, delta) + passed_on) / _payoff_curvature(routes, eps, delta, h)
+    return row_bound(routes, eps, delta, h, h)
 
 
 def row_bound(
@@ -90,12 +88,15 @@ def row_bound(
     Args:
         block: whether to use the block norm instead of the maximum norm.
     """
+    n, weight = len(routes.agents), decoding_weight_sum(routes, eps)
+    feedback = _own_demand_feedback(routes, eps, delta)
     if not block:
-        return max(jacobian_row_sum(routes, eps, delta, low), jacobian_row_sum(routes, eps, delta, high))
-    n = len(routes.agents)
+        return max(
+            (feedback + abs(delta / n - h / n**2) * weight) / _payoff_curvature(routes, eps, delta, h)
+            for h in (low, high)
+        )
     passed_on = max(abs(delta / n - h / n**2) / _payoff_curvature(routes, eps, delta, h) for h in (low, high))
-    feedback = _own_demand_feedback(routes, eps, delta) / _payoff_curvature(routes, eps, delta, low)
-    return feedback + decoding_weight_sum(routes, eps) * passed_on
+    return feedback / _payoff_curvature(routes, eps, delta, low) + weight * passed_on
 
 
 def tuned_delta(agents: int, high: float) -> float:
