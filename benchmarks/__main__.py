@@ -29,6 +29,7 @@ PARTS = {
     "central": "beside_central",
     "utilities": "utility_functions",
     "goods": "several_goods",
+    "learning": "learning",
     "meters": "meter_files",
     "decisions": "decisions",
     "attributes": "graph_attributes",
