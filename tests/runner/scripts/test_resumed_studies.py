@@ -3,11 +3,13 @@
 import json
 import re
 import sys
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 
 import vicinal
+from vicinal.runner._sweep import finished_cells, row_digests
 
 STUDY = """
 import dataclasses, enum, importlib, os, pathlib, random, runpy, types
@@ -166,12 +168,90 @@ def test_every_edit_is_refused_and_leaves_the_folder_as_it_is(start, is_drawn, c
     assert "1 of 2 runs are already done" in capsys.readouterr().err
 
 
-def test_rows_of_another_version_are_not_reused(start):
-    start()
-    cells = Path("study/cells.jsonl")
-    cells.write_text(re.sub(r'(digest of the inputs": ")\S+', r"\g<1>0.15.0.dev0", cells.read_text()))
-    with pytest.raises(vicinal.UserError, match="differs in its version of vicinal"):
-        start()
+@pytest.mark.parametrize("is_drawn", [True, False], ids=["drawn", "fixed"])
+@pytest.mark.extended("repeats a large study four times")
+def test_a_later_version_goes_on_and_names_the_earlier_one(start, is_drawn, caplog, monkeypatch):
+    start(is_drawn=is_drawn)
+    for module in (finished_cells, row_digests):
+        monkeypatch.setattr(module, "version", lambda package: "9.0.0")
+    for _ in range(2):
+        caplog.clear()
+        start(is_drawn=is_drawn, seeds=2)
+        assert f"reuses 1 run of vicinal {version('vicinal')};" in caplog.text
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        start(*EDITS["constant"], is_drawn=is_drawn)
+
+
+LATE_IMPORTS = """
+def agent(config):
+    if config.rules.get("debug"):
+        import study_named
+    import study_late
+    yield Say(1)
+    return study_late.read()
+
+def study(seeds):
+    table = vicinal.sweep([(0, 1)], agent, seeds=seeds, lockstep=True, out="study", library="pyarrow")
+    return table["mean"].to_pylist()
+"""
+LATE_MODULE = "K = 2\ndef read():\n    with open('w.txt') as file:\n        return K * int(file.read())\n"
+
+
+@pytest.fixture
+def late(start, script):
+    """Return a function that runs a script whose agents import a module, and could import another."""
+    Path("study_named.py").write_text("open('was imported', 'w').close()\nraise SystemExit")
+    Path("study_late.py").write_text(LATE_MODULE)
+    Path("w.txt").write_text("3")
+
+    def run_script(first_lines=""):
+        sys.modules.pop("study_late", None)
+        return script(first_lines + LATE_IMPORTS)
+
+    yield run_script
+    assert not Path("was imported").exists()
+
+
+@pytest.mark.parametrize("first_lines", ["", "import study_late as helper"])
+def test_a_sweep_goes_on_whether_or_not_a_module_has_been_imported(late, first_lines, capsys, caplog):
+    main = late(first_lines)
+    assert main.study(1) == [6]
+    assert main.study(2) == [6, 6]  # the agents have imported it by now
+    assert late().study(3) == [6, 6, 6]
+    assert re.findall(r"(\d) of \d runs are already done", capsys.readouterr().err) == ["1", "2"]
+    assert "stale" not in caplog.text
+
+
+def test_changes_behind_a_module_that_only_agents_import_are_noticed(late, caplog):
+    late().study(1)
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        late("import study_late as helper; helper.K = 5").study(1)
+    late("from study_late import read").study(1)
+    assert "had not imported study_late" in caplog.text
+    Path("w.txt").write_text("4")
+    with pytest.raises(vicinal.UserError, match=r"differs in its code.*w\.txt"):
+        late().study(1)
+
+
+SPARSE = """
+import scipy.sparse
+W = scipy.sparse.csr_array(([0.5, 0.25, 2.0], [1, 0, 1], [0, 2, 3]))  # the first row is not sorted
+def agent(config):
+    yield Say(1)
+    return float(W.sum())
+study = functools.partial(vicinal.sweep, [(0, 1)], agent, lockstep=True, out="study")
+"""
+
+
+def test_a_sparse_matrix_counts_by_its_entries(start, script):
+    pytest.importorskip("scipy")
+    main = script(SPARSE)
+    main.study()
+    main.W.max()
+    assert len(main.study(seeds=2)) == 2
+    main.W[0, 0] = 0.75
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        main.study()
 
 
 def test_a_folder_of_version_0_14_is_refused(start):

@@ -73,7 +73,7 @@ def test_a_row_is_synced_before_the_sweep_goes_on(tmp_path, monkeypatch):
     with open_sweep(tmp_path) as finished:
         monkeypatch.setattr("os.fsync", lambda _: synced.append((tmp_path / "cells.jsonl").read_text()))
         finished.add(FIRST, {"rounds": 5})
-    assert json.loads(synced[0])["row"] == {"rounds": 5}
+    assert json.loads(synced[0])["row"]["rounds"] == 5
 
 
 def test_a_torn_last_line_is_dropped_and_the_others_stay(tmp_path):

@@ -170,6 +170,19 @@ def test_what_a_function_returns_is_kept_as_it_was():
     assert [(row["agents"], row["mean"]) for row in rows] == [(2, 0), (3, 10), (4, 20)]
 
 
+@pytest.mark.parametrize("growth", [0, 1], ids=["equal graphs", "other graphs"])
+def test_each_draw_has_the_overrides_as_its_function_has_left_them(growth):
+    settings = {}
+
+    def draw(seed):
+        settings["mechanism.rules.x"] = 10 * seed
+        return nx.path_graph(2 + growth * seed)
+
+    study = partial(sweep, draw, echo, overrides=settings, out="study")
+    assert [row["mean"] for row in study(seeds=2)] == [0, 10]
+    assert [row["mean"] for row in study(seeds=3)] == [0, 10, 20]
+
+
 @pytest.mark.parametrize(
     "draw",
     [

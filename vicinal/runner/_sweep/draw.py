@@ -15,6 +15,7 @@ from vicinal.interface._importable import assign_import_path
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._sweep.arguments import SweepArguments, read_for_one_scenario
 from vicinal.runner._sweep.graph_notices import format_row_entry
+from vicinal.runner._sweep.grid import quote_literal_texts
 from vicinal.runner._sweep.grid_functions import NamedGrid
 from vicinal.runner._sweep.options import AGENT_KEY
 from vicinal.runner._sweep.source import InlineScenario, LoadedDraw
@@ -64,7 +65,8 @@ class DrawnProblem:
         except ScenarioError as error:
             raise ScenarioError(f"{error} (with the graph of {self.label})") from None
         assert isinstance(given.scenario, InlineScenario)
-        scenario = replace(given.scenario, applied_keys=self.applied_keys, metrics=metrics)
+        settings = quote_literal_texts(given.settings, given.literal_texts)
+        scenario = replace(given.scenario, applied_keys=self.applied_keys, metrics=metrics, settings=settings)
         return replace(given, scenario=scenario), (scenario, format_row_entry(notices))
 
 
@@ -131,4 +133,5 @@ class DrawLoader:
                 with use_snapshot(plan.inputs):
                     self._loaded[agent] = pickle.loads(draw.packed).load(agent)[1]
             scenario, entries = self._loaded[agent]
-            yield replace(plan, source=scenario, metrics=scenario.metrics), entries
+            own_plan = replace(plan, source=scenario, overrides=scenario.settings, metrics=scenario.metrics)
+            yield own_plan, entries

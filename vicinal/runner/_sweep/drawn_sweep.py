@@ -30,6 +30,7 @@ from vicinal.runner._sweep.draw import DrawnProblem, ProblemPickler
 from vicinal.runner._sweep.grid_functions import NamedGrid, find_script_names
 from vicinal.runner._sweep.options import AGENT_KEY
 from vicinal.runner._sweep.problem_functions import describe_draw
+from vicinal.runner._sweep.row_digests import read_overrides
 from vicinal.runner._sweep.source import Draw, LoadedDraw
 from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.function_arguments import is_function
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.runner._sweep.grid import SweepCell
     from vicinal.runner._sweep.problem_functions import ProblemFunctions
+    from vicinal.runner._sweep.stored_digests import StoredDigests
 
 # The text of the value of each key that goes to functions, and the seed.
 _Place = tuple[tuple[str, ...], int]
@@ -50,7 +52,7 @@ class DrawnSweep:
     Attributes:
         values: key that goes to functions -> the text of each value -> that value.
         arguments: those of the first draw, which stands for the sweep where one scenario is needed.
-        shared: the arguments that the digest of a draw leaves out, apart from the agents.
+        shared: the arguments that hold code or settings, apart from the agents, as at the first draw.
         agents: as in ``DrawnProblem``.
         uncopyable: the error for a drawn function that cannot reach other processes, if there is one.
     """
@@ -62,8 +64,10 @@ class DrawnSweep:
         grid: Mapping[str, Any],
         seeds: Sequence[int],
         stored_agents: Sequence[str],
+        stored: StoredDigests,
     ) -> None:
         functions.check_keys()
+        self._stored = stored
         self._functions = functions
         self.values = {key: label_values(key, grid[key]) for key in functions.keys}
         self._grid = {key: values for key, values in grid.items() if key not in self.values}
@@ -79,6 +83,8 @@ class DrawnSweep:
         place, first, drawn = next(self._remaining)
         fixed = {name: value for name, value in problem.items() if drawn.get(name, value) is value}
         self.shared = {x: value for x, value in fixed.items() if x != "agent" and _is_shared(x, value)}
+        self.shared["overrides"] = read_overrides(problem["overrides"])
+        self._first_settings: str | None = None
         by_agent = {agent: first.load(agent) for agent in self.agents}
         self.arguments: SweepArguments = combine_agents({agent: x for agent, (x, _) in by_agent.items()})
         loaded = {agent: x for agent, (_, x) in by_agent.items()}
@@ -142,7 +148,8 @@ class DrawnSweep:
         if not (is_graph_object(source) or is_graph_file(source)):  # only its content tells what it names
             loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
             source = json.loads(next(iter(loaded.values()))[0].text) | {"notices": None}
-        digest = digest_value((source, sorted(own.items())))
+        inputs = source, sorted(own.items())
+        digest = digest_value((inputs, _list_settings(drawn.problem)), self._stored.rules)
         if is_function(expected := own.get("expected")) and not isinstance(expected, partial):
             self._kept.append(expected)  # so that each has its own name, which is part of the column `hash`
         if digest.text in self._by_digest:
@@ -156,9 +163,21 @@ class DrawnSweep:
             loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
             names = find_script_names(scenario.text for scenario, _ in loaded.values())
             names.update(scenario.metrics for scenario, _ in loaded.values() if scenario.metrics)
-        draw = Draw(len(self._by_digest), digest.text, packed, loaded, self._copy_own_code(names))
+        former = self._digest_as_0_15(inputs, drawn.problem)
+        draw = Draw(len(self._by_digest), digest.text, former, packed, loaded, self._copy_own_code(names))
         self._by_digest[digest.text] = draw
         return draw
+
+    def _digest_as_0_15(self, inputs: object, problem: Mapping[str, Any]) -> str | None:
+        """Return None if no stored row needs the digest, or if that version would have run another problem.
+
+        It gave every run the settings of the first draw.
+        """
+        if (rules := self._stored.rules_of_0_15) is None:
+            return None
+        settings = digest_value(_list_settings(problem), self._stored.rules).text
+        self._first_settings = self._first_settings or settings
+        return digest_value(inputs, rules).text if settings == self._first_settings else None
 
     def _copy_own_code(self, names: set[str]) -> ScriptCopy | None:
         """Copy the code of these names, as far as the sweep's own copy lacks it."""
@@ -171,8 +190,13 @@ class DrawnSweep:
 
 
 def _is_shared(argument: str, value: object) -> bool:
-    """Return whether a fixed argument holds code or settings, and no data that a function may change."""
+    """Return whether a fixed argument holds code or settings, and not the inputs of the agents."""
     return is_function(value) or argument in ("overrides", *CONDITION_ARGUMENTS)
+
+
+def _list_settings(problem: Mapping[str, Any]) -> list[object]:
+    """Return the overrides and the lists of conditions, which a function may change for each draw."""
+    return [read_overrides(problem["overrides"]), *map(problem.get, CONDITION_ARGUMENTS)]
 
 
 def _survives_pickling(source: object) -> bool:

@@ -26,6 +26,7 @@ from vicinal.topologies._files.snapshot import use_snapshot
 if TYPE_CHECKING:
     from vicinal.runner._sweep.cell import SweepPlan
     from vicinal.runner._sweep.drawn_sweep import DrawnSweep
+    from vicinal.runner._sweep.stored_digests import StoredDigests
 
 
 def prepare_sweep(
@@ -45,7 +46,7 @@ def prepare_sweep(
         return _prepare_from_snapshot(replace(plan, inputs=inputs), grid, seeds, out, axes, drawn)
 
 
-def complete_sweep(sweep: PreparedSweep, *, progress: bool | None) -> PreparedSweep:
+def complete_sweep(sweep: PreparedSweep, stored: StoredDigests, *, progress: bool | None) -> PreparedSweep:
     """Draw the remaining graphs of a sweep from Python, and compute the digests of its rows."""
     if sweep.plan.script_token is None:
         return sweep
@@ -59,7 +60,7 @@ def complete_sweep(sweep: PreparedSweep, *, progress: bool | None) -> PreparedSw
             for _ in itertools.takewhile(lambda _: not is_interrupted(), drawn.draw_all()):
                 advance("")
         cells = [*map(drawn.attach, cells)]
-    digests = RowDigests(sweep.plan, sweep.variants, cells, drawn)
+    digests = RowDigests(sweep.plan, sweep.variants, cells, drawn, stored)
     # With code that reads the seed, a few rows can be equal by chance.
     reads_seed = digests.names & {"seed", "random"}
     alike = drawn is not None and drawn.ignores_seeds and not reads_seed and not _scenario_has_chance(sweep)

@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._spelling import spell_option
 from vicinal.interface.errors import format_name_list
-from vicinal.runner._scripts.code_digest import Digest, digest_value
+from vicinal.runner._scripts.code_digest import Digest, DigestRules, digest_value
 from vicinal.runner._scripts.copying import list_needed_classes
 from vicinal.runner._sweep.finished_cells import read_finished_cells
 from vicinal.runner._sweep.grid import select_scenario
 from vicinal.runner._sweep.grid_functions import find_script_names
 from vicinal.runner._sweep.options import AGENT_KEY, INPUTS_KEY
 from vicinal.runner._sweep.source import InlineScenario
+from vicinal.runner._sweep.stored_digests import is_digest_of_0_15
 from vicinal.runner.errors import UserError
 from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 
@@ -28,14 +29,12 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.cell import SweepPlan
     from vicinal.runner._sweep.drawn_sweep import DrawnSweep
     from vicinal.runner._sweep.grid import SweepCell
+    from vicinal.runner._sweep.stored_digests import StoredDigests
     from vicinal.topologies import LoadedScenario
 
-# The parts of a digest, so that an error can say which differs.
-_PARTS = (
-    "version of vicinal",
-    "graph, rules or other inputs",
-    "code, or a value, file or setting that the code gets",
-)
+# What the second and the third word of a digest cover. The first is the version of vicinal.
+_INPUTS = "graph, rules or other inputs"
+_CODE = "code, or a value, file or setting that the code gets"
 
 
 class RowDigests:
@@ -43,6 +42,7 @@ class RowDigests:
 
     Attributes:
         obstacle: why the code cannot be compared with that of a later call, if so.
+        stored: the rules by which they are computed.
         names: the variables and attributes that the user's code mentions.
     """
 
@@ -52,75 +52,98 @@ class RowDigests:
         variants: Sequence[LoadedScenario],
         cells: Sequence[SweepCell],
         drawn: DrawnSweep | None,
+        stored: StoredDigests,
     ) -> None:
+        self.stored = stored
         self._plan = plan
         self._drawn = drawn
         self._version = version("vicinal")
         self._code_of_file = sorted(find_script_names([variants[0].text.replace("'", '"')]))
         self._classes = list(dict.fromkeys(x for loaded in variants for x in list_needed_classes(loaded)))
-        self._by_agent: dict[str | None, Digest] = {}
-        self._by_value: dict[str, Digest] = {}
-        self._by_cell = {cell: self._compute(cell) for cell in cells}
-        found = [*self._by_agent.values(), *self._by_value.values()]
+        self._draws = {cell: cell.draw for cell in cells}
+        self._code, found = self._digest_code(cells, stored.rules)
+        self._code_of_0_15 = self._digest_code(cells, stored.rules_of_0_15)[0] if stored.rules_of_0_15 else {}
         self.obstacle = next((digest.obstacle for digest in found if digest.obstacle), None)
         self._files = sorted({name for digest in found for name in digest.files})
         self.names = frozenset().union(*(digest.names for digest in found))
 
     def __getitem__(self, cell: SweepCell) -> str:
-        return self._by_cell[cell]
+        return f"{self._version} {cell.draw.digest if cell.draw else '-'} {self._code[cell.values]}"
 
     def require_unchanged(self, directory: Path) -> None:
         """Raise ``UserError`` if a directory holds one of these rows with another digest."""
-        by_values = {cell.values: digest for cell, digest in self._by_cell.items()}
         for cell, row in read_finished_cells(directory).items():
-            if INPUTS_KEY not in row or cell.values not in by_values:  # ``sweep.json`` refuses the first
+            if INPUTS_KEY not in row or cell.values not in self._code:  # ``sweep.json`` refuses the first
                 continue
-            stored, current = row[INPUTS_KEY].split(), self._by_cell.get(cell, by_values[cell.values]).split()
-            if cell not in self._by_cell:
-                current[1] = stored[1]  # the graph of this seed has not been drawn
-            part = next(
-                (x for x, before, now in zip(_PARTS, stored, current, strict=True) if before != now), None
-            )
-            if part is None:
-                continue
-            difference = f"that differs in its {part}, as in the run {cell._label}"
-            if self._files and part == _PARTS[-1]:
-                difference += f" (even if it writes them, these files count: {format_name_list(self._files)})"
-            if self.obstacle is not None:
-                difference = f"whose code cannot be compared with yours ({self.obstacle})"
-            raise UserError(
-                f"{directory}: contains a sweep {difference}; choose another {spell_option('out')}"
-            )
+            if (part := self._find_changed_part(cell, row[INPUTS_KEY])) is not None:
+                raise UserError(
+                    f"{directory}: contains a sweep {self._describe_change(part, cell, row[INPUTS_KEY])}; "
+                    f"choose another {spell_option('out')}"
+                )
 
-    def _compute(self, cell: SweepCell) -> str:
+    def _find_changed_part(self, cell: SweepCell, stored: str) -> str | None:
+        """Return what differs from a stored digest. The graph of a seed that is left out is not compared."""
+        _, inputs, code = stored.split()
+        is_old = is_digest_of_0_15(stored)
+        draw = self._draws.get(cell)
+        if draw is not None and inputs != (draw.digest_of_0_15 if is_old else draw.digest):
+            return _INPUTS
+        if draw is None and cell in self._draws and inputs != "-":
+            return _INPUTS
+        return _CODE if code != (self._code_of_0_15 if is_old else self._code)[cell.values] else None
+
+    def _describe_change(self, part: str, cell: SweepCell, stored: str) -> str:
+        if self.obstacle is not None:
+            return f"whose code cannot be compared with yours ({self.obstacle})"
+        stored_version = stored.split()[0]
+        former = self.stored.rules_of_0_15
+        if former is not None and former.unimported and is_digest_of_0_15(stored):
+            # An import statement would change the bytecode of the functions that use the module.
+            imports = " and ".join(f"importlib.import_module({name!r})" for name in former.unimported)
+            return (
+                f"that differs in its version of vicinal, {stored_version}, and can be compared only if your "
+                f"script first calls {imports}"
+            )
+        text = f"that differs in its {part}, as in the run {cell._label}"
+        if self._files and part == _CODE:
+            text += f" (even if it writes them, these files count: {format_name_list(self._files)})"
+        if stored_version != self._version:
+            text += f". It is of vicinal {stored_version}, and also needs the same minor version of Python"
+        return text
+
+    def _digest_code(
+        self, cells: Sequence[SweepCell], rules: DigestRules
+    ) -> tuple[dict[tuple[tuple[str, str], ...], str], list[Digest]]:
+        """Return the third word of the digest for each combination of values, and all that those join."""
         source = self._plan.source
         applied = source.applied_keys if isinstance(source, InlineScenario) else frozenset()
-        agent = dict(cell.values)[AGENT_KEY] if AGENT_KEY in applied else None
-        if agent not in self._by_agent:
-            self._by_agent[agent] = digest_value((self._list_settings(cell, agent), self._classes))
-        # A value's text identifies its row, but not the code or the file that it may name.
-        texts = [text for key, text in cell.values if key not in applied]
-        for text in set(texts) - self._by_value.keys():
-            self._by_value[text] = digest_value(parse_toml_value(text))
-        code = "".join(
-            digest.text for digest in (self._by_agent[agent], *map(self._by_value.__getitem__, texts))
-        )
-        return f"{self._version} {cell.draw.digest if cell.draw else '-'} {code}"
+        by_agent: dict[str | None, Digest] = {}
+        by_value: dict[str, Digest] = {}
+        words = {}
+        for cell in cells:
+            agent = dict(cell.values)[AGENT_KEY] if AGENT_KEY in applied else None
+            if agent not in by_agent:
+                by_agent[agent] = digest_value((self._list_settings(cell, agent), self._classes), rules)
+            # A value's text identifies its row, but not the code or the file that it may name.
+            texts = [text for key, text in cell.values if key not in applied]
+            for text in set(texts) - by_value.keys():
+                by_value[text] = digest_value(parse_toml_value(text), rules)
+            words[cell.values] = "".join(x.text for x in (by_agent[agent], *map(by_value.__getitem__, texts)))
+        return words, [*by_agent.values(), *by_value.values()]
 
     def _list_settings(self, cell: SweepCell, agent: str | None) -> object:
         """Return what all runs of one agent share. ``[notices]`` does not count, as in ``sweep.json``."""
         if self._drawn is not None:
-            arguments = {**self._drawn.shared, "agent": self._drawn.agents[agent]}
-            arguments["overrides"] = _read_overrides(arguments["overrides"])
-            return sorted(arguments.items())
+            return sorted({**self._drawn.shared, "agent": self._drawn.agents[agent]}.items())
         scenario = select_scenario(self._plan.source, cell)
-        overrides = _read_overrides(self._plan.overrides)
+        overrides = read_overrides(self._plan.overrides)
         if isinstance(scenario, InlineScenario):
             return json.loads(scenario.text) | {"notices": None}, overrides
         return self._code_of_file, overrides
 
 
-def _read_overrides(overrides: Any) -> list[tuple[str, object]]:
+def read_overrides(overrides: Any) -> list[tuple[str, object]]:
+    """Return the keys and values of overrides, apart from those of ``[notices]``."""
     if not isinstance(overrides, Mapping):
         texts = [overrides] if isinstance(overrides, str) else overrides
         pairs = [(key_of(text), parse_toml_value(text.partition("=")[2])) for text in texts]

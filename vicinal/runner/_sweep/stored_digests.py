@@ -1,0 +1,66 @@
+"""Find the rules by which the digests of a stored sweep were computed, so that a later call repeats them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from types import ModuleType
+from typing import TYPE_CHECKING
+
+from vicinal.broker._spelling import spell_option
+from vicinal.interface.errors import format_name_list
+from vicinal.node._notice import Notice
+from vicinal.runner._scripts.code_digest import DigestRules
+from vicinal.runner._scripts.sources import list_names_in_targets
+from vicinal.runner._sweep.finished_cells import BY_ROW, MANIFEST_FILE, read_manifest
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def is_digest_of_0_15(digest: str) -> bool:
+    """Return whether a row's digest, or a version, is of the first release that had such digests."""
+    return digest.startswith("0.15.")
+
+
+class StoredDigests:
+    """The rules for the digests of a sweep that may go on in a directory.
+
+    Attributes:
+        rules: those of this version.
+        rules_of_0_15: those for the rows of version 0.15, if that version began the sweep.
+    """
+
+    def __init__(self, directory: Path | None) -> None:
+        manifest = directory / MANIFEST_FILE if directory else None
+        stored = read_manifest(manifest) if manifest and manifest.is_file() else {}
+        if stored.get("modules", {}).get("__main__") != BY_ROW:
+            stored = {}
+        self.rules = DigestRules(late_imports=dict(stored.get("late_imports", {})))
+        began = str(stored.get("first_version", stored.get("version")))
+        self.rules_of_0_15 = DigestRules(is_of_0_15=True) if is_digest_of_0_15(began) else None
+        # The stored rows had the values that an import gives. Others make the digests differ.
+        since = [name for name in self.rules.unimported if name in sys.modules]
+        script = vars(sys.modules["__main__"])
+        assigned = list_names_in_targets(script) if since else set()
+        for name in since:
+            self.rules.late_imports[name] = not assigned.isdisjoint(vars(sys.modules[name]))
+        homes = {_find_home(value) for value in script.values()} if since else set()
+        self._uncompared = [name for name in self.rules.unimported if name in homes]
+
+    def warn_of_uncompared_modules(self, warn: Callable[[str], None]) -> None:
+        """Name the modules whose variables the script may have changed by a call."""
+        if self._uncompared:
+            text = (
+                f"your script had not imported {format_name_list(self._uncompared)} when the sweep began; if "
+                f"it has changed variables there, the reused rows are stale: choose another "
+                f"{spell_option('out')}"
+            )
+            warn(Notice("stored-runs", text, advisory=True))
+
+
+def _find_home(value: object) -> str:
+    """Return the name of a module, or that of the module which defines a function or class."""
+    if issubclass(type(value), ModuleType):
+        return str(vars(value).get("__name__"))
+    return str(getattr(value, "__module__", None)) if callable(value) else ""
