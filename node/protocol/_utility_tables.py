@@ -14,6 +14,9 @@ TYPICAL = "_typical"
 # used, and the level of a public good above which it is not concave.
 START = "_start"
 END = "_end"
+# It adds this only to a public good's function whose usual first range is too wide for an accurate fit.
+FIRST_RANGE = "_first_range"
+_ADDED_KEYS = (MOST, TYPICAL, START, END, FIRST_RANGE)
 
 
 def find_code_names(utility: Mapping[str, Any]) -> dict[str, str]:
@@ -24,7 +27,7 @@ def find_code_names(utility: Mapping[str, Any]) -> dict[str, str]:
 
 def without_range(utility: Mapping[str, Any], *others: str) -> dict[str, Any]:
     """Return a utility without the keys that the loader added, and without these others."""
-    return {key: value for key, value in utility.items() if key not in (MOST, TYPICAL, START, END, *others)}
+    return {key: value for key, value in utility.items() if key not in (*_ADDED_KEYS, *others)}
 
 
 def negate_utility(cost: Mapping[str, Any]) -> dict[str, Any]:

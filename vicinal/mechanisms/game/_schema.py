@@ -18,6 +18,9 @@ class GoodsStopping(TypedDict):
 class GoodsRules(TypedDict, total=False):
     """The public rules of a goods problem. Private goods have ``capacities``, and a public good has
     ``features``. Only the summary mechanism has ``variant`` and ``cap``.
+
+    With ``own_scales``, agents replace a scale that is far from a good's own size. The rules of agents that
+    were launched by version 0.15 lack it, so their stores replay as they were written.
     """
 
     mechanism: str
@@ -28,6 +31,7 @@ class GoodsRules(TypedDict, total=False):
     solver: str
     unscaled_level: bool
     joint_prices: bool
+    own_scales: bool
     variant: str
     cap: float
     detect_stall: bool

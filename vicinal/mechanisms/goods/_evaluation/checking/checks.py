@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -36,9 +36,15 @@ from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import (
     message_rounding_error,
     rebuild_contracts,
 )
+from vicinal.mechanisms.goods._evaluation.conditions import OptimalityConditions, promises_conditions
 from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem, error_scale_and_tolerance
 from vicinal.mechanisms.goods._evaluation.optimum import correctly_rounded_sum
-from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally, why_price_search
+from vicinal.mechanisms.goods._protocol.price_search.participant import equal_share
+from vicinal.mechanisms.goods._protocol.scales import (
+    compute_scales_centrally,
+    fill_promised_scale,
+    why_price_search,
+)
 from vicinal.node.utilities import Utility, UtilityError
 from vicinal.runner.errors import UserError
 
@@ -69,11 +75,24 @@ def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
     """Run the checks of a recorded run one at a time and yield their results, the fastest check first."""
     try:
         if why_price_search(goods_rules(run.rules), run.loaded.utilities.values()):
-            yield from price_search_checks.check_price_search_run(run)
+            run_checks = price_search_checks.check_price_search_run(run)
         else:
-            yield from _BestResponseChecks(run).run_checks()
+            run_checks = _BestResponseChecks(run).run_checks()
+        for check in run_checks:
+            yield _apply_conditions(run, check)
     except UtilityError as error:
         raise UserError(f"{run.loaded.path}: utilities: {error}") from None
+
+
+def _apply_conditions(run: RecordedRun, check: Check) -> Check:
+    """Return the check of the amounts or of the prices as failed, if these violate the judge's conditions."""
+    rules = goods_rules(run.rules)
+    is_open = check.name in (EFFICIENCY, NASH, "optimality") and check.verdict != "fail"
+    if not is_open or run._unheard or not promises_conditions(rules, run.results):
+        return check
+    conditions = OptimalityConditions(rules, run.loaded.private, run.results)
+    flaw = conditions.find_allocation_flaw() if check.name == EFFICIENCY else conditions.find_price_flaw()
+    return check if flaw is None else replace(check, verdict="fail", flaw=flaw)
 
 
 @dataclass
@@ -103,8 +122,8 @@ class _BestResponseChecks:
         except UtilityError as error:
             raise UserError(f"{run.loaded.path}: utilities: there is no optimum: {error}") from None
         self.scales = compute_scales_centrally(self.rules, run.loaded.utilities.values())
-        completed = self.scales.fill_stopping_scale(self.rules)
         largest = max(float(np.abs(x).max()) for x in self.optimum.allocation.values())
+        completed = fill_promised_scale(self.rules, self.scales, largest)
         self.largest, self.accuracy = error_scale_and_tolerance(completed, len(self.agents), largest)
         self.scale = allocation_error_scale(completed, len(self.agents))
         self.requested_tolerance = float(self.rules["stopping"]["tolerance"])
@@ -114,8 +133,9 @@ class _BestResponseChecks:
 
     def run_checks(self) -> Iterator[Check]:
         drift = reported_outcomes.bound_message_drift(self.rebuilt, free=self.run.free)
+        share = equal_share(self.rules, len(self.agents))
         yield reported_outcomes.check_recomputed_outcomes(
-            self.results, self.run.loaded.graph, self.rebuilt.contracts, self.scales, drift
+            self.results, self.run.loaded.graph, self.rebuilt.contracts, share, self.scales, drift
         )
         yield check_contraction_rate(self.run, self.rebuilt, self.messages)
         yield self.check_equilibrium()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, cast
 from typing import Protocol as Interface
 
@@ -22,6 +22,7 @@ from vicinal.mechanisms.goods._protocol import agent as protocol
 from vicinal.mechanisms.goods._protocol import private_goods, public_goods
 from vicinal.mechanisms.goods._protocol.private_contraction import BLOCK_NORM, NoConvergenceGuarantee
 from vicinal.mechanisms.goods._protocol.proxies import equilibrium_message
+from vicinal.mechanisms.goods._protocol.scales import without_own_scales
 from vicinal.node.protocol import AgentConfig, Protocol, lockstep
 
 if TYPE_CHECKING:
@@ -105,7 +106,7 @@ def rebuild_contracts(game: Game, run: str = "check") -> RebuiltContracts:
     Raises:
         ValueError: if the agents would refuse to play.
     """
-    configs = game.parts(run)
+    configs = replace(game, rules=dict(without_own_scales(game.rules))).parts(run)
     utilities = {i: protocol.utility_of(config) for i, config in configs.items()}
     try:
         return rebuildable_mechanism(game)._rebuild(configs, utilities)

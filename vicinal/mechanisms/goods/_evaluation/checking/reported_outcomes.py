@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
+from vicinal.mechanisms.goods._protocol.proxies import Proxies
 from vicinal.mechanisms.goods._protocol.schema import goods_results
 from vicinal.node.utilities import BoundedUtility
 from vicinal.runner.errors import UserError
@@ -24,7 +26,7 @@ if TYPE_CHECKING:
         RebuiltContracts,
     )
     from vicinal.mechanisms.goods._protocol.scales import ProblemScales
-    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
     from vicinal.runner._judge.recorded_run import RecordedRun
 
@@ -90,16 +92,27 @@ def bound_message_drift(rebuilt: RebuiltContracts, *, free: bool) -> float:
     return 2.0 * rebuilt.reach if free else 0.0
 
 
+def _sum_tax(contract: Any, message: Matrix, view: Any, share: Vector) -> float:
+    """Return the cost of what an agent is granted beyond ``share``, plus the penalties for its message."""
+    demand = message[0]
+    accurate = contract.repeating(demand, view) if isinstance(contract, Proxies) else view.targets
+    cost = contract.price(view) * (contract.allocation(demand, view) - share)
+    penalties = contract.penalty * np.square(message[1:] - accurate[1:])
+    return float(cost.sum() + penalties.sum() + contract.anchor(demand, view))
+
+
 def check_recomputed_outcomes(
     results: Results,
     graph: nx.DiGraph,
     contracts: Mapping[str, Contract[View]],
+    share: Vector,
     scales: ProblemScales,
     drift: float = 0.0,
 ) -> Check:
     """Check every reported allocation, price and tax by recomputing it from the agents' final messages.
 
-    ``drift`` is how far the messages that an agent last received may be from the stored ones.
+    ``share`` is what each agent gets for free. ``drift`` is how far the messages that an agent last received
+    may be from the stored ones.
     """
     messages = final_messages(results)
     worst = 0.0
@@ -107,7 +120,9 @@ def check_recomputed_outcomes(
     limit = _RECOMPUTATION_TOLERANCE + len(contracts) * drift / float(scales.amount.min())
     for i, contract in contracts.items():
         view = contract.view({j: messages[j] for j in graph.successors(i)})
-        outcome = contract.outcome(messages[i], view)
+        outcome = replace(
+            contract.outcome(messages[i], view), tax=_sum_tax(contract, messages[i], view, share)
+        )
         amount = np.maximum(np.abs(outcome.allocation), scales.amount)
         price = np.maximum(np.abs(outcome.price), scales.price)
         for key, scale in (("allocation", amount), ("price", price), ("tax", (amount * price).sum())):

@@ -50,9 +50,13 @@ class _PriceBracket:
     finds the one nearest to zero.
 
     The root lies beyond ``near`` and not beyond ``far``, seen from zero.
+
+    Args:
+        is_guess: whether ``unit`` may be many orders too high, so that it must not limit the resolution.
     """
 
-    def __init__(self, target: float, unit: float, at_most: bool) -> None:
+    def __init__(self, target: float, unit: float, at_most: bool, is_guess: bool = False) -> None:
+        self.resolution = _MIN_ROOT_RATIO * (min(unit, 1.0) if is_guess else unit)
         self.target = target
         self.unit = unit
         self.at_most = at_most
@@ -99,7 +103,7 @@ class _PriceBracket:
             self.done = not abs(self.near.position) < _MAX_ROOT_RATIO * self.unit
         else:
             width = abs(self.far.position - self.near.position)
-            self.done = not width > max(_RESOLUTION * abs(self.far.position), _MIN_ROOT_RATIO * self.unit)
+            self.done = not width > max(_RESOLUTION * abs(self.far.position), self.resolution)
 
     def estimate(self) -> tuple[float, Any]:
         """Return the estimated clearing price and this agent's demand at that price.
@@ -153,7 +157,10 @@ class RootSearch:
         units = (scales.amount if self._public else scales.price).tolist()
         targets = rules.get("capacities", [0.0] * len(units))
         at_most = bool(rules.get("at_most"))
-        self._brackets = [_PriceBracket(c, unit, at_most) for c, unit in zip(targets, units, strict=True)]
+        is_guess = bool(rules.get("unscaled_level") and rules.get("own_scales"))
+        self._brackets = [
+            _PriceBracket(c, unit, at_most, is_guess) for c, unit in zip(targets, units, strict=True)
+        ]
 
     @property
     def done(self) -> bool:

@@ -1,0 +1,57 @@
+"""Find the goods and features that are far off for their own size, although the run's tolerance is met."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, describe_coarse_answer
+from vicinal.mechanisms.goods._protocol.scales import FINEST_ACCURACY
+from vicinal.topologies.model import StoppingSection
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.game._schema import GoodsRules
+    from vicinal.mechanisms.goods._protocol.scales import ProblemScales
+    from vicinal.node.protocol.numbers import Vector
+
+
+def list_coarse_goods(
+    rules: GoodsRules,
+    scales: ProblemScales,
+    allocation: Mapping[str, Vector],
+    optimum: Mapping[str, Vector],
+    accuracy: float,
+) -> list[str | None]:
+    """Describe the goods that are far off. The run's tolerance allows an error of ``accuracy``."""
+    if rules.get("joint_prices"):  # optima may tie, and the conditions hold each good to its own size
+        return []
+    found, best = np.array(list(allocation.values())), np.array([optimum[i] for i in allocation])
+    errors, sizes = np.abs(found - best).max(axis=0), np.abs(best).max(axis=0)
+    name = "the level of feature" if "features" in rules else "a share of good"
+    sentences = []
+    for k in np.flatnonzero(errors > OWN_SIZE_TOLERANCE * sizes):
+        is_hidden_by_rounding = OWN_SIZE_TOLERANCE * sizes[k] < FINEST_ACCURACY * sizes.max()
+        cure = (
+            'mechanism.solver = "price-search"'
+            if is_hidden_by_rounding
+            else f"stopping.scale = {sizes[k]:.3g}"
+        )
+        sentence = describe_coarse_answer(
+            f"{name} {k}",
+            found[:, k],
+            best[:, k],
+            cure=cure,
+            rounding=FINEST_ACCURACY * scales.amount[k],
+            allowed=accuracy if _states_accuracy(rules) else 0.0,
+        )
+        sentences.append(sentence)
+    return sentences
+
+
+def _states_accuracy(rules: GoodsRules) -> bool:
+    """Return whether the scenario has a scale of its own, or has loosened the tolerance."""
+    stopping = rules["stopping"]
+    default_scale = 1.0 if "features" in rules and "solver" not in rules else None
+    return stopping.get("scale") != default_scale or stopping["tolerance"] > StoppingSection().tolerance
