@@ -11,7 +11,7 @@ from vicinal.node._user_code.native_data import find_tag, is_json_data, pack_inp
 
 _USERS_DATA = (("mechanism", "rules"), ("mechanism", "expected"), ("environment", "values"))
 _ALLOWED = (
-    "numbers other than NaN, text, arrays, lists, tuples, sets, tables, graphs "
+    "numbers other than NaN, text, arrays, lists, tuples, sets, dicts, graphs "
     "or classes with @vicinal.message"
 )
 
@@ -54,4 +54,7 @@ def _require_storable(value: object, key: str) -> None:
         for index, item in enumerate(value):
             _require_storable(item, f"{key}[{index}]")
     got = format_got(value) if isinstance(value, float) else f"got a value of type {type(value).__name__}"
+    if hasattr(value, "iloc"):
+        method = ".to_dict()" if getattr(value, "ndim", 1) == 1 else '.to_dict("list")'
+        raise invalid(key, got, f"a dict or an array; pass its {method} or .to_numpy()")
     raise invalid(key, got, _ALLOWED)

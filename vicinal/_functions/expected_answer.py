@@ -77,11 +77,13 @@ class ExpectedAnswer:
             With ``native``, the values may be anything that agents can return.
         loaded: the scenario.
         fitted: each agent's value, where ``fit_to`` has decided it.
+        takes_graph: whether the user's function gets the graph, so that an error can say so.
     """
 
     given: object
     loaded: LoadedScenario
     fitted: Mapping[str, Any] | None = None
+    takes_graph: bool = False
 
     @cached_property
     def targets(self) -> dict[str, Any]:
@@ -262,7 +264,13 @@ class ExpectedAnswer:
             problem = (
                 f"the function raised {type(error).__name__}: {error}{format_user_error_location(error)}"
             )
-            raise invalid(KEY, problem, "a function of a dict from each agent to its input") from error
+            wanted = "a function of a dict from each agent to its input"
+            if self.takes_graph:
+                wanted = (
+                    "a function of the graph, because of the name of its first parameter; to get a dict from "
+                    "each agent to its input, call that parameter inputs"
+                )
+            raise invalid(KEY, problem, wanted) from error
 
 
 class ValuesByAgent(AgentDict):
