@@ -42,6 +42,10 @@ class AverageResult:
 # values are rejected. Honest messages always stay below MAX_PLAUSIBLE_MAGNITUDE.
 MAX_INPUT_MAGNITUDE = 2.0**960
 MAX_PLAUSIBLE_MAGNITUDE = 2.0**1000
+# Agents set aside what is irrelevant to a mean, a relay's placeholder or the inputs' common offset, if it
+# makes their scale more than this many times as large. A smaller factor costs a default run at most a
+# thousandth of the range.
+MAX_SCALE_INFLATION = 1000.0
 
 
 def is_within(residual: float, tolerance: Tolerance | None, rounds: int) -> bool:

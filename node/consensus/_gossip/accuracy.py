@@ -7,11 +7,13 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Generator, Iterable
+from functools import reduce
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.node.consensus._gossip.mixers import array_validator
+from vicinal.node.consensus.average import MAX_PLAUSIBLE_MAGNITUDE, MAX_SCALE_INFLATION
 from vicinal.node.protocol import Say
 
 if TYPE_CHECKING:
@@ -27,6 +29,8 @@ MAX_RECORDED_COORDINATES = 16
 # If the estimates stop converging while they differ by less than this fraction of the input range, the
 # difference is attributed to rounding.
 SPREAD_ROUNDING_TOLERANCE = 1e-10
+# The end of a range that holds no value. Merging replaces it by any other.
+_EMPTY = -MAX_PLAUSIBLE_MAGNITUDE
 
 
 def point_range(values: Vector | None) -> Vector | None:
@@ -52,14 +56,37 @@ def flood_input_range(config: AgentConfig, values: Vector, diameter: int) -> Gen
     """Find the minimum and maximum over all agents of each input coordinate, by flooding for ``diameter``
     rounds.
 
-    Each agent's averaging weight is treated as an extra, last coordinate.
+    The largest averaging weight is an extra, last coordinate. Once an agent knows of a relay, which has the
+    weight 0, two more rows hold the range without the relays. The result has them only if a relay widens a
+    range by more than ``MAX_SCALE_INFLATION``.
     """
-    bounds = point_range(np.append(values, config.private.get("weight", 1.0)))
-    accepts = array_validator(2, len(values) + 1)
+    weight = config.private.get("weight", 1.0)
+    bounds = np.array((np.append(values, weight), np.append(-values, _EMPTY)))
+    if not weight:
+        bounds = np.vstack((bounds, np.full_like(bounds, _EMPTY)))
+    is_one_range, is_two_ranges = (array_validator(rows, len(values) + 1) for rows in (2, 4))
     for _ in range(diameter):
-        heard = yield Say(bounds, kind="range", accepts=accepts)
-        bounds = merge_ranges(bounds, heard.messages.values())
-    return bounds
+        heard = yield Say(
+            bounds, kind="range", accepts=lambda body, src: is_one_range(body) or is_two_ranges(body)
+        )
+        ranges = [bounds, *heard.messages.values()]
+        shape = max(each.shape for each in ranges)
+        # Resizing repeats the only range of an agent that knows of no relay.
+        bounds = reduce(np.maximum, (np.resize(each, shape) for each in ranges))
+    # Up to version 0.15, agents counted the relays, and flooded the smallest weight too. If any message is
+    # that old, as in a replayed store, all agents keep to that rule.
+    is_current = bounds[1, -1] == _EMPTY
+    return bounds if is_current and _has_outlying_relay(bounds) else bounds[:2]
+
+
+def _has_outlying_relay(bounds: Vector) -> bool:
+    width, width_without_relays = bounds[0, :-1] + bounds[1, :-1], bounds[-2, :-1] + bounds[-1, :-1]
+    return bool((width / MAX_SCALE_INFLATION > width_without_relays).any())
+
+
+def ignores_relays(bounds: Vector) -> bool:
+    """Return whether a result of ``flood_input_range`` has the agents scale by the range without relays."""
+    return len(bounds) > 2
 
 
 class InputScaling:
@@ -72,13 +99,14 @@ class InputScaling:
     """
 
     def __init__(self, config: AgentConfig, values: Vector, bounds: Vector) -> None:
-        high = bounds[0, :-1]
-        low = -bounds[1, :-1]
+        high = bounds[-2, :-1]
+        low = -bounds[-1, :-1]
         stopping = config.rules["stopping"]
         if bounds[0, -1] <= 0.0:
             raise ValueError("all connected agents have weight 0, so their mean is undefined")
         self._middle, self._width = 0.5 * (low + high), np.where(high > low, high - low, 1.0)
         weight = config.private.get("weight", 1.0) / bounds[0, -1]
+        values = np.clip(values, low, high)  # a relay's placeholder could overflow when it is scaled
         self.mass: Vector = weight * np.append((values - self._middle) / self._width, 1.0)
         self.tolerance = stopping["tolerance"] / (1.0 if stopping.get("relative") else self._width)
 

@@ -43,6 +43,13 @@ class ConsensusAgentResult:
     stalled: str | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class ResultWithoutRelays(ConsensusAgentResult):
+    """A mean whose tolerance was relative to the range of the inputs with positive weight."""
+
+    ignored_relays: bool = True
+
+
 def graph_size_measurements(agents: int, diameter: int) -> dict[str, float]:
     """Return the number of agents and the diameter as measurements, to be recorded with the first round."""
     return {"N": float(agents), "diameter": float(diameter)}

@@ -19,6 +19,7 @@ from vicinal.node.consensus._gossip.accuracy import (
     SpreadTest,
     estimate_measurements,
     flood_input_range,
+    ignores_relays,
     merge_ranges,
     point_range,
 )
@@ -54,6 +55,7 @@ class ArrayAverage:
         rounds: the averaging rounds of all blocks.
         converged: whether every block met the tolerance.
         stalled: the reason for a stall, or None.
+        ignored_relays: whether any block was scaled by the range without the relays.
     """
 
     def __init__(
@@ -66,12 +68,14 @@ class ArrayAverage:
         self.values = np.array(config.private["value"], dtype=np.float64)
         self.rounds, self.converged = 0, True
         self.stalled: str | None = None
+        self.ignored_relays = False
 
     def run(self) -> Generator[Say, Heard, None]:
         """Average the whole vector with the other agents, ``COORDINATES_PER_BLOCK`` coordinates at a time."""
         for start in range(0, len(self.values), COORDINATES_PER_BLOCK):
             block = self.values[start : start + COORDINATES_PER_BLOCK]
             bounds = yield from flood_input_range(self._config, block, self._diameter)
+            self.ignored_relays |= ignores_relays(bounds)
             scaling = InputScaling(self._config, block, bounds)
             test = SpreadTest(self._config, scaling, self._agents)
             yield from self._average_block(block, scaling, test)

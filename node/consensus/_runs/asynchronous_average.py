@@ -13,13 +13,18 @@ from vicinal.node.consensus._gossip.accuracy import (
     SpreadTest,
     estimate_measurements,
     flood_input_range,
+    ignores_relays,
     merge_ranges,
     point_range,
 )
 from vicinal.node.consensus._gossip.edge_schedule import EdgeSchedule
 from vicinal.node.consensus._gossip.mixers import array_validator
 from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES
-from vicinal.node.consensus._primitives.result import ConsensusAgentResult, graph_size_measurements
+from vicinal.node.consensus._primitives.result import (
+    ConsensusAgentResult,
+    ResultWithoutRelays,
+    graph_size_measurements,
+)
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.free_run import AsynchronousPlan
@@ -125,7 +130,8 @@ class AsynchronousAverage:
         self, setup: AveragingSetup, value: Any, stopped: int | None, ticks: int
     ) -> ConsensusAgentResult:
         converged = stopped is not None and not self._stalled
-        return ConsensusAgentResult(
+        result_type = ResultWithoutRelays if ignores_relays(setup[2]) else ConsensusAgentResult
+        return result_type(
             self._primitive,
             value,
             *setup[:2],

@@ -44,6 +44,7 @@ class BypassResult(ConsensusAgentResult, ResultWithBypassedEdges):
     """
 
     bypassed: tuple[Edge, ...] = ()
+    ignored_relays: bool = False
 
 
 class EdgeMonitor:

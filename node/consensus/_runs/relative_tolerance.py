@@ -2,7 +2,8 @@
 fraction of the range of all agents' inputs.
 
 Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
-Rounding errors then scale with the range too, even for inputs such as timestamps.
+Rounding errors then scale with the range too, even for inputs such as timestamps. They do the same for a
+stated tolerance if their private inputs have the key ``centred``.
 
 If the range exceeds 1, agents also aim for the same number as an absolute tolerance, as far as rounding
 allows; see ``tolerance_schedule``.
@@ -10,10 +11,11 @@ allows; see ``tolerance_schedule``.
 
 from __future__ import annotations
 
+import math
 import sys
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.node.consensus.average import validate_input
 from vicinal.node.consensus.extremes import maximum
@@ -24,21 +26,27 @@ if TYPE_CHECKING:
 
 Estimate = TypeVar("Estimate", float, "Vector")
 
-# The smallest and the largest input of all agents. The tuple is empty if the stopping tolerance is absolute,
-# since only a relative tolerance needs them.
+# The smallest and the largest input of all agents. The tuple is empty unless ``needs_input_range``.
 InputRange = tuple[float, ...]
 # After t rounds, rounding is taken to account for a spread of (t / this)^2 machine epsilons of the range. The
 # noise in running sums grows only linearly with t, so this allowance eventually exceeds it.
 ROUNDING_ALLOWANCE_ROUNDS = 32
 # The assumed number of ticks in one round of an asynchronous stopping rule.
 TICKS_PER_ROUND = 8
+# The default of ``stopping.tolerance``.
+DEFAULT_TOLERANCE = 1e-6
+
+
+def needs_input_range(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:
+    """Return whether agents that average one number first centre their inputs."""
+    return bool(rules["stopping"].get("relative") or "centred" in private)
 
 
 def agree_on_input_range(config: AgentConfig, diameter: int) -> Generator[Say, Heard, InputRange]:
-    """Find the smallest and largest input of all agents by flooding for ``diameter`` rounds. If the stopping
-    tolerance is absolute, the range is not needed, so return an empty tuple at once.
+    """Find the smallest and largest input of all agents by flooding for ``diameter`` rounds. If the range is
+    not needed, return an empty tuple at once.
     """
-    if not config.contract["stopping"].get("relative"):
+    if not needs_input_range(config.rules, config.private):
         return ()
     x = validate_input(config.utility["value"][0])
     negated, high = yield from maximum((-x, x), diameter)
@@ -56,7 +64,13 @@ def centre_on_input_range(config: AgentConfig, bounds: InputRange) -> AgentConfi
     low, high = bounds
     (x,) = config.utility["value"]
     stopping = config.contract["stopping"]
-    absolute = {**stopping, "tolerance": stopping["tolerance"] * (high - low), "relative": False}
+    if "centred" not in config.private:
+        tolerance = stopping["tolerance"] * (high - low)
+    else:
+        # Leave room for the rounding of ``undo_centring``. If there is none, be as exact as a default run.
+        room = stopping["tolerance"] - 2.0 * math.ulp(max(-low, high))
+        tolerance = min(stopping["tolerance"], max(room, DEFAULT_TOLERANCE * min(1.0, high - low)))
+    absolute = {**stopping, "tolerance": tolerance, "relative": False}
     return replace(
         config,
         utility={**config.utility, "value": [x - 0.5 * (low + high)]},
@@ -74,9 +88,9 @@ def tolerance_schedule(
     absolute tolerance, and rises with the rounding errors. It never exceeds the relative tolerance, and takes
     that value in time for the agents to stop before ``max_rounds``.
     """
-    if not bounds or (width := bounds[1] - bounds[0]) <= 1.0:
-        return None
     stopping = config.rules["stopping"]
+    if not bounds or "centred" in config.private or (width := bounds[1] - bounds[0]) <= 1.0:
+        return None
     absolute, relative = float(stopping["tolerance"]), float(stopping["tolerance"]) * width
     last_chance = stopping.get("max_rounds", sys.maxsize) - 2 * diameter - 3
 

@@ -13,6 +13,7 @@ from vicinal.node.consensus._primitives.declaration import ScalarOptions
 from vicinal.node.consensus._primitives.finite import with_measurements
 from vicinal.node.consensus._primitives.result import (
     ConsensusAgentResult,
+    ResultWithoutRelays,
     build_agent_result,
     graph_size_measurements,
 )
@@ -77,7 +78,8 @@ def run_after_discovery(
         arrays = ArrayAverage(part, agents, diameter, graph_size_measurements(agents, diameter))
         yield from arrays.run()
         mean = tuple(arrays.values.tolist())
-        return ConsensusAgentResult(
+        result_type = ResultWithoutRelays if arrays.ignored_relays else ConsensusAgentResult
+        return result_type(
             primitive, mean, agents, diameter, arrays.rounds, False, arrays.converged, stalled=arrays.stalled
         )
     bounds = yield from agree_on_input_range(part, diameter)

@@ -45,6 +45,7 @@ class ConsensusInput(TypedDict):
     shape: NotRequired[list[int]]  # only for arrays with several axes
     weight: NotRequired[float]
     directed: NotRequired[bool]
+    centred: NotRequired[bool]  # whether agents subtract a common offset, although the tolerance is stated
 
 
 class ConsensusResultData(TypedDict):
@@ -55,6 +56,7 @@ class ConsensusResultData(TypedDict):
     agents: int
     diameter: int
     rounds: int
+    ignored_relays: NotRequired[bool]
     bypassed: NotRequired[Sequence[Sequence[str]]]
 
 

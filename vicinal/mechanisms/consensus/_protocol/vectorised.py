@@ -25,6 +25,7 @@ from vicinal.node.consensus._runs.relative_tolerance import (
     InputRange,
     agree_on_input_range,
     centre_on_input_range,
+    needs_input_range,
     tolerance_schedule,
     undo_centring,
 )
@@ -106,7 +107,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         agents, diameter = yield from discover_size_and_diameter(edges)
     if typed_rules(first.rules)["primitive"] in VECTORISED_ALGORITHMS:
         bounds: InputRange = ()
-        if typed_rules(first.rules)["stopping"].get("relative"):
+        if needs_input_range(first.rules, first.private):
             input_ranges = yield from step_protocols_in_turn(
                 {i: agree_on_input_range(config, diameter) for i, config in parts.items()}, in_neighbours
             )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar
+import math
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
 
@@ -22,6 +24,7 @@ from vicinal.mechanisms.consensus._protocol.schema import typed_input, typed_inp
 from vicinal.mechanisms.consensus._scenario import environment
 from vicinal.mechanisms.consensus._scenario.mixing import check_graph_sequence
 from vicinal.mechanisms.consensus._scenario.sections import ConsensusEnvironment
+from vicinal.node._notice import Notice
 from vicinal.node.consensus._analysis.robustness import find_non_robust_cut
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS
 from vicinal.node.consensus._primitives.catalogue import (
@@ -30,8 +33,9 @@ from vicinal.node.consensus._primitives.catalogue import (
     GOSSIP_AVERAGES,
     PRIMITIVES,
 )
+from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus._runs.asynchronous_average import MAX_COORDINATES
-from vicinal.node.consensus.average import MAX_INPUT_MAGNITUDE
+from vicinal.node.consensus.average import MAX_INPUT_MAGNITUDE, MAX_SCALE_INFLATION
 from vicinal.topologies._graphs.diameter import measure_diameter
 from vicinal.topologies._sections.utility_families import QuadraticFamily
 from vicinal.topologies._sections.value_types import Uniform
@@ -52,6 +56,9 @@ UNDIRECTED_ALGORITHMS = tuple(name for name, each in PRIMITIVES.items() if not e
 # A diameter stated in the scenario is verified before the run for up to this many agents, which takes up to a
 # second. On larger graphs, the agents verify it during the run.
 MAX_AGENTS_FOR_DIAMETER = 2000
+# Rounding is taken to move a mean by up to this many steps of a float64. The running sums of ``ratio`` lose
+# dozens in a hundred rounds, and ever more in longer runs.
+_MAX_DRIFT_ULPS = 1e6
 
 
 def check_section_consistency(spec: Scenario) -> None:
@@ -261,6 +268,31 @@ def has_relative_tolerance(scenario: Scenario) -> bool:
     return _stops_at_tolerance(scenario) and "tolerance" not in scenario.stopping.model_fields_set
 
 
+def _is_tolerance_lost_in_offset(spec: Scenario, inputs: Mapping[str, PrivateInput]) -> bool:
+    """Return whether the inputs' distance from zero may cost a stated tolerance, as for timestamps.
+
+    Averages of arrays, and those with the default tolerance, subtract the offset in any case.
+    """
+    # A member of a standing network builds its input alone, and cannot decide this for all.
+    if len(inputs) < 2 or not _stops_at_tolerance(spec) or has_relative_tolerance(spec):
+        return False
+    if needs_array_averaging(build_public_rules(spec), next(iter(inputs.values()))):
+        return False
+    values = [private_input["value"][0] for private_input in typed_inputs(inputs).values()]
+    magnitude, width = max(map(abs, values)), max(values) - min(values)
+    is_near_rounding = spec.stopping.tolerance < _MAX_DRIFT_ULPS * math.ulp(magnitude)
+    return is_near_rounding and magnitude > MAX_SCALE_INFLATION * width
+
+
+def _find_rounded_integers(value: object) -> Iterator[int]:
+    """Yield the integers in an input, before validation, that change when they become floats."""
+    if isinstance(value, list | tuple) and set(map(type, value)) != {float}:
+        for entry in value:
+            yield from _find_rounded_integers(entry)
+    elif isinstance(value, int) and abs(value) <= sys.float_info.max and float(value) != value:
+        yield value
+
+
 class PrivateValues(Environment):
     """An environment in which each agent holds one or more private numbers."""
 
@@ -277,6 +309,21 @@ class PrivateValues(Environment):
 
         return measure_problem_size(spec, size)
 
+    def expand_section(self, section: dict[str, Any], folder: Path, notes: list[str]) -> None:
+        """Give a notice for the first integer that a float64 cannot hold."""
+        values = section.get("values")
+        if not isinstance(values, dict):
+            return
+        for agent, value in values.items():
+            if (integer := next(_find_rounded_integers(value), None)) is not None:
+                text = (
+                    f"environment.values.{agent}: {integer} becomes {float(integer):.0f}, because agents "
+                    "compute in float64, which holds every integer only up to 2^53. If the last digits "
+                    "matter, subtract a common offset from all inputs"
+                )
+                notes.append(Notice("interpreted-input", text, advisory=True))
+                return
+
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's values, either sampled or as listed in the scenario."""
         inputs = environment.build_private_inputs(spec.environment, tuple(graph), spec.seed)
@@ -289,6 +336,8 @@ class PrivateValues(Environment):
                 graph.has_edge(j, i) for i, j in graph.edges
             ):
                 return {agent: {**private_input, "directed": True} for agent, private_input in inputs.items()}
+            if _is_tolerance_lost_in_offset(spec, inputs):
+                return {agent: {**private_input, "centred": True} for agent, private_input in inputs.items()}
         return inputs
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, dict[str, object]]:

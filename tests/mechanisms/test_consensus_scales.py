@@ -1,0 +1,198 @@
+"""Test that no wide range, offset or placeholder hides the error of a consensus run."""
+
+import re
+from fractions import Fraction
+
+import networkx as nx
+import numpy as np
+import pytest
+
+import vicinal
+from tests.node.consensus.small_graph import configure
+from vicinal.node.consensus import trimmed
+from vicinal.node.consensus._gossip.accuracy import flood_input_range, ignores_relays
+from vicinal.node.consensus._runs.asynchronous_average import MAX_COORDINATES
+from vicinal.node.protocol import Heard
+from vicinal.runner._check.run_checks import verify_run_directory
+
+PATH = nx.path_graph(5)
+NOW = 1.7e9
+BALANCES = [1e6, -4e5, 2.5e5, -849_999.95, 0.0]  # their mean is 0.01
+EQUAL_WEIGHTS = {"weights": dict.fromkeys(PATH, 1)}
+WITH_RELAY = {"weights": {0: 1, 1: 1, 2: 0, 3: 1, 4: 1}}
+FREE = {"synchrony.mode": "free"}
+
+
+def average(inputs, graph=PATH, mechanism=(), overrides=None, out=False, **more):
+    mode = {"virtual" if "synchrony.mode" in (overrides or {}) else "lockstep": True}
+    return vicinal.run(
+        graph,
+        {"name": "consensus", **dict(mechanism)},
+        private=dict(enumerate(inputs)),
+        overrides=overrides or {},
+        out=out,
+        plot=False,
+        **mode,
+        **more,
+    )
+
+
+def read_cure(result):
+    (notice,) = result.notices
+    assert notice.name == "coarse-answer"
+    return {"stopping.tolerance": float(re.search(r"stopping.tolerance = ([\d.e-]*\d)", notice)[1])}
+
+
+@pytest.mark.parametrize("placeholder", [0.0, 1e200])
+@pytest.mark.parametrize("overrides", [{}, {"stopping.tolerance": 1e-6}, FREE])
+def test_the_placeholder_of_a_relay_does_not_set_the_accuracy(placeholder, overrides):
+    clocks = [NOW + 0.001, NOW + 0.004, placeholder, NOW + 0.010, NOW + 0.005]
+    result = average(clocks, overrides=overrides, environment=WITH_RELAY)
+    assert result.passed
+    assert result.tolerance <= 1e-6
+    assert list(result.values.values()) == pytest.approx([NOW + 0.005] * 5, abs=1e-6, rel=0)
+
+
+@pytest.mark.parametrize(("placeholder", "width"), [(1000.0, 1000.0), (1001.0, 1.0)])
+def test_a_relay_counts_until_it_widens_the_range_over_a_thousandfold(placeholder, width):
+    result = average([0.0, 1.0, placeholder, 1.0, 1.0], environment=WITH_RELAY)
+    assert result.passed
+    assert result.tolerance == pytest.approx(1e-6 * width)
+
+
+def test_a_relay_that_replays_messages_of_version_0_15_keeps_their_range():
+    config = next(iter(configure("ratio", {}).values()))
+    config.private["weight"] = 0.0
+    flood = flood_input_range(config, np.array([0.0]), 1)
+    next(flood)
+    old_message = np.array([[NOW, 1.0], [-NOW, -1.0]])  # the neighbour's value and weight, and both negated
+    with pytest.raises(StopIteration) as end:
+        flood.send(Heard({"neighbour": old_message}))
+    assert not ignores_relays(end.value.value)
+    assert end.value.value[:, 0].tolist() == [NOW, 0.0]
+
+
+@pytest.mark.extended("averages the longest vector of asynchronous mode")
+def test_two_ranges_of_the_longest_vector_fit_into_asynchronous_messages():
+    inputs = [np.full(MAX_COORDINATES, x) for x in (1.0, 1e9, 2.0)]
+    weights = {"weights": {0: 1, 1: 0, 2: 1}}
+    overrides = FREE | {"stopping.tolerance": 0.1}
+    assert average(inputs, nx.path_graph(3), overrides=overrides, environment=weights).passed
+
+
+@pytest.mark.parametrize(
+    ("primitive", "mode"), [("ratio", {}), ("metropolis", {}), ("flow", {}), ("ratio", FREE)]
+)
+def test_timestamps_meet_a_stated_tolerance_of_four_rounding_steps(primitive, mode):
+    clocks = [NOW + k * 1e-3 for k in range(8)]
+    result = average(clocks, nx.star_graph(7), {"primitive": primitive}, mode | {"stopping.tolerance": 1e-6})
+    assert result.passed
+    assert list(result.values.values()) == pytest.approx([NOW + 0.0035] * 8, abs=1e-6, rel=0)
+
+
+@pytest.mark.parametrize(
+    ("offset", "tolerance", "floods"), [(NOW, 1e-6, 1), (NOW, 0.5, 0), (900.0, 1e-9, 0), (1100.0, 1e-9, 1)]
+)
+def test_only_an_offset_that_endangers_a_stated_tolerance_costs_rounds(offset, tolerance, floods, tmp_path):
+    overrides = {"stopping.tolerance": tolerance}
+    result = average([offset, offset + 1], nx.path_graph(2), overrides=overrides, out=tmp_path / "run")
+    # With the diameter 1, discovery takes four rounds, the degrees none, and a flood one.
+    assert result.rounds - result.primitive_rounds == 4 + floods
+    assert not verify_run_directory(tmp_path / "run").failed
+
+
+@pytest.mark.parametrize(
+    "problem",
+    [
+        {"inputs": BALANCES, "environment": EQUAL_WEIGHTS},
+        {"inputs": BALANCES, "graph": nx.cycle_graph(5, nx.DiGraph)},
+        {"inputs": [[20.0 + k, x] for k, x in enumerate(BALANCES)]},
+    ],
+)
+def test_a_mean_near_zero_gets_a_notice_whose_setting_cures_it(problem):
+    coarse = average(**problem)
+    assert coarse.passed
+    cured = average(**problem, overrides=read_cure(coarse))
+    assert cured.passed
+    assert not cured.notices
+    assert [np.ravel(x)[-1] for x in cured.values.values()] == pytest.approx([0.01] * 5, rel=1e-3)
+
+
+def test_an_entry_is_sent_to_a_run_of_its_own_if_another_cannot_meet_its_tolerance():
+    result = average([[1.7e12 + k, x] for k, x in enumerate(BALANCES)])
+    assert re.match(r"entry 1 of the mean is off by .* in a run of its own$", result.notices[0])
+
+
+@pytest.mark.parametrize(
+    ("inputs", "overrides"),
+    [
+        ([*BALANCES[:3], -850_000.0, 0.0], {}),  # the mean is zero
+        (BALANCES, {"stopping.tolerance": 0.5}),
+        ([1.2, -0.4, 0.9, -1.7, 1e-6], {}),  # rounded z-scores
+    ],
+)
+def test_zero_a_stated_tolerance_and_z_scores_stay_quiet(inputs, overrides):
+    result = average(inputs, overrides=overrides, environment=EQUAL_WEIGHTS)
+    assert result.passed
+    assert result.error > 1e-3 * abs(result.expected)
+    assert not result.notices
+
+
+@pytest.mark.parametrize("wrap", [int, np.int64, lambda x: [1, x], lambda x: np.array([[x, 1], [2, 3]])])
+def test_an_integer_that_a_float_cannot_hold_gets_a_notice(wrap):
+    def find_maximum(large):
+        strict = {"notices.strict": True}
+        return average([wrap(1), wrap(large)], nx.path_graph(2), {"primitive": "maximum"}, strict)
+
+    result = find_maximum(2**53 + 1)
+    assert result.passed
+    assert "values.1: 9007199254740993 becomes 9007199254740992" in result.notices[0]
+    assert not find_maximum(2**53 + 2).notices
+
+
+@pytest.mark.parametrize(
+    ("settings", "disagree"),
+    [({"max_rounds": 10}, True), ({"max_rounds": 150}, False), ({"max_rounds": 10, "tolerance": 2.0}, False)],
+)
+def test_trimmed_agents_who_still_disagree_get_a_notice(settings, disagree):
+    overrides = {f"stopping.{key}": value for key, value in settings.items()}
+    result = average(range(5), PATH, {"primitive": "trimmed", "f": 0}, overrides)
+    assert result.passed
+    assert [f"disagree by {result.spread:.3g}" in text for text in result.notices] == [True] * disagree
+
+
+@pytest.mark.parametrize("fault", [lambda kept: [1.02 * x for x in kept], lambda kept: kept[1:]])
+def test_a_fault_in_the_agents_trimming_fails_the_run(fault, monkeypatch):
+    problem = ([1.0, 2.0, 2.0, 7.0, 9.0], nx.complete_graph(5), {"primitive": "trimmed", "f": 1})
+    assert average(*problem, {"stopping.max_rounds": 20}).passed
+    # Swap the code, so that a judge which imported the function would have the fault too.
+    function = trimmed.drop_extreme_values
+    original = type(function)(function.__code__, function.__globals__)
+    monkeypatch.setattr(trimmed, "planted", lambda *given: fault(original(*given)), raising=False)
+    monkeypatch.setattr(function, "__code__", (lambda *given: globals()["planted"](*given)).__code__)
+    assert not average(*problem, {"stopping.max_rounds": 20}).passed
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_the_mean_follows_the_units_of_each_entry_or_a_notice_says_why_not(seed):
+    rng = np.random.default_rng(seed)
+    entries = 1 + seed % 2
+    inputs = rng.normal(size=(5, entries))
+    weights = rng.integers(1, 4, 5) if seed % 4 else np.ones(5, int)
+    if seed % 3 == 0:  # balances, which nearly cancel
+        inputs += 1e-5 - np.average(inputs, axis=0, weights=weights)
+    if seed % 4 == 1:
+        weights[2] = 0
+    environment = {"weights": dict(enumerate(weights.tolist()))} if seed % 4 else {}
+    mechanism = {"primitive": ("ratio", "metropolis", "flow")[seed // 4]}
+    for units in (np.full(entries, 1e6), 10.0 ** rng.uniform(-6, 6, entries)):
+        scaled = inputs * units
+        sums = [
+            sum(Fraction(x) * int(w) for x, w in zip(column, weights, strict=True)) for column in scaled.T
+        ]
+        mean = np.array([float(total / int(weights.sum())) for total in sums])
+        result = average(scaled, PATH, mechanism, environment=environment)
+        assert result.passed
+        errors = np.abs(np.reshape(list(result.values.values()), (5, -1)) - mean).max(axis=0)
+        quiet = np.minimum(1e-3, 1e-6 * np.ptp(scaled, axis=0))
+        assert bool(result.notices) == (errors > np.maximum(1e-3 * np.abs(mean), quiet)).any()
