@@ -10,6 +10,7 @@ import numpy as np
 
 from vicinal._functions.agent_sample import AGENT_SAMPLE, count_sample, note_sample
 from vicinal._functions.answer_forms import Mismatch, measure_difference
+from vicinal._functions.coarse_entries import describe_coarse_entries
 from vicinal._functions.estimate_errors import (
     ERROR_LABEL,
     FINAL_ERRORS,
@@ -29,6 +30,7 @@ from vicinal._functions.start_check import (
     describe_passing_start,
     measure_passing_start,
 )
+from vicinal.interface._coarse_answers import as_numbers
 from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
@@ -82,6 +84,8 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[s
     is_met = numbers["error"] <= expected.tolerance
     if is_met and (difference := measure_passing_start(expected, run.results, errors)):
         numbers[START_DIFFERENCE] = difference
+    if is_met and numbers["error"]:
+        numbers |= as_numbers(describe_coarse_entries(expected, run.results, numbers["error"]))
     if errors is not None:
         numbers |= _measure_convergence(errors, expected, run, is_met=is_met)
     return numbers

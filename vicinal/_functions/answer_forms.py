@@ -93,8 +93,7 @@ def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[flo
     Raises:
         Mismatch: with such a description, if anything else differs.
     """
-    returned, target = (split_types(x)[0] if find_name(type(x)) else x for x in (returned, target))
-    returned, target = (x.tolist() if isinstance(x, np.ndarray) else x for x in (returned, target))
+    returned, target = _to_containers(returned), _to_containers(target)
     if (pairs := _pair_parts(returned, target, place)) is not None:
         return max((measure_difference(x, y, f"{place}[{key!r}]") for key, x, y in pairs), default=(0.0, ""))
     if returned == target:
@@ -104,6 +103,23 @@ def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[flo
     if not are_finite or (isinstance(returned, int) and isinstance(target, int)):
         raise Mismatch(text)
     return abs(returned - target), text
+
+
+def pair_numbers(returned: Any, target: Any, place: str = "") -> Iterator[tuple[str, float, float]]:
+    """Yield the place, the returned and the expected value of each finite number in matching values."""
+    returned, target = _to_containers(returned), _to_containers(target)
+    if (pairs := _pair_parts(returned, target, place)) is not None:
+        for key, x, y in pairs:
+            yield from pair_numbers(x, y, f"{place}[{key!r}]")
+    elif isinstance(target, int | float) and abs(target) <= sys.float_info.max:
+        yield place, float(returned), float(target)
+
+
+def _to_containers(value: Any) -> Any:
+    """Return an array or an instance of a user's class as lists and dicts, and any other value as it is."""
+    if find_name(type(value)):
+        value = split_types(value)[0]
+    return value.tolist() if isinstance(value, np.ndarray) else value
 
 
 def _pair_parts(returned: Any, target: Any, place: str) -> list[tuple[Any, Any, Any]] | None:

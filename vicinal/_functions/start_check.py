@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._functions.expected_answer import to_number_array
+from vicinal.interface._coarse_answers import ROUNDING
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE
@@ -21,9 +22,6 @@ if TYPE_CHECKING:
 
 # The number of a result that holds what ``measure_passing_start`` returns, if anything.
 START_DIFFERENCE = "start_difference"
-# Differences up to this fraction of the answer count as rounding. It allows for 450 steps of a float64, which
-# a mean of many equal inputs can be off by.
-_ROUNDING = 1e-13
 
 
 def measure_passing_start(
@@ -38,9 +36,7 @@ def measure_passing_start(
     differences: dict[str, float] = {}
     judged = {agent: target for agent, target in expected.values.items() if agent in results}
     for agent, target in judged.items():
-        if (
-            start := _find_start(results[agent], expected.loaded.private[agent]["value"], target)
-        ) is not None:
+        if (start := find_start(results[agent], expected.loaded.private[agent]["value"], target)) is not None:
             with np.errstate(over="ignore"):
                 differences[agent] = float(np.abs(start - target).max())
             if not differences[agent] <= limit:
@@ -52,13 +48,14 @@ def measure_passing_start(
             if agent not in differences and (rows := column[~np.isnan(column)]).size:
                 differences[agent] = float(rows[0]) * expected.scale
     largest = max(differences.values())
-    differs = any(x > _ROUNDING * np.abs(judged[agent]).max() for agent, x in differences.items())
+    differs = any(x > ROUNDING * np.abs(judged[agent]).max() for agent, x in differences.items())
     return largest if differs and largest <= limit else None
 
 
-def _find_start(
+def find_start(
     result: Mapping[str, Any], private: Any, target: NDArray[np.float64]
 ) -> NDArray[np.float64] | None:
+    """Return an agent's first estimate, or else its input if that has the shape of its expected value."""
     if (first := result.get(FIRST_ESTIMATE)) is not None and len(first) == target.size:
         # An entry that was not finite is None, and becomes NaN here.
         return np.array(first, float).reshape(target.shape)
