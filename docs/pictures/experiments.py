@@ -1,4 +1,4 @@
-"""Draw the figures of docs/guides/experiments.md by its scripts: python docs/pictures/experiments.py"""
+"""Draw the figures of the guides' sweeps by their scripts: python docs/pictures/experiments.py"""
 
 import re
 import subprocess
@@ -7,12 +7,17 @@ import tempfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-PICTURES = {'"loss.pdf"': "packet-loss.png", '"sizes.pdf"': "sizes.png"}
+PICTURES = {
+    '"loss.pdf"': "packet-loss.png",
+    '"sizes.pdf"': "sizes.png",
+    '"markets.pdf"': "random-markets.png",
+}
+GUIDES = ("experiments.md", "study-a-mechanism.md")
 
 
 def main() -> None:
-    guide = (HERE.parent / "guides" / "experiments.md").read_text("utf-8")
-    scripts = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)
+    guides = "".join((HERE.parent / "guides" / name).read_text("utf-8") for name in GUIDES)
+    scripts = re.findall(r"```python\n(.*?)```", guides, re.DOTALL)
     for figure, picture in PICTURES.items():
         (script,) = [script for script in scripts if figure in script]
         with tempfile.TemporaryDirectory() as folder:

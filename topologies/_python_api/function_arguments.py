@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 # A sweep calls a function in one of these arguments for each of its graphs.
-DRAWN_ARGUMENTS = ("private", "rules", "expected", "utilities", "capacities")
+DRAWN_ARGUMENTS = ("private", "rules", "expected", "utilities", "capacities", "environment")
 
 
 def is_function(value: object) -> bool:
@@ -35,7 +35,7 @@ def is_function(value: object) -> bool:
 
 def refuse_drawing_functions(arguments: Mapping[str, Any]) -> None:
     """Raise ``ScenarioError`` for a function in an argument of ``run`` in which only a sweep takes one."""
-    for name in ("source", "private", "rules", "capacities"):
+    for name in ("source", "private", "rules", "capacities", "environment"):
         if is_function(arguments.get(name)):
             raise ScenarioError(
                 f"{PSEUDO_PATH}: {name}: got a function; expected its value. Besides the agent, one run "

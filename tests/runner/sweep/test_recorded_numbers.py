@@ -39,7 +39,7 @@ def test_the_figure_shows_the_median_of_the_seeds_and_says_how_it_combines_agent
     assert loss.lines[-1].get_xydata().tolist() == [[36, 3], [72, 2], [108, 1.5], [144, 1.25]]
     assert odd.get_ylim()[0] < -7 / 3
     assert vicinal.plot_sweep(tmp_path, "loss").axes[0].get_ylabel() == "last loss\n(mean over agents)"
-    with pytest.raises(vicinal.UserError, match=r"metric los: .* numbers loss, test"):
+    with pytest.raises(vicinal.UserError, match=r"metric los: .* curves of loss, test"):
         vicinal.plot_sweep(tmp_path, "los", x="rounds")
 
 

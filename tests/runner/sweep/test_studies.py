@@ -299,6 +299,10 @@ def seeded_globally(seed):
         (PAIR, {"grid": {"rules.x": [math.tanh]}}, "only as the text module:name"),
         (partial(nx.gnm_random_graph, 2), {"grid": {"m": [1, 0]}}, "in 1 of 2 graphs (m=0, seed 0)"),
         ({"a": [(0, 1)], "b": [(0, 1), (1, 2)]}, {}, "wrap each in nx.Graph"),
+        (partial(nx.gnp_random_graph, 2, 1.0, seed=42), {}, "source: the sweep's seed replaces"),
+        (PAIR, {"private": partial(draw_numbers, seed=7, width=1)}, "private: the sweep's seed replaces"),
+        (partial(nx.lollipop_graph, 3), {}, "the seed is passed as n of lollipop_graph"),
+        (lambda k: nx.path_graph(2 + k), {}, None),
         (seeded_globally, {"private": lambda g: dict.fromkeys(g, random.random()), "seeds": 2}, None),
     ],
 )
@@ -429,8 +433,6 @@ def test_metrics_read_the_prices_of_a_mechanism_and_of_a_scenario():
     [
         (lambda: 1 / 0, "raised ZeroDivisionError"),
         (lambda: 3, "expected a dict"),
-        (lambda: {"mean": 1}, "has a column 'mean' already"),
-        (lambda: {"n": 1}, "has a column 'n' already"),
         (lambda: {"size": [1]}, "expected a finite number"),
     ],
 )
@@ -438,6 +440,66 @@ def test_wrong_metrics_are_the_error_of_their_run(numbers, error):
     (row,) = sweep(nx.path_graph, degree, {"n": [2]}, metrics=lambda result: numbers())
     assert error in row["error"]
     assert not row["kept"]
+
+
+@pytest.mark.parametrize("name", ["bound", "mean", "n"])
+def test_a_metric_with_a_taken_name_stops_at_the_first_run_and_stores_nothing(name, capsys):
+    def metrics(result):
+        print("measured")
+        return {name: 1}
+
+    inputs = {0: np.arange(5000.0), 1: np.arange(5000.0)}  # which a sweep saves as files
+    study = partial(sweep, nx.path_graph, degree, {"n": [2]}, private=inputs, seeds=3, out="study")
+    with pytest.raises(UserError, match=f"has a column '{name}' already"):
+        study(metrics=metrics)
+    assert capsys.readouterr().out == "measured\n"
+    assert not Path("study").exists()
+    assert [row["mine"] for row in study(metrics=lambda result: {"mine": 1})] == [1, 1, 1]
+
+
+def test_a_column_of_metrics_can_be_the_axis():
+    table = vicinal.sweep(
+        nx.path_graph, degree, {"n": [2, 4]}, metrics=lambda result, n: {"gap": 1 / n}, lockstep=True
+    )
+    (line, *_) = vicinal.plot_sweep(table, "sent.messages", x="gap").axes[0].lines
+    assert line.get_xydata().tolist() == [[0.25, 6], [0.5, 2]]
+
+
+def test_named_files_are_graphs():
+    Path("ring.csv").write_text("source,target\n0,1\n1,2\n2,3\n3,0\n")
+    Path("star.csv").write_text("source,target\n0,1\n0,2\n")
+    rows = sweep({"ring": "ring.csv", "star": Path("star.csv")}, degree)
+    assert [(row["graph"], row["agents"]) for row in rows] == [("ring", 4), ("star", 3)]
+    with pytest.raises(UserError, match=r"graph ring: there is no file rign\.csv"):
+        sweep({"ring": "rign.csv"}, degree)
+    with pytest.raises(ScenarioError, match="dict of graphs"):
+        vicinal.run({"ring": "ring.csv"}, degree, lockstep=True)
+
+
+@pytest.mark.parametrize(
+    ("source", "nodes", "notice"),
+    [
+        ({"north": "hub"}, ["north", "h", "u", "b"], "write ['hub'], and for the letters, list('hub')"),
+        ({"line": {0: [1], 1: [2]}}, ["line", 0, 1], "named dicts of neighbours"),
+        ({"line": {0: {1: {}}, 1: {0: {}}}}, ["line", 0, 1], "named dicts of neighbours"),
+        ({"a": "bc"}, ["a", "b", "c"], None),
+        ({"a": {"b": {"weight": 2}}}, ["a", "b"], None),
+        ({"hub": {"b": {}, "c": {}}}, ["hub", "b", "c"], None),
+    ],
+)
+def test_a_dict_with_two_readings_keeps_the_released_one_and_names_the_other(source, nodes, notice):
+    result = vicinal.run(source, degree, lockstep=True, out=False)
+    assert list(result.values) == nodes
+    assert [notice in text for text in result.list_notices() if "read as" in text] == [True] * bool(notice)
+
+
+def test_a_frame_as_the_grid_is_told_a_way_that_works():
+    frame = pytest.importorskip("pandas").DataFrame({"n": [5, 8], "m": [6, 9]})
+    for arguments in ((degree, frame), (frame,)):
+        with pytest.raises(UserError, match=r'grid: got a table.*to_dict\("index"\)'):
+            sweep(nx.gnm_random_graph, *arguments)
+    rows = sweep(lambda case: nx.gnm_random_graph(**case, seed=0), degree, {"case": frame.to_dict("index")})
+    assert [(row["agents"], row["sent.messages"]) for row in rows] == [(5, 12), (8, 18)]
 
 
 def flood_largest(config):

@@ -21,7 +21,7 @@ class SweepKeywords(NativeKeyword, total=False):
     rules: Mapping[str, Any] | Callable[..., Any] | None
     utilities: Any
     capacities: Any
-    environment: Mapping[str, Any] | None
+    environment: Mapping[str, Any] | Callable[..., Any] | None
     faults: Mapping[str, Any] | None
     duration: float | None
     always: Sequence[Condition] | None

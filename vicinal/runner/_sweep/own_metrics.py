@@ -17,6 +17,10 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
 
 
+class TakenMetricName(UserError):
+    """The function ``metrics`` has returned the name of another column."""
+
+
 def compute_own_metrics(
     function: Callable[[Result], object], grid_keys: Collection[str], result: Result, taken: Container[str]
 ) -> dict[str, object]:
@@ -33,7 +37,7 @@ def compute_own_metrics(
         if not isinstance(name, str) or "." in name:
             raise UserError(f"metrics: returned the key {name!r:.100}; expected a name without a dot")
         if name in taken or name in (*grid_keys, "cell", "seed"):
-            raise UserError(f"metrics: the table has a column {name!r} already; choose another name")
+            raise TakenMetricName(f"metrics: the table has a column {name!r} already; choose another name")
     entries: dict[str, object] = {name: _to_cell(name, value) for name, value in numbers.items()}
     return entries | {TRUTH_VALUES_KEY: [name for name, value in entries.items() if type(value) is bool]}
 

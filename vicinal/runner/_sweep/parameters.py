@@ -60,6 +60,12 @@ class Parameters:
         is_blank = first.default is None or (type(first.default) is int and first.default == 0)
         return is_blank and self._is_users_own
 
+    def find_library_parameter_for_seed(self) -> str | None:
+        """Name the first parameter, as in ``n of lollipop_graph``, if it is a library's and no seed."""
+        if self.first is None or _is_named_like_a_seed(self.first.name) or self._is_users_own:
+            return None
+        return f"{self.first.name} of {getattr(self._function, '__name__', 'the function')}"
+
     @property
     def _is_users_own(self) -> bool:
         function: Any = inspect.unwrap(self._function)

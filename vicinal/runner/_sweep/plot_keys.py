@@ -11,7 +11,14 @@ import pyarrow as pa
 
 from vicinal.node._notice import Notice
 from vicinal.runner._request.notices import log_notice
-from vicinal.runner._sweep.options import PARTIAL_COUNTS, SCALE_COLUMN
+from vicinal.runner._sweep.cell import RESULT_COLUMNS
+from vicinal.runner._sweep.options import (
+    EXPECTED_COLUMN,
+    METHOD_COLUMN,
+    PARTIAL_COUNTS,
+    SAMPLE_COLUMN,
+    SCALE_COLUMN,
+)
 from vicinal.runner._sweep.recorded_columns import is_curve_column
 from vicinal.runner._sweep.statistics import group_by_combination
 from vicinal.runner.errors import UserError
@@ -20,7 +27,8 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.cell import MetricsRow
 
 # The columns other than curves that a sweep may write after ``error``.
-_LATE_COLUMNS = ("hash", *PARTIAL_COUNTS, SCALE_COLUMN, "rounds_to_tolerance")
+_LATE_COLUMNS = ("hash", *PARTIAL_COUNTS, SCALE_COLUMN, "rounds_to_tolerance", METHOD_COLUMN)
+_USUAL_COLUMNS = (*RESULT_COLUMNS, EXPECTED_COLUMN, SAMPLE_COLUMN)
 
 
 def list_grid_keys(table: pa.Table) -> list[str]:
@@ -38,6 +46,13 @@ def list_added_columns(table: pa.Table) -> list[str]:
         if not (name in _LATE_COLUMNS or is_curve_column(name) or _is_compound(table[name].type))
         and not name.startswith("__index_level_")  # an index of pandas that has no name
     ]
+
+
+def list_own_metrics(table: pa.Table) -> list[str]:
+    """Return the columns from ``metrics``, and those of the mechanism, which a table cannot tell apart."""
+    names = table.column_names
+    between = names[names.index("seed") + 1 : names.index("error")]
+    return [name for name in between if "." not in name and name not in _USUAL_COLUMNS]
 
 
 def _is_compound(kind: pa.DataType) -> bool:

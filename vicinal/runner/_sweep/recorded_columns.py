@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from vicinal.broker._spelling import spell_option
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._sweep.options import CURVE_COLUMNS
+from vicinal.runner._sweep.options import CURVE_COLUMNS, CURVE_ERROR
 from vicinal.runner.errors import UserError
 
 # The most recorded names that a row keeps. Each adds up to ten columns and 100 kB.
@@ -38,23 +38,26 @@ def list_recorded_names(rows: Iterable[Mapping[str, object]]) -> list[str]:
     return sorted(column.removeprefix(VALUES_PREFIX) for column in columns)
 
 
-def find_recorded_name(metric: str, recorded: Sequence[str]) -> str:
-    """Return the one of the ``recorded`` names that the user gave as ``NAME`` or ``recorded.NAME``.
+def find_recorded_name(metric: str, rows: Sequence[Mapping[str, object]]) -> str:
+    """Return the recorded name that the user gave as ``NAME`` or ``recorded.NAME``.
 
     Raises:
-        UserError: if there is none.
+        UserError: if no row has a curve of it.
     """
     name = metric.removeprefix(FINAL_PREFIX)
+    recorded = list_recorded_names(rows)
     for candidate in (name, metric):
         if candidate in recorded:
             return candidate
-    if recorded:
+    if not any(CURVE_ERROR in row for row in rows):
         raise UserError(
-            f"metric {name}: no run has a curve of it; expected one of the recorded numbers "
-            f"{', '.join(recorded)}{did_you_mean(name, recorded)}"
+            f"metric {name}: the sweep has no curves; repeat it with {spell_option('curves', True)}"
         )
+    existing = list(recorded)
+    if any(row.get(CURVE_ERROR) for row in rows):
+        existing.append("the error, which is drawn if you name no metric")
     raise UserError(
-        f"metric {name}: the curves show the error, not metrics, unless your function records a number of "
-        f"that name; a sweep keeps those with {spell_option('curves', True)}. If version 0.6 stored "
-        "the sweep, repeat it in a new directory"
+        f"metric {name}: no run has a curve of it; the sweep has curves of {', '.join(existing) or 'nothing'}"
+        f"{did_you_mean(name, recorded)}. Only your own agents can record more, with Say(record=...) in "
+        "rounds, or with node.record(...) if they are async. node.state is not recorded"
     )

@@ -34,6 +34,7 @@ from vicinal.runner._sweep.options import (
     GRAPH_NOTICES_KEY,
     INPUTS_KEY,
     LOST_COLUMN,
+    METHOD_COLUMN,
     PARTIAL_COUNTS,
     SAMPLE_COLUMN,
     SCALE_COLUMN,
@@ -56,9 +57,10 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.cell import MetricsRow
     from vicinal.runner._sweep.grid import Grid
 
-# The keys of a row that hold no metric.
+# The keys of a row that hold no number to plot.
 _NO_METRICS = (
     EXPECTED_COLUMN,
+    METHOD_COLUMN,
     *STATUS_COLUMNS,
     INCONCLUSIVE_KEY,
     PRINTED_VERDICT_KEY,
@@ -129,6 +131,8 @@ def _list_columns(rows: Sequence[MetricsRow], grid: Grid) -> list[tuple[str, pa.
     schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in STATUS_COLUMNS]
     schema += _list_curve_columns(extra_columns)
     _move_newer_columns_last(schema, extra_columns)
+    if METHOD_COLUMN in extra_columns:
+        schema.append((METHOD_COLUMN, pa.string()))
     return schema
 
 
