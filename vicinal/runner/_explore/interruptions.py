@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import contextlib
 import signal
-import threading
 from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from vicinal.broker._system.signal_handlers import swap_signal_handlers
 from vicinal.runner._explore.errors import is_verdict
 from vicinal.runner._explore.loop import VirtualLoop
 from vicinal.runner._explore.running_thread import RUNNING, find_running_loop
@@ -39,9 +39,6 @@ def pass_on_interruptions(clock: VirtualClock, *, only_ctrl_c: bool = False) -> 
 
     With ``only_ctrl_c``, do so for Python's own handler instead, since scripts catch ``KeyboardInterrupt``.
     """
-    if threading.current_thread() is not threading.main_thread():  # handlers run only there
-        yield
-        return
     interruptions: list[BaseException] = []
 
     def raise_interruption() -> NoReturn:
@@ -63,15 +60,10 @@ def pass_on_interruptions(clock: VirtualClock, *, only_ctrl_c: bool = False) -> 
         return on_signal
 
     handlers = _list_ctrl_c_handler() if only_ctrl_c else _list_own_handlers()
-    watchers = {number: watch(handler) for number, handler in handlers.items()}
     try:
-        for number, watcher in watchers.items():
-            signal.signal(number, watcher)
-        yield
+        with swap_signal_handlers({number: watch(handler) for number, handler in handlers.items()}):
+            yield
     finally:
-        for number, watcher in watchers.items():
-            if signal.getsignal(number) is watcher:  # a debugger may have installed its own meanwhile
-                signal.signal(number, handlers[number])
         if interruptions:
             raise_interruption()
 

@@ -9,9 +9,10 @@ from __future__ import annotations
 import contextlib
 import signal
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from types import FrameType
+
+from vicinal.broker._system.signal_handlers import swap_signal_handlers
 
 
 @contextlib.contextmanager
@@ -44,15 +45,14 @@ def defer_interrupts() -> Iterator[None]:
 def _defer_signal(number: int) -> Iterator[None]:
     """Handle a signal only at the end of the ``with`` block. A signal mask would pass to child processes."""
     handler = signal.getsignal(number)
-    if not callable(handler) or threading.current_thread() is not threading.main_thread():
+    if not callable(handler):
         yield
         return
     received: list[int] = []
-    signal.signal(number, lambda number, frame: received.append(number))
     try:
-        yield
+        with swap_signal_handlers({number: lambda number, frame: received.append(number)}):
+            yield
     finally:
-        signal.signal(number, handler)
         if received:
             handler(number, None)
 
@@ -61,7 +61,7 @@ def _defer_signal(number: int) -> Iterator[None]:
 def _note_interrupts(interrupts: list[KeyboardInterrupt]) -> Iterator[None]:
     """Append each interrupt that the handler of Ctrl-C raises during the ``with`` block."""
     handler = signal.getsignal(signal.SIGINT)
-    if not callable(handler) or threading.current_thread() is not threading.main_thread():
+    if not callable(handler):
         yield
         return
 
@@ -72,12 +72,8 @@ def _note_interrupts(interrupts: list[KeyboardInterrupt]) -> Iterator[None]:
             interrupts.append(interrupt)
             raise
 
-    try:
-        signal.signal(signal.SIGINT, on_signal)
+    with swap_signal_handlers({signal.SIGINT: on_signal}):
         yield
-    finally:
-        if signal.getsignal(signal.SIGINT) is on_signal:  # a debugger may have installed its own meanwhile
-            signal.signal(signal.SIGINT, handler)
 
 
 def _find_interrupts_behind(error: BaseException, ignored: BaseException | None) -> list[KeyboardInterrupt]:
