@@ -3,6 +3,7 @@
 import pytest
 
 from tests.changed import ELSEWHERE, ROOT, find_tests, plan_sessions
+from tests.missing_packages import find_missing_package
 
 # These folders test the same source as their parent, and run with it.
 PART_OF_PARENT = {"docs/libraries", "mechanisms/goods/reference", "runner/judge/oracles"}
@@ -53,6 +54,23 @@ def test_the_file_of_a_changed_module_s_name_runs_first_and_once():
         ["tests/node/driver/test_agent.py"],
         ["tests/node/driver", "--ignore=tests/node/driver/test_agent.py"],
     ]
+
+
+def test_an_edited_test_file_runs_first_and_once():
+    assert plan_sessions(["topologies/_graphs/generators.py", "tests/topologies/test_graphs.py"]) == [
+        ["tests/topologies/test_graphs.py"],
+        ["tests/topologies", "--ignore=tests/topologies/test_graphs.py"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("module", "expected"),
+    [("absent_library", "absent_library"), ("vicinal.misspelt", None), ("numpy.misspelt", None)],
+)
+def test_only_an_absent_library_excuses_a_test(module, expected):
+    error = ValueError("this needs an extra")
+    error.__cause__ = ModuleNotFoundError(name=module)
+    assert find_missing_package(error) == expected
 
 
 def test_a_module_without_a_namesake_has_one_session_and_an_untested_file_none():
