@@ -25,7 +25,7 @@ def run(mechanism, mode, overrides=(), **observers):
     ("mechanism", "mode", "last"), [(ROUNDS, "lockstep", 1), (ROUNDS, "virtual", 1), (ASYNC, "virtual", 14)]
 )
 def test_an_engine_records_and_reports_progress_on_request(tmp_path, monkeypatch, mechanism, mode, last):
-    for engine in ("_async_runs.virtual_run", "_virtual.virtual_time"):
+    for engine in ("_async_runs.recording", "_virtual.virtual_time"):
         monkeypatch.setattr(f"vicinal.runner.{engine}.WATCH_EVERY", -1)
     watch = Mock()
     assert run(mechanism, mode).mode == run(mechanism, mode, record_in=tmp_path, watch=watch).mode == mode

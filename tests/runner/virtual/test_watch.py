@@ -7,7 +7,7 @@ import pytest
 
 import vicinal
 from vicinal.mechanisms import Say
-from vicinal.runner._async_runs import virtual_run
+from vicinal.runner._async_runs import recording
 from vicinal.runner._modes import lockstep
 from vicinal.runner._virtual import virtual_time
 
@@ -37,7 +37,7 @@ def test_a_kept_report_stays_as_it_was_given(mechanism, mode, monkeypatch):
     monkeypatch.setattr(lockstep, "REPORT_EVERY", 0)
     monkeypatch.setattr(lockstep, "REPORT_SHARE", 0)
     monkeypatch.setattr(virtual_time, "WATCH_EVERY", -1)
-    monkeypatch.setattr(virtual_run, "WATCH_EVERY", -1)
+    monkeypatch.setattr(recording, "WATCH_EVERY", -1)
     kept = []
     copies = []
 
