@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from vicinal.broker.virtual import DEFAULT_DELAY
 
@@ -25,6 +25,20 @@ REORDER_DELAY = 0.5
 REORDER_DELAY_RANGE = (0.001, 0.02)
 
 
+class MeanDelay(Protocol):
+    """An exponential distribution of delays."""
+
+    @property
+    def exponential(self) -> float:
+        """The mean, in seconds."""
+
+
+def _draw_delay(delay: tuple[float, float] | MeanDelay, rng: random.Random) -> float:
+    if isinstance(delay, (tuple, list)):
+        return rng.uniform(*delay) if delay[1] else 0.0
+    return delay.exponential * rng.expovariate(1.0)
+
+
 @dataclass(frozen=True, slots=True)
 class LinkFaultRates:
     """The fault probabilities for each delivery on a link.
@@ -33,15 +47,15 @@ class LinkFaultRates:
         loss: the probability that the message is dropped.
         duplicate: the probability that it arrives twice, with independent delays.
         reorder: the probability that it is held back while others overtake it.
-        delay: the (low, high) range of extra delay in seconds, or None for no delay.
+        delay: the (low, high) range of extra delay in seconds, its distribution, or None for no delay.
     """
 
     loss: float = 0.0
     duplicate: float = 0.0
     reorder: float = 0.0
-    delay: tuple[float, float] | None = None
+    delay: tuple[float, float] | MeanDelay | None = None
 
-    def with_overrides(self, **others: float | tuple[float, float] | None) -> LinkFaultRates:
+    def with_overrides(self, **others: float | tuple[float, float] | MeanDelay | None) -> LinkFaultRates:
         """Return a copy with the given fault rates replaced. A rate passed as None keeps its
         current value.
         """
@@ -62,8 +76,8 @@ class LinkFaultRates:
         delays = []
         for _ in range(2 if self.duplicate and rng.random() < self.duplicate else 1):
             delay = rng.uniform(*base) if base else 0.0
-            if self.delay and self.delay[1]:
-                delay += rng.uniform(*self.delay)
+            if self.delay:
+                delay += _draw_delay(self.delay, rng)
             if self.reorder and rng.random() < self.reorder:
                 delay += rng.uniform(*held_back)
             delays.append(delay)

@@ -139,7 +139,9 @@ def test_state_that_outlives_a_run_is_reported(where, text):
     ("options", "error", "text"),
     [
         ({"seeds": []}, ValueError, "seeds: got none"),
-        ({"seeds": 100}, TypeError, "seeds: got 100; expected .*range"),
+        ({"seeds": 0}, ValueError, "seeds: got 0; expected a count >= 1"),
+        ({"seeds": 2.5}, TypeError, "seeds: got 2.5; expected a count .*range"),
+        ({"seeds": True}, TypeError, "seeds: got True; expected a count"),
         ({"seed": 1}, TypeError, "unknown argument 'seed'; expected .*seeds"),
     ],
 )

@@ -178,7 +178,7 @@ def search(
     graph: object,
     agent: Agent,
     *,
-    seeds: Iterable[int] = range(100),
+    seeds: int | Iterable[int] = range(100),
     faults: Mapping[str, Any] | FaultsSection | None = None,
     shrink: bool = True,
     **options: Unpack[FormerSearchKeywords],
