@@ -46,6 +46,8 @@ x-agent: &agent
     - --lives
     - /var/lib/vicinal/${VICINAL_RUN:-run}.lives
   working_dir: /run/secrets
+  environment:
+    PYTHONHASHSEED: '1'
   restart: on-failure:20
   tmpfs:
     - /tmp:mode=1777,size=1m
@@ -232,6 +234,7 @@ services:
       - /tmp:mode=1777,size=16m
     environment:
       MPLCONFIGDIR: /tmp
+      PYTHONHASHSEED: '1'
     healthcheck:
       test:
         - CMD

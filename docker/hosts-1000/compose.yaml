@@ -43,7 +43,11 @@ x-agent: &agent
     - /tmp/alive
     - --cuts
     - /tmp/cuts
+    - --lives
+    - /var/lib/vicinal/${VICINAL_RUN:-run}.lives
   working_dir: /run/secrets
+  environment:
+    PYTHONHASHSEED: '1'
   tmpfs:
     - /tmp:mode=1777,size=1m
   healthcheck:
@@ -106,6 +110,8 @@ services:
       - recorder-secrets:/volumes/recorder-secrets
       - host-0-secrets:/volumes/host-0-secrets
       - host-1-secrets:/volumes/host-1-secrets
+      - host-0-store:/volumes/host-0-store
+      - host-1-store:/volumes/host-1-store
   broker:
     <<: *process
     image: ${VICINAL_BROKER_IMAGE:-eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c}
@@ -168,6 +174,7 @@ services:
       - /tmp:mode=1777,size=16m
     environment:
       MPLCONFIGDIR: /tmp
+      PYTHONHASHSEED: '1'
     healthcheck:
       test:
         - CMD
@@ -215,11 +222,17 @@ services:
     volumes:
       - host-0-secrets:/run/secrets:ro
       - state:/run/state:ro
+      - type: volume
+        source: host-0-store
+        target: /var/lib/vicinal
   host-1:
     <<: *agent
     volumes:
       - host-1-secrets:/run/secrets:ro
       - state:/run/state:ro
+      - type: volume
+        source: host-1-store
+        target: /var/lib/vicinal
 networks:
   agents:
     internal: true
@@ -229,3 +242,5 @@ volumes:
   recorder-secrets: {}
   host-0-secrets: {}
   host-1-secrets: {}
+  host-0-store: {}
+  host-1-store: {}

@@ -46,6 +46,8 @@ x-agent: &agent
     - --lives
     - /var/lib/vicinal/${VICINAL_RUN:-run}.lives
   working_dir: /run/secrets
+  environment:
+    PYTHONHASHSEED: '1'
   restart: on-failure:20
   tmpfs:
     - /tmp:mode=1777,size=1m
@@ -186,6 +188,7 @@ services:
       - /tmp:mode=1777,size=16m
     environment:
       MPLCONFIGDIR: /tmp
+      PYTHONHASHSEED: '1'
     healthcheck:
       test:
         - CMD
@@ -243,7 +246,7 @@ services:
       - observers
       - outside
     ports:
-      - 127.0.0.1:8230:8230
+      - 127.0.0.1:${VICINAL_PAGE_PORT:-8230}:8230
     healthcheck:
       test:
         - CMD

@@ -34,6 +34,7 @@ def find_not_finite_endings(run: FinishedRun) -> dict[str, dict[str, int | None]
         return {}
     totals = count_own_rounds(run)
     endings: dict[str, dict[str, int | None]] = {}
+    unreached: list[tuple[str, str]] = []
     for (name, entry), agents in sorted(reporters.items()):
         rounds, values, recorded_agents = run.record.series(entry)
         if not rounds.size:  # it was never measured, so no number or curve can be stale
@@ -42,11 +43,16 @@ def find_not_finite_endings(run: FinishedRun) -> dict[str, dict[str, int | None]
         for agent in sorted(agents):
             finite = rounds[has_row.get(agent, slice(0))]
             if not finite.size and holds_infinity(run.results[agent].get("value_types")):
-                continue  # infinity is its answer, as at a node that no path reaches
+                unreached.append((name, agent))
             # An agent that has resumed from a snapshot has forgotten its earlier gaps.
-            if not run.results[agent].get("resumed") or _is_last_gap_longest(finite, totals[agent]):
+            elif not run.results[agent].get("resumed") or _is_last_gap_longest(finite, totals[agent]):
                 endings.setdefault(name, {})[agent] = int(finite[-1]) if finite.size else None
-    return endings
+    # Where infinity is the answer, as at a node that no path reaches, it is no reason for a notice. But one
+    # that is given anyway must name all.
+    for name, agent in unreached:
+        if name in endings:
+            endings[name][agent] = None
+    return {name: dict(sorted(agents.items())) for name, agents in endings.items()}
 
 
 def _is_last_gap_longest(rounds: NDArray[np.int64], total: int) -> bool:
@@ -63,6 +69,6 @@ def describe_not_finite_endings(numbers: Mapping[str, Any]) -> Iterator[tuple[st
         ]
         notice = (
             f"record[{name!r}] ends as NaN or infinity at agent {format_name_list(agents)}; numbers and "
-            "curves keep the latest finite value. For a value that was not measured, record None"
+            "curves keep the latest finite value. If NaN stands for a missing value, record None instead"
         )
         yield name, notice

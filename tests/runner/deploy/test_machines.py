@@ -33,6 +33,11 @@ def average(config):
     return x
 
 
+def shard(config):
+    yield Say(None)
+    return hash("alice.txt")
+
+
 async def greet(node):
     node.broadcast(node.id)
     return sorted([(await node.receive()).body for _ in node.neighbours])
@@ -242,6 +247,14 @@ def test_the_folders_give_the_local_bits_and_a_login_reads_only_its_neighbours(l
         folder for folder in out.glob("host-*") if "0.125" in (folder / "secrets/part.json").read_text()
     )
     assert read_retained_topics(host) == ["a/status", "b/status"]
+
+
+@pytest.mark.extended("the core runs a function on loopback")
+@starts_processes
+def test_all_folders_hash_strings_alike(lab, scenario, monkeypatch):
+    monkeypatch.delenv("PYTHONHASHSEED", raising=False)
+    scenario.write_text(SCENARIO.replace("average", "shard"))
+    assert len(set(lab("--hosts", "2").run()["values"].values())) == 1
 
 
 @pytest.mark.extended("the core runs a function on loopback")

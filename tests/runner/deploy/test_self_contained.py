@@ -101,6 +101,18 @@ def test_the_seed_and_overrides_reach_the_run(project):
     assert (scenario["seed"], scenario["stopping"]["tolerance"]) == (5, 1e-4)
 
 
+def test_agents_share_a_hash_seed_and_count_their_starts_without_recovery_restart(tmp_path):
+    assert generate(tmp_path, "--page", "--set", "recovery={}") == 0
+    services = yaml.safe_load((tmp_path / "compose.yaml").read_text())["services"]
+    agents = [service for name, service in services.items() if name.startswith("agent-")]
+    assert {service["environment"]["PYTHONHASHSEED"] for service in (*agents, services["recorder"])} == {"1"}
+    assert all("--lives" in agent["command"] and agent["restart"] == "no" for agent in agents)
+    assert services["page"]["ports"] == ["127.0.0.1:${VICINAL_PAGE_PORT:-8230}:8230"]
+    start(tmp_path)
+    (tmp_path / "volumes/agent-a00-store/run.lives").write_text("1")
+    assert start(tmp_path)["agent-a00-store"] == {}
+
+
 def test_secrets_and_stores_are_replaced_only_between_runs(project):
     first = start(project)
     (project / "volumes/agent-a00-store/lives").write_text("1")

@@ -325,6 +325,10 @@ REFUSED = {
         "class B:\n    k = 1\nclass C(B): pass\nclass B:\n    k = 2\nf = lambda x: C.k",
         "C is no longer|B means two things",
     ),
+    "singledispatch": (
+        "import functools\n@functools.singledispatch\ndef f(x): pass\n@f.register\ndef _(x: int): return 1",
+        "f is a singledispatch function.*move it to a module",
+    ),
     "globals": ("K = 1\nf = lambda x: globals()['K']", "f uses globals"),
     "subclasses": (
         "class B: pass\nclass C(B): pass\nf = lambda x: len(B.__subclasses__())",
@@ -347,6 +351,35 @@ def test_what_cannot_be_written_is_refused_by_name(case, monkeypatch, name):
         case(source)
     assert "sk-0123456789" not in str(caught.value)
     assert not OUT.exists()
+
+
+@pytest.mark.extended("imports the code in a new process")
+def test_a_submodule_that_another_import_has_loaded_is_imported(case):
+    case("""
+        import xml
+        from xml.dom import minidom
+        def f(x):
+            return (lambda: xml.dom.minidom.parseString("<a/>"))(), np.random.rand(), np.pi
+        """)
+    imports = {line for line in read_code().splitlines() if line.startswith("import ")}
+    assert imports == {"import numpy as np", "import xml", "import xml.dom", "import xml.dom.minidom"}
+
+
+@pytest.mark.extended("imports the code in a new process")
+def test_the_notices_name_a_callable_object_and_only_inputs_that_exist(script, compose, capsys):
+    study = script("""
+class Count:
+    def __init__(self, rounds):
+        self.rounds = rounds
+    def __call__(self, config):
+        yield Say(self.rounds)
+""")
+    notices = compose([(0, 1)], study.Count(3), requirements=["tabulate>=0.9"])
+    assert notices.startswith("agent.py states the present value of your Count object (as agent)\n")
+    assert "private" not in capsys.readouterr().out + (OUT / "README.md").read_text()
+    assert (OUT / "requirements.txt").read_text() == "tabulate>=0.9\n"
+    compose([(0, 1)], study.Count(3), private={0: 0, 1: 0})
+    assert "reveals all their private inputs" in capsys.readouterr().out
 
 
 def test_a_script_that_was_edited_since_it_ran_is_refused(script, compose):

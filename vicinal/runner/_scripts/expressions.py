@@ -6,12 +6,14 @@ import ast
 import dis
 import inspect
 import re
+import sys
 import warnings
 from collections.abc import Iterator, Mapping
 from types import CodeType, ModuleType
 from typing import Any
 
 from vicinal.runner._scripts.comparison import SCALARS, digest_object
+from vicinal.runner._scripts.sources import list_nodes
 
 # Expressions that use only these are evaluated again: they read no file, clock or shared random generator.
 _REPEATABLE = re.compile(
@@ -42,6 +44,29 @@ def list_globals(text: str, *, at_import: bool = False) -> list[str]:
     with warnings.catch_warnings(action="ignore"):  # Python gave them when it ran the script
         code = compile(text, "<written>", "exec", dont_inherit=True, optimize=0)
     return list(dict.fromkeys(walk(code)))
+
+
+def list_named_submodules(text: str, scope: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the submodules that some code reaches as attributes, such as ``xml.dom`` after ``import xml``.
+
+    A package has such an attribute only once some code has imported the submodule.
+    """
+
+    def find_module(node: ast.expr) -> ModuleType | None:
+        value = None
+        if isinstance(node, ast.Name):
+            value = scope.get(node.id)
+        elif isinstance(node, ast.Attribute) and (parent := find_module(node.value)):
+            value = vars(parent).get(node.attr)
+        return value if isinstance(value, ModuleType) else None
+
+    for node in list_nodes(text):
+        if isinstance(node, ast.Attribute) and (package := find_module(node.value)):
+            name, own = f"{package.__name__}.{node.attr}", vars(package)
+            is_lazy = "__getattr__" in own and node.attr in own.get("__all__", ())  # as `numpy.random` is
+            is_submodule = getattr(find_module(node), "__name__", None) == name
+            if is_submodule and name in sys.modules and not is_lazy:
+                yield name
 
 
 def list_quoted_hints(definition: ast.AST) -> list[str]:

@@ -18,9 +18,11 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from vicinal.node._shared_state.variables import AgentCode
 from vicinal.node._user_code.source_files import is_library_path
 from vicinal.node.protocol.imports import extend_import_path
 from vicinal.runner._scripts.comparison import digest_object, is_users_module, list_members
+from vicinal.runner._scripts.source_module import USE_MODULE
 from vicinal.runner.errors import UserError
 
 # Python and its libraries need these environment variables to start.
@@ -60,7 +62,7 @@ def require_equal_import(files: Mapping[str, bytes], variables: Mapping[str, obj
     for path, digests in live.items():
         for member, digest in digests.items():
             if fresh[path].get(member) != digest:
-                raise _refuse_difference(path + member, written)
+                raise _refuse_difference(path + member, variables[path], written)
 
 
 def _digest_variable(value: object) -> dict[str, str]:
@@ -73,8 +75,19 @@ def _digest_variable(value: object) -> dict[str, str]:
         raise UserError(f"a {type(value).__name__} is nested too deeply; {_READ_IT_FIRST}") from None
 
 
-def _refuse_difference(path: str, written: str) -> UserError:
+def _refuse_difference(path: str, value: object, written: str) -> UserError:
     module, _, name = path.partition(":")
+    if "@pytest_ar" in AgentCode((), [value]).list_names():
+        return UserError(
+            f"pytest has rewritten an assert in {name} or in code that it calls, so that code cannot be "
+            "compared with its source text; move it to a module that is no test, or put the word "
+            "PYTEST_DONT_REWRITE into the docstring of its module"
+        )
+    if module == written and hasattr(value, "dispatch") and hasattr(value, "registry"):
+        return UserError(
+            f"{name} is a singledispatch function, whose registered implementations cannot be written as "
+            f"text; {USE_MODULE}"
+        )
     if module == written:
         return UserError(
             f"{name} is no longer what its source text defines: it, or something that its definition reads, "

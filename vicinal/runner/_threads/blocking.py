@@ -39,6 +39,8 @@ def run_blocking(coroutine: Coroutine[object, None, T]) -> T:
     except BaseException as error:
         for notice in deadline.notices:
             error.add_note(notice)
+        if isinstance(error, KeyboardInterrupt) and deadline.run_folder is not None:
+            error.add_note(f"the interrupted run is stored in {deadline.run_folder}")
         raise
     return results[0]
 

@@ -21,11 +21,13 @@ class StepDeadline:
     Attributes:
         at: the monotonic time. It is infinite until somebody insists.
         notices: what has been interrupted.
+        run_folder: the folder of the run, if it outlasts the program.
     """
 
     def __init__(self) -> None:
         self.at = math.inf
         self.notices: list[str] = []
+        self.run_folder: str | None = None
 
     def shorten(self, seconds: float) -> None:
         """Allow at most this many seconds from now."""

@@ -82,9 +82,10 @@ def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: 
             **select("ca.pem", *plan.modules, *host.arrays),
             "part.json": files[f"{host.service}.json"],
         }
-        if plan.restart:
-            _empty_folder(volumes / store_volume_name(host))
-            os.chown(volumes / store_volume_name(host), *user)
+        # Before version 0.16, compose.yaml had this volume only with `recovery.restart`.
+        if (store := volumes / store_volume_name(host)).is_dir():
+            _empty_folder(store)
+            os.chown(store, *user)
     for service, service_files in secrets.items():
         folder = volumes / layout.secrets_volume(service)
         _empty_folder(folder)

@@ -42,7 +42,7 @@ class ProjectCode:
     Attributes:
         sections: the scenario, which names the written module in place of the script.
         files: that module, and the user's modules and data files, by name.
-        imports: the top-level modules that these need from other packages.
+        imports: the modules that these need from other packages.
     """
 
     sections: dict[str, Any]
@@ -104,9 +104,9 @@ def _find_named_objects(loaded: LoadedScenario, sections: dict[str, Any]) -> dic
 
 
 def _list_needed_packages(bundle: UserCodeBundle, paths: Iterable[str]) -> list[str]:
-    """Return the top-level modules of other packages that some files import, or that these paths name."""
-    named = (path.partition(":")[0].partition(".")[0] for path in paths)
-    return [*bundle.third_party_imports, *(name for name in named if not is_users_module(name))]
+    """Return the modules of other packages that some files import, or that these paths name."""
+    named = (path.partition(":")[0] for path in paths)
+    return [*bundle.third_party_modules, *(name for name in named if not is_users_module(name))]
 
 
 def _choose_module_name(out: Path) -> str:

@@ -71,7 +71,7 @@ def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: in
     volumes = [
         STATE,
         *map(secrets_volume, settings_by_service),
-        *(store_volume_name(host) for host in plan.seats if plan.restart),
+        *(store_volume_name(host) for host in plan.seats if plan.has_stores),
     ]
     settings_by_service[BROKER] |= {
         "entrypoint": _SUPERVISED,

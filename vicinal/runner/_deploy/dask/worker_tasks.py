@@ -30,6 +30,7 @@ from vicinal.broker.cluster import ClusterServer, TlsCredentials
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
+from vicinal.runner._deploy.hash_seed import choose_hash_seed
 from vicinal.runner._launch.launchers import open_files
 
 if TYPE_CHECKING:
@@ -107,7 +108,7 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
                 stdin=subprocess.PIPE,
                 stderr=error_log,
                 cwd=folder,
-                env=os.environ | ONE_THREAD_ENVIRONMENT,
+                env=os.environ | ONE_THREAD_ENVIRONMENT | choose_hash_seed(),
                 start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
             )
             assert process.stdin is not None

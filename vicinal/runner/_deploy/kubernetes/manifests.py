@@ -14,6 +14,7 @@ from vicinal.runner._deploy.compose.services import (
     READY_FILE,
     broker_secret_names,
 )
+from vicinal.runner._deploy.hash_seed import SHARED_HASH_SEED
 from vicinal.runner._deploy.kubernetes import nats_chart
 from vicinal.runner._deploy.kubernetes.pods import (
     APP_LABELS,
@@ -143,6 +144,10 @@ def run_copier_pod(image: str) -> KubernetesObject:
     }
 
 
+def _list_variables(values: Mapping[str, str]) -> list[KubernetesObject]:
+    return [{"name": name, "value": value} for name, value in values.items()]
+
+
 def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObject:
     """Return the Kubernetes Indexed Job that runs the agents' pods. Each pod mounts only its own agents'
     configuration, selected by the pod's index.
@@ -169,7 +174,8 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
                 },
             }
             for name, key in _POD_ANNOTATION_VARIABLES.items()
-        ],
+        ]
+        + _list_variables(SHARED_HASH_SEED),
         "volumeMounts": [
             config_mount,
             *secret_file_mounts("public", ["ca.pem", *plan.modules]),
@@ -259,7 +265,7 @@ def _recorder_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject
         "name": RECORDER,
         **image_settings(image),
         "command": command,
-        "env": [{"name": "MPLCONFIGDIR", "value": "/tmp"}, {"name": "COLUMNS", "value": "120"}],
+        "env": _list_variables({"MPLCONFIGDIR": "/tmp", "COLUMNS": "120", **SHARED_HASH_SEED}),
         "volumeMounts": [
             *secret_file_mounts("public", ["ca.pem", *plan.modules]),
             *secret_file_mounts("secrets", ["scenario.json", "recorder.json", *plan.arrays]),

@@ -9,6 +9,8 @@ export const STATES = {
   rest: { title: "converged", variable: "rest", hollow: false },
   done: { title: "done", variable: "rest", hollow: false },
   unconverged: { title: "ended, not converged", variable: "setup", hollow: false },
+  failed: { title: "failed", variable: "down", hollow: false },
+  aborted: { title: "ended", variable: "unknown", hollow: false },
   left: { title: "left", variable: "unknown", hollow: true, sign: "–" },
   stopped: { title: "stopped", variable: "down", hollow: true, sign: "cross" },
   down: { title: "down", variable: "down", hollow: true, sign: "cross" },
@@ -55,11 +57,18 @@ export function outagesWithin(outages, from, to = from) {
   return { away: new Map(ofAgents.map(({ agent, state }) => [agent, state])), cuts: current.filter(({ link }) => link) };
 }
 
+// Return whether the error of a failed run begins with the agent of this name, as that of its exception does.
+const blames = (error, name) => [", round ", ": ", " raised ", " in "].some((next) => error.startsWith(`agent ${name}${next}`));
+
 // Return every agent's state at a frame. Live statuses from the broker apply only if it is the `newest`.
-export function statesAt(data, sketch, frame, { newest, away, unrecorded }) {
+export function statesAt(data, sketch, frame, { newest, away, unrecorded, names }) {
+  const error = sketch.outcome?.failed;
+  if (error !== undefined && frame === data.last) {
+    return names.map((name, i) => (blames(error, name) ? "failed" : away.get(i) ?? "aborted"));
+  }
   const residuals = data.asOf("residual", frame);
   const times = data.asOf("", frame);
-  const over = !sketch.live && sketch.outcome !== null && sketch.outcome.failed === undefined;
+  const over = !sketch.live && sketch.outcome !== null && error === undefined;
   const ended = over && frame === data.last;
   // If the mechanism has no convergence threshold, the verdict says whether the agents converged.
   const playing = (limited) => (!ended ? "playing" : !data.tick && (limited || !sketch.verdict?.converged) ? "unconverged" : "done");
@@ -72,10 +81,10 @@ export function statesAt(data, sketch, frame, { newest, away, unrecorded }) {
       const limit = data.thresholds[i] ?? null;
       return limit !== null && residuals[i] <= limit ? "rest" : playing(limit !== null);
     }
-    // The agent has no measurements.
+    // The agent has no measurements, or only infinite ones.
     if (data.tick && !newest) return playing(false);
     if (heard !== "-") return heard === "j" ? "setup" : "playing";
     if (unrecorded.has(i)) return "unrecorded";
-    return ended ? playing(false) : "unknown";
+    return over ? playing(false) : "unknown";
   });
 }

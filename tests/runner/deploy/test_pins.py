@@ -1,0 +1,83 @@
+"""Test which requirements the images of ``vicinal.compose`` get, with made-up installed packages."""
+
+import json
+
+import pytest
+
+from vicinal.runner._deploy.compose import missing_packages
+from vicinal.runner._deploy.compose.pins import describe_pins, pin_packages
+from vicinal.runner.errors import UserError
+
+GIT = {"url": "https://anna:s3cret@git.example.org/lab.git", "vcs_info": {"vcs": "git", "commit_id": "0a1b"}}
+
+
+@pytest.fixture
+def install(tmp_path, monkeypatch):
+    monkeypatch.setattr("sys.path", [str(tmp_path)])  # a search of all installed packages is slow
+    monkeypatch.setattr(missing_packages, "_AGENT_REQUIREMENTS", tmp_path / "image.txt")
+    (tmp_path / "image.txt").write_text("acme-base\n")
+
+    def write(name, file, origin=None, needs=(), installer="pip"):
+        info = tmp_path / f"{name}-1.0.dist-info"
+        info.mkdir()
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / file).touch()
+        lines = [f"Name: {name}", "Version: 1.0+cpu", *(f"Requires-Dist: {line}" for line in needs)]
+        (info / "METADATA").write_text("\n".join(["Metadata-Version: 2.1", *lines, ""]))
+        (info / "RECORD").write_text(f"{file},,\n")
+        (info / "INSTALLER").write_text(f"{installer}\n")
+        if origin:
+            (info / "direct_url.json").write_text(json.dumps(origin))
+
+    return write
+
+
+@pytest.mark.parametrize(
+    ("imports", "pinned"),
+    [
+        (["acme", "acme.meters", "acme.tariffs"], ["meters", "tariffs"]),
+        (["acme.tariffs", "acme.tariffs.RATE"], ["tariffs"]),
+        (["acme.meter"], ["meter"]),
+        (["acme.base"], []),
+        (["acme"], ["meter", "meters", "tariffs"]),
+    ],
+)
+def test_each_owner_of_an_imported_module_in_a_shared_namespace_is_pinned(install, imports, pinned):
+    for name in ("base", "meters", "tariffs"):
+        install(f"acme_{name}", f"acme/{name}/__init__.py")
+    install("acme_meter", "acme/meter.py")
+    assert pin_packages(imports, []) == [f"acme_{name}==1.0" for name in pinned]
+
+
+def test_a_package_from_git_is_pinned_by_its_commit_without_the_login(install):
+    install("lab", "lab.py", GIT | {"subdirectory": "python"})
+    pins = pin_packages(["lab"], [])
+    assert pins == ["lab @ git+https://git.example.org/lab.git@0a1b#subdirectory=python"]
+    origin, git = describe_pins(pins)
+    assert "PyPI" not in origin
+    assert "VICINAL_PYTHON_IMAGE=python:3." in git
+
+
+@pytest.mark.parametrize(("need", "pinned"), [("lab>=1", True), ("lab @ git+https://example.org/lab", False)])
+def test_a_dependency_from_git_is_not_left_to_the_index(install, need, pinned):
+    install("tools", "tools.py", needs=[need, "absent"])
+    install("lab", "lab.py", GIT)
+    lab = ["lab @ git+https://git.example.org/lab.git@0a1b"] if pinned else []
+    assert pin_packages(["tools"], []) == ["tools==1.0", *lab]
+
+
+@pytest.mark.parametrize(
+    "url",
+    ["file:///home/anna/lab", "ssh://s3cret@example.org/lab.git", "https://example.org/l.whl?key=s3cret"],
+)
+def test_an_origin_that_a_build_cannot_fetch_is_refused_until_a_requirement_names_the_package(install, url):
+    install("My_Lab", "lab.py", {"url": url})
+    with pytest.raises(UserError, match=r'My_Lab was installed from .*requirements=\["My_Lab @') as refusal:
+        pin_packages(["lab"], [])
+    assert "s3cret" not in str(refusal.value)
+    assert pin_packages(["lab"], ["my-lab>=1", "pandas"]) == ["my-lab>=1", "pandas"]
+
+
+def test_the_folder_in_which_conda_built_a_package_is_no_origin(install):
+    install("lab", "lab.py", {"url": "file:///home/conda/feedstock_root/lab"}, installer="conda")
+    assert pin_packages(["lab"], []) == ["lab==1.0"]

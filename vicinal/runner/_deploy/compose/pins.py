@@ -1,0 +1,92 @@
+"""Choose the requirements that give a project's images the packages which are installed here."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterator, Sequence
+from importlib import metadata
+from urllib.parse import urlsplit
+
+from vicinal.runner._deploy.compose.missing_packages import (
+    list_image_packages,
+    list_installed_dependencies,
+    list_missing_packages,
+    normalise_name,
+    read_package_name,
+)
+from vicinal.runner.errors import UserError
+
+
+def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
+    """Return the user's requirements, and one for each other package that these imports need.
+
+    A package that was installed from a URL is never left to an index, where its name may be someone else's.
+    That also holds for one that the imported packages depend on.
+
+    Raises:
+        UserError: if a build could not fetch such a package.
+    """
+    imported = [package for _, package in list_missing_packages(imports, "")]
+    settled = {*list_image_packages(), *map(read_package_name, stated)}
+    pins = []
+    for package in imported:
+        if normalise_name(package) not in settled:
+            settled.add(normalise_name(package))
+            # PyPI has no local versions such as 2.5.0+cpu.
+            pins.append(_pin_origin(package) or f"{package}=={metadata.version(package).partition('+')[0]}")
+    needed = [package for package in _list_dependencies_by_name(imported) if package not in settled]
+    return [*pins, *filter(None, map(_pin_origin, needed)), *stated]
+
+
+def _list_dependencies_by_name(packages: Sequence[str]) -> list[str]:
+    """Return what some packages depend on, also indirectly, except those for which one gives a URL."""
+    found = list(map(normalise_name, packages))
+    with_url = set()
+    for package in found:
+        for line in list_installed_dependencies(package):
+            if (name := read_package_name(line)) and name not in found:
+                found.append(name)
+            if "@" in line:
+                with_url.add(name)
+    return [package for package in found if package not in with_url]
+
+
+def _pin_origin(package: str) -> str | None:
+    """Return a requirement with the URL from which a package was installed, or None if it has none."""
+    distribution = next(iter(metadata.distributions(name=package)), None)
+    if distribution is None or (text := distribution.read_text("direct_url.json")) is None:
+        return None
+    if (distribution.read_text("INSTALLER") or "").strip() == "conda":  # it names the folder of its build
+        return None
+    origin = json.loads(text)
+    parts = urlsplit(origin["url"])
+    url = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
+    if parts.scheme not in ("https", "http") or parts.query:  # a query may hold a token
+        raise UserError(
+            f"{package} was installed from {url}, which the build of the images cannot fetch, and on PyPI "
+            f'that name may be someone else\'s; pass requirements=["{package} @ https://..."], or '
+            f'["{package}"] if the package on PyPI is the right one, or put its modules beside your script. '
+            "The command takes such lines in a file, with --requirements"
+        )
+    if repository := origin.get("vcs_info"):
+        url = f"{repository['vcs']}+{url}@{repository['commit_id']}"
+    if subdirectory := origin.get("subdirectory"):
+        url += f"#subdirectory={subdirectory}"
+    return f"{package} @ {url}"
+
+
+def describe_pins(pins: Sequence[str]) -> Iterator[str]:
+    """Say where the images get these requirements from. No URL is quoted, since it may hold a password."""
+    if by_name := [pin for pin in pins if "://" not in pin and read_package_name(pin)]:
+        yield f"the images install {', '.join(by_name)} from PyPI"
+    if by_url := [name for pin in pins if "://" in pin and (name := read_package_name(pin))]:
+        yield f"the images install {', '.join(by_url)} from the address in requirements.txt"
+    yield from describe_git_need(pins)
+
+
+def describe_git_need(pins: Sequence[str]) -> Iterator[str]:
+    """Yield a sentence if these requirements need git, which the default base image lacks."""
+    if any("git+" in pin for pin in pins):
+        image = f"python:{sys.version_info.major}.{sys.version_info.minor}"
+        yield f"The build needs git, so put the line VICINAL_PYTHON_IMAGE={image} into the project's .env."
