@@ -157,6 +157,7 @@ nav:
       - Tutorial:
           - tutorial/index.md
       - Which mechanism for my problem?: mechanisms/which.md
+      - What the tolerance means: mechanisms/accuracy.md
       - Study and extend:
           - Study a mechanism: guides/study-a-mechanism.md
           - Choose or write utilities: guides/utilities.md

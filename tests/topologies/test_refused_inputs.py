@@ -44,6 +44,13 @@ def test_a_frame_in_the_rules_is_refused_with_its_conversion():
     assert run([(0, 1)], rules={"sizes": sizes.to_dict("list")}).passed
 
 
+def test_a_frame_of_lines_with_other_headers_is_refused_with_their_renaming():
+    lines = pd.DataFrame({"line": [1, 2], "v1": [7, 8], "v2": [8, 9]})
+    with pytest.raises(ScenarioError, match=r"among line, v1, v2; .*\.rename\(columns="):
+        run(lines)
+    assert set(run(lines.rename(columns={"v1": "source", "v2": "target"})).values) == {7, 8, 9}
+
+
 def test_an_expected_function_that_fails_on_the_graph_is_told_why_it_got_it():
     inputs = {0: 1, 1: 2}
     with pytest.raises(
