@@ -10,6 +10,7 @@ HERE = Path(__file__).resolve().parent
 PICTURES = {
     '"loss.pdf"': "packet-loss.png",
     '"sizes.pdf"': "sizes.png",
+    '"gossip.pdf"': "pairwise-gossip.png",
     '"markets.pdf"': "random-markets.png",
 }
 GUIDES = ("experiments.md", "study-a-mechanism.md")

@@ -233,6 +233,19 @@ def test_changes_behind_a_module_that_only_agents_import_are_noticed(late, caplo
         late().study(1)
 
 
+def test_rows_of_version_0_15_are_not_compared_by_importing_a_module(late, monkeypatch):
+    with monkeypatch.context() as patch:
+        for module in (finished_cells, row_digests):
+            patch.setattr(module, "version", lambda package: "0.15.0")
+        late().study(1)
+    main = late()
+    stored = Path("study/cells.jsonl")
+    # That version had imported the modules, so its digest of the code is another.
+    stored.write_text(re.sub(r"(0\.15\.0 - )\w+", r"\g<1>0123", stored.read_text()))
+    with pytest.raises(vicinal.UserError, match=r"first calls importlib\.import_module\('study_late'\)"):
+        main.study(2)
+
+
 SPARSE = """
 import scipy.sparse
 W = scipy.sparse.csr_array(([0.5, 0.25, 2.0], [1, 0, 1], [0, 2, 3]))  # the first row is not sorted
