@@ -11,11 +11,14 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.interface._coarse_answers import as_numbers
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
 from vicinal.interface.errors import format_name_list
+from vicinal.mechanisms._money_tolerance import stated_tolerance
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, tabulate_bills_and_periods
+from vicinal.mechanisms.convex._evaluation.own_sizes import Schedule, describe_coarse_limits
 from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol.agent import single_threaded_blas
 from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, locate_batteries
@@ -135,14 +138,19 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
             i: measure_power_gap(private[i], np.array(result["variables"])) for i, result in results.items()
         }
     prices = outcome.by_limit(outcome.price / planner.hours)
+    gains = {
+        i: outcome.costs[i] + result["tax"] - benchmark.planner.best_response_expense(i, outcome.price)
+        for i, result in results.items()
+    }
     if status == "optimal":
         numbers |= tabulate_bills_and_periods(run.game, results, outcome.by_limit(outcome.load), prices)
+        numbers |= as_numbers(_list_coarse_limits(outcome, benchmark, gains, tolerance))
     return numbers | {
         "optimal_cost": benchmark.least_cost,
         **extra_costs,
         "price_choice": outcome.first.get("price_choice"),
         "turnover": outcome.turnover,
-        "regret": _measure_regret(results, outcome, benchmark),
+        "regret": _sum_regrets(list(gains.values()), benchmark),
         "limit_prices": prices,
         **_inspect_batteries(run),
     }
@@ -154,6 +162,7 @@ class _Benchmark:
 
     Attributes:
         planner: the problem within which the agents' best responses are sought.
+        schedules: the normalised optimum of the agents' final problem, or None if that solve failed.
         least_cost: the optimum without rounding and repair, or None if a solve failed.
         rounding_cost: what it costs never to charge below ``min_power``.
         repair_cost: what it costs never to charge and discharge at once.
@@ -161,6 +170,7 @@ class _Benchmark:
     """
 
     planner: ConvexPlanner
+    schedules: dict[str, Array] | None
     least_cost: float | None
     rounding_cost: float = 0.0
     repair_cost: float = 0.0
@@ -173,12 +183,13 @@ def _solve_benchmark(run: FinishedRun, outcome: _ReportedOutcome) -> _Benchmark:
     """
     game = run.game.among(run.results)
     results = run.results
-    benchmark = _Benchmark(outcome.planner, _find_least_cost(outcome.planner, outcome.turnover))
+    schedules = outcome.planner.solve_optimal_schedules(outcome.turnover)
+    benchmark = _Benchmark(outcome.planner, schedules, _sum_costs(outcome.planner, schedules))
 
     def solve_again(planner: ConvexPlanner) -> float:
         """Replace the least cost by that of a wider problem, and return the saving."""
         before = benchmark.least_cost
-        after = benchmark.least_cost = _find_least_cost(planner, outcome.turnover)
+        after = benchmark.least_cost = _sum_costs(planner, planner.solve_optimal_schedules(outcome.turnover))
         return 0.0 if before is None or after is None else max(before - after, 0.0)
 
     if benchmark.least_cost is not None and any(result.get("running") for result in results.values()):
@@ -194,21 +205,36 @@ def _solve_benchmark(run: FinishedRun, outcome: _ReportedOutcome) -> _Benchmark:
     return benchmark
 
 
-def _measure_regret(
-    results: Mapping[str, ClearingResultData], outcome: _ReportedOutcome, benchmark: _Benchmark
-) -> float | None:
+def _sum_regrets(gains: list[float], benchmark: _Benchmark) -> float | None:
     """Return the sum of the agents' gains from a best response, or None if one could not be found."""
-    gains = [
-        outcome.costs[i] + result["tax"] - benchmark.planner.best_response_expense(i, outcome.price)
-        for i, result in results.items()
-    ]
     if np.isnan(gains).any():
         return None
     return max(math.fsum(max(gain, 0.0) for gain in gains) - benchmark.ruled_out_gain, 0.0)
 
 
-def _find_least_cost(planner: ConvexPlanner, turnover: float) -> float | None:
-    schedules = planner.solve_optimal_schedules(turnover)
+def _list_coarse_limits(
+    outcome: _ReportedOutcome, benchmark: _Benchmark, gains: Mapping[str, float], tolerance: float
+) -> Iterator[str | None]:
+    """Yield what a large turnover has left coarse. The prices of a rounded plan promise no best responses."""
+    planner, price = outcome.planner, outcome.price
+    if benchmark.schedules is None or benchmark.planner is not planner or stated_tolerance(tolerance):
+        return
+    # A gain includes the agent's share of what is left unused at a price, which belongs to that limit.
+    unused_value = planner.limits.monetary_value(price) - price * outcome.load
+    schedules = {
+        i: Schedule(
+            task.program,
+            outcome.schedules[i],
+            benchmark.schedules[i],
+            task.coefficients @ price,
+            max(0.0, gains[i] - planner.equal_share(i, unused_value)),
+        )
+        for i, task in planner.tasks.items()
+    }
+    yield from describe_coarse_limits(planner, schedules, price, outcome.turnover, tolerance)
+
+
+def _sum_costs(planner: ConvexPlanner, schedules: Mapping[str, Array] | None) -> float | None:
     if schedules is None:
         return None
     return math.fsum(planner.tasks[i].program.cost(z) for i, z in schedules.items())

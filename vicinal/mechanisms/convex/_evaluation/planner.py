@@ -90,14 +90,16 @@ class ConvexPlanner:
             sum(np.outer(task.coefficients, task.program.use(schedules[i])) for i, task in self.tasks.items())
         )
 
-    def equal_share(self, agent: str, amounts: Array) -> float:
-        """Return an agent's share of ``amounts``, which has an entry per shared limit and period. Each entry
-        is divided among the agents that are subject to that limit: equally, unless it has ``endowments``.
-        """
-        share = (self.tasks[agent].coefficients != 0) / self.members
+    def list_endowments(self, agent: str) -> Array:
+        """Return an agent's fraction of each limit. Members share equally, unless it has ``endowments``."""
+        share: Array = (self.tasks[agent].coefficients != 0) / self.members
         for name, fraction in self._endowments[agent].items():
             share[self.limits.names.index(name)] = fraction
-        return float(share @ amounts.sum(1))
+        return share
+
+    def equal_share(self, agent: str, amounts: Array) -> float:
+        """Return an agent's share of ``amounts``, which has an entry per shared limit and period."""
+        return float(self.list_endowments(agent) @ amounts.sum(1))
 
     def best_response_expense(
         self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0

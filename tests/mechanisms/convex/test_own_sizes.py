@@ -1,0 +1,88 @@
+"""Test that a large market hides no error of a small one, whatever the units.
+
+Agents and judge build the devices' programs with the same code. A fault there changes the problem for both,
+and no cheap condition shows it. The comparisons with cvxpy in ``test_clearing`` test that code.
+"""
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.mechanisms.convex import instances
+from vicinal.mechanisms.convex._protocol import agent
+from vicinal.mechanisms.convex._protocol.convex_program import ConvexProgram
+
+
+def market(name, power=1.0, money=1.0):
+    """Return a load of 10 and generators with the costs g^2 and 2 g^2. They make 4 and 6 at the price 24."""
+    generator = {"device": "generator", "high": 4.0, "quadratic": 1.0}
+    agents = {
+        f"{name}1": generator,
+        f"{name}2": generator | {"high": 12.0, "quadratic": 2.0},
+        f"{name}3": {"device": "load", "power": 10.0},
+    }
+    limits = {name: {"agents": list(agents), "equal": 0.0}}
+    return instances.in_units({"agents": agents, "limits": limits}, power, money)
+
+
+def clear(*markets, **sections):
+    environment = {key: {i: x for m in markets for i, x in m[key].items()} for key in ("agents", "limits")}
+    return vicinal.run(instances.scenario(environment, **sections), lockstep=True, plot=False, out=False)
+
+
+def measure_error(result, name, power, money):
+    outputs = np.array([result.allocation[f"{name}{k}"][0] for k in (1, 2)]) / -power
+    return max(
+        np.abs(outputs - [4, 6]).max() / 10, abs(result.limit_prices[name][0] * power / money / 24 - 1)
+    )
+
+
+def test_a_small_market_beside_a_large_one_gets_a_notice_with_a_cure():
+    markets = market("large", 1e3, 1e3), market("small", 1e-3, 1e-3)
+    result = clear(*markets)
+    (sentence,) = result.coarse_answers
+    assert result.passed
+    assert "of the limit small is off by" in sentence
+    assert measure_error(result, "small", 1e-3, 1e-3) > 1e-3
+    cured = clear(*markets, stopping={"tolerance": float(sentence.rpartition("= ")[2])})
+    assert (cured.passed, cured.numbers.get("coarse_answers")) == (True, None)
+    assert measure_error(cured, "small", 1e-3, 1e-3) < 1e-3
+
+
+@pytest.mark.extended(but=["0"])
+@pytest.mark.parametrize("seed", range(12))
+def test_each_market_follows_its_units_or_the_run_says_why_not(seed):
+    rng = np.random.default_rng(seed)
+    money = 10.0 ** rng.integers(-6, 7)
+    # Both markets have one unit of money, but one of them may be worth much less.
+    units = {name: (10.0 ** rng.integers(-3, 4), money * 10.0 ** rng.integers(-3, 4)) for name in "xy"}
+    result = clear(*(market(name, *unit) for name, unit in units.items()))
+    for name, unit in units.items():
+        is_named = any(f"limit {name} " in text for text in result.numbers.get("coarse_answers", ()))
+        assert not result.passed or is_named == (measure_error(result, name, *unit) > 1e-3)
+
+
+def test_a_market_without_trade_or_prices_stays_quiet():
+    idle = market("idle")
+    idle["agents"]["idle1"]["linear"] = 1.0
+    idle["agents"]["idle3"]["power"] = 0.0
+    idle["limits"]["idle"] = {"agents": list(idle["agents"]), "upper": 5.0}
+    result = clear(market("busy"), idle)
+    assert (result.passed, result.numbers.get("coarse_answers")) == (True, None)
+
+
+def test_a_wrong_tax_of_the_agents_fails(monkeypatch):
+    compute_tax = agent._compute_tax
+
+    def overcharge(*arguments):
+        tax, rounds = yield from compute_tax(*arguments)
+        return 1.02 * tax, rounds
+
+    monkeypatch.setattr(agent, "_compute_tax", overcharge)
+    assert not clear(market("x")).passed
+
+
+def test_a_wrong_use_that_agents_and_judge_share_fails(monkeypatch):
+    use = ConvexProgram.use
+    monkeypatch.setattr(ConvexProgram, "use", lambda program, z: use(program, 1.02 * z))
+    assert not clear(market("x")).passed
