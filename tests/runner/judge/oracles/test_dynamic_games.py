@@ -77,14 +77,11 @@ def test_deviations_are_not_checked_among_too_many_beliefs(monkeypatch):
 
 @pytest.mark.parametrize(("distance", "explained"), [(0.0, 0.0), (0.05, 0.5)])
 def test_interpolation_explains_a_gain_only_between_grid_points(distance, explained, monkeypatch):
-    reachable = SimpleNamespace(max_distance_from_grid=distance, deviation_gain_bound=lambda: 0.5)
-    replace_for_judge(
-        monkeypatch,
-        "reachable_beliefs",
-        enumerate_reachable_beliefs=lambda policy: reachable,
-        largest_deviation_gain=lambda reachable: 0.25,
-    )
-    assert_numbers(play_whole("dynamic-game").judge(), gain=0.25, approximate=explained)
+    run = play_whole("dynamic-game")
+    reachable = judge.reachable_beliefs.ReachableBeliefs
+    monkeypatch.setattr(reachable, "max_distance_from_grid", distance)
+    monkeypatch.setattr(reachable, "deviation_gain_bound", lambda self: 0.5)
+    assert_numbers(run.judge(), approximate=explained)
 
 
 def test_types_that_change_have_no_optimal_welfare():

@@ -11,6 +11,9 @@ if TYPE_CHECKING:
 
     NumberTable = Sequence["float | NumberTable"]
 
+# The default of ``mechanism.tolerance``.
+DEFAULT_TOLERANCE = 1e-6
+
 
 class PlayerDescription(TypedDict):
     """One player of a ``typed-game``. Without ``moves``, its type never changes."""

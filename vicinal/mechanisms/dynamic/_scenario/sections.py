@@ -9,6 +9,7 @@ from pydantic import AfterValidator, BaseModel, Field, PlainValidator, model_val
 from pydantic_core import PydanticCustomError
 
 from vicinal.interface.section import Section
+from vicinal.mechanisms.dynamic._protocol.schema import DEFAULT_TOLERANCE
 from vicinal.topologies._sections.derived_settings import omit_false_from_dumps
 from vicinal.topologies._sections.value_types import AgentId, Number, conflicting_key_error, to_float
 
@@ -162,7 +163,7 @@ class DynamicMechanismSection(Section):
         'by default "intuitive2" for contributions with two costs, else "solved"',
     )
     tolerance: float = Field(
-        default=1e-6,
+        default=DEFAULT_TOLERANCE,
         ge=1e-9,
         le=1e-2,
         description="a number from 1e-9 to 0.01: the largest regret allowed",

@@ -26,7 +26,7 @@ def search_endless_deviations(policy: EquilibriumPolicy) -> tuple[float, str | N
     has covered.
     """
     game = policy.game
-    automaton = policy.automaton if isinstance(policy, AutomatonPolicy) else _follow_grid(policy)
+    automaton = build_automaton(policy)
     pi, theta, values, _, successors = automaton
     states = pi.shape[1]
     covered = f"the first {states:,} reachable beliefs" if states < values.shape[1] else None
@@ -45,6 +45,12 @@ def search_endless_deviations(policy: EquilibriumPolicy) -> tuple[float, str | N
     else:
         covered = covered or f"the first {MAX_SEARCHED_STAGES:,} stages"
     return max(0.0, float((payoffs[0, :, 0] - payoffs[1, :, 0]).max())), covered
+
+
+@functools.lru_cache(maxsize=32)
+def build_automaton(policy: EquilibriumPolicy) -> automata.Automaton:
+    """Return the states that an endless game can reach, whether it was solved on a grid or not."""
+    return policy.automaton if isinstance(policy, AutomatonPolicy) else _follow_grid(policy)
 
 
 def _follow_grid(policy: EquilibriumPolicy) -> automata.Automaton:
