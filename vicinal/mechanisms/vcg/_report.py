@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, describe_coarse_answer
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._payment_rules import VCG_MECHANISMS
 from vicinal.interface.checks import TAXES, measured, unchecked
 from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
+from vicinal.mechanisms._money_tolerance import CENTRAL_ACCURACY, advise_tolerance, stated_tolerance
 
 if TYPE_CHECKING:
     from vicinal.interface.checks import Check
@@ -19,7 +22,7 @@ if TYPE_CHECKING:
 
 PAYOFF_CHECK = "vcg-payoffs"
 NOBODY_PAYS = "nobody pays, because the run found no outcome or no VCG taxes"
-# Sums of taxes differ only by rounding. Central solves are trusted to this relative accuracy too.
+# Sums of taxes differ only by rounding.
 _ROUNDING_TOLERANCE = 1e-10
 
 
@@ -31,11 +34,15 @@ class Stakes:
         utilities: agent -> the utility of its allocation, or minus its cost.
         scale: the positive amount of money to which ``stopping.tolerance`` refers for taxes.
         highest_price: the largest magnitude of a market price, in the unit of ``price_cap``.
+        optimal_utilities: the utilities at the optimum, if that is unique. By default, ``utilities``.
+        noise: the error in money that a centrally computed tax may have.
     """
 
     utilities: Mapping[str, float]
     scale: float
     highest_price: float = 0.0
+    optimal_utilities: Mapping[str, float] | None = None
+    noise: float = 0.0
 
 
 def unsupported_mechanism(scenario: Scenario) -> Invalid:
@@ -68,6 +75,34 @@ def summarise_payments(rules: Mapping[str, Any], imbalance: float, stakes: Stake
     return lines
 
 
+def describe_coarse_taxes(
+    taxes: Mapping[str, float], best_without: Mapping[str, float], stakes: Stakes, tolerance: float
+) -> str | None:
+    """Return a sentence if the taxes are off by over a thousandth of the largest, or if that holds among the
+    agents that are tiny beside the scale of money. ``best_without`` has the others' best welfare.
+    """
+    utilities = stakes.optimal_utilities or stakes.utilities
+    promised = {i: welfare - sum_others(utilities, i) for i, welfare in best_without.items()}
+    tiny = [i for i in promised if abs(utilities[i]) + abs(promised[i]) < OWN_SIZE_TOLERANCE * stakes.scale]
+    for quantity, agents in (("a VCG tax", list(promised)), ("the VCG tax of a small agent", tiny)):
+        size = max((abs(promised[i]) for i in agents), default=0.0)
+        if sentence := describe_coarse_answer(
+            quantity,
+            [taxes[i] for i in agents],
+            [promised[i] for i in agents],
+            cure=advise_tolerance(size / stakes.scale, tolerance),
+            rounding=stakes.noise,
+            allowed=max(stakes.noise, stated_tolerance(tolerance) * stakes.scale),
+        ):
+            return sentence
+    return None
+
+
+def sum_others(utilities: Mapping[str, float], agent: str) -> float:
+    """Return the total utility of all other agents."""
+    return math.fsum(utility for i, utility in utilities.items() if i != agent)
+
+
 def list_payment_checks(result: Result) -> Iterator[Check]:
     """Yield the comparison of the taxes with central solves, and the check of their sum."""
     group, scale = "VCG payments", result.numbers.get("payment_scale", 0.0)
@@ -75,7 +110,7 @@ def list_payment_checks(result: Result) -> Iterator[Check]:
         reason = "the central solver found no optimum" if scale else "the run has no complete outcome"
         yield unchecked(PAYOFF_CHECK, reason)
     else:
-        tolerance = max(result.payment_tolerance, _ROUNDING_TOLERANCE)
+        tolerance = max(result.payment_tolerance, CENTRAL_ACCURACY)
         count = f"{result.payment_agents:,} of {len(result.taxes):,} agents"
         reason = f"largest distance from a central solve without the agent, relative to {scale:.3g}; {count}"
         scope = "" if result.payment_agents == len(result.taxes) else f" of {count}"

@@ -6,17 +6,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.interface.errors import invalid
+from vicinal.mechanisms._money_tolerance import CENTRAL_ACCURACY
 from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol.agent import MAX_FLOATS_PER_MESSAGE
 from vicinal.mechanisms.convex._protocol.convex_program import ConvexProgram, largest_entry
 from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask, count_newton_bid
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
-from vicinal.mechanisms.convex._protocol.vcg import compute_endowments, list_endowment_weights, shrink_limits
 from vicinal.mechanisms.vcg._plugin import VcgMechanism
 from vicinal.mechanisms.vcg._report import Stakes
 
@@ -72,16 +73,20 @@ class ClearingWithVcg(VcgMechanism):
         )
 
     def solve_welfare_without(self, run: FinishedRun, absent: str) -> float | None:
-        rules, private = typed_rules(run.game.rules), typed_inputs(run.game.private)
+        rules = typed_rules(run.game.rules)
         # The results only guide the choice of units. The repair of batteries does not apply here.
         results: dict[str, ClearingResultData] = {
             i: {**result, "charging": ()} for i, result in typed_results(run.results).items()
         }
         planner = ConvexPlanner(run.game, results)
-        weights = {i: list_endowment_weights(task, private[i]) for i, task in planner.tasks.items()}
+        left = 1.0 - planner.list_endowments(absent)[:, None]
         del planner.tasks[absent], planner.unit[absent]
-        others = np.sum([task.coefficients != 0 for task in planner.tasks.values()], axis=0)
-        planner.limits = shrink_limits(planner.limits, compute_endowments(weights)[absent], others)
+        has_members = np.any([task.coefficients != 0 for task in planner.tasks.values()], axis=0)[:, None]
+        lower, upper = (
+            np.multiply(left, bound, out=np.full(bound.shape, none), where=has_members & np.isfinite(bound))
+            for bound, none in ((planner.limits.lower, -np.inf), (planner.limits.upper, np.inf))
+        )
+        planner.limits = replace(planner.limits, lower=lower, upper=upper)
         cap, units = run.game.rules["price_cap"] * planner.hours, planner.units.size[:, 0] / planner.members
         for k, (row, unit) in enumerate(zip(np.eye(len(units)), units, strict=True)):
             program = _build_overload_program(rules["periods"], unit, cap)
@@ -95,7 +100,11 @@ class ClearingWithVcg(VcgMechanism):
     def measure_stakes(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Stakes:
         paid = math.fsum(abs(result["tax"]) for result in run.results.values())
         highest = largest_entry(np.abs(list(numbers["limit_prices"].values())))
-        return Stakes({i: -cost for i, cost in numbers["costs"].items()}, numbers["turnover"] + paid, highest)
+        scale = numbers["turnover"] + paid
+        # Optimal schedules need not be unique, so a tax of 0 shows only up to what these could still save.
+        saving = abs(numbers["cost"] - (numbers["optimal_cost"] or numbers["cost"]) - numbers["repair_cost"])
+        noise = CENTRAL_ACCURACY * scale + saving + (numbers["regret"] or 0.0)
+        return Stakes({i: -cost for i, cost in numbers["costs"].items()}, scale, highest, noise=noise)
 
     def restate_tables(self, numbers: Mapping[str, Any], taxes: Mapping[str, float]) -> dict[str, object]:
         if "bills" not in numbers:

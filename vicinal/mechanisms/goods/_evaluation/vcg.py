@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 # Each good has its own grid of up to about 2,000 points, and all grids share a message.
 MAX_VCG_GOODS = 64
+# The relative errors of a sum of utilities, and of one at prices that a search has found.
+_ROUNDING, _PRICE_ACCURACY = 1e-15, 1e-12
 
 
 class GoodsWithVcg(VcgMechanism):
@@ -84,16 +86,21 @@ class GoodsWithVcg(VcgMechanism):
         )
 
     def measure_stakes(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Stakes:
-        utilities, stakes = {}, []
+        utilities, optimal, stakes = {}, {}, []
         for agent, amounts in numbers["allocation"].items():
             utility = build(run.game.private[agent])
             utilities[agent] = utility.value(np.array(amounts))
+            optimal[agent] = utility.value(np.array(numbers["optimal_allocation"][agent]))
             stakes.append(measure_stake(utility, np.array(amounts), np.array(numbers["prices"][agent])))
         min_stake = compute_scales_centrally(
             goods_rules(run.game.rules), run.game.private.values()
         ).tax_error_floor
         scale = (math.fsum(stakes) or min_stake) / (len(utilities) - 1)
-        return Stakes(utilities, scale, max(map(abs, numbers["multiplier"]), default=0.0))
+        highest_price = max(map(abs, numbers["multiplier"]), default=0.0)
+        # Without a capacity, the welfare is flat at its optimum, and only rounding remains.
+        accuracy = _ROUNDING if "features" in run.game.rules else _PRICE_ACCURACY
+        noise = accuracy * math.fsum([*stakes, *map(abs, utilities.values())])
+        return Stakes(utilities, scale, highest_price, optimal, noise)
 
 
 def _find_indispensable_agent(game: Game, utilities: Mapping[str, Utility]) -> str | None:

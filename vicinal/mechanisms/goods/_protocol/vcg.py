@@ -20,7 +20,7 @@ from vicinal.mechanisms.vcg._protocol.settlement import (
     replace_tax,
     settle_taxes,
 )
-from vicinal.mechanisms.vcg._protocol.shared_grid import NOT_FINITE, GridAxis, minimise_others_claims
+from vicinal.mechanisms.vcg._protocol.shared_grid import NOT_FINITE, Claim, GridAxis, minimise_others_claims
 from vicinal.node import utilities
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol.block import step_protocols_in_turn, vectorised
@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 
 # A linear utility's demand may be infinite, so demands are clipped to this many typical amounts.
 _DEMAND_RANGE = 1e6
+# What an agent says of its market. The largest value of any agent counts.
+_MAY_REFINE, _SOLVED, _UNSOLVED = -1.0, 0.0, 1.0
 _INDISPENSABLE = NoTax("the others cannot live on their endowments without it; set environment.price_cap")
 _NO_BEST_LEVEL = NoTax("the others have no best level of the public good without it")
 
@@ -73,6 +75,7 @@ def _add_payment(config: AgentConfig, market: AllocationResult) -> Protocol:
         np.array(market.allocation),
         np.array(market.price),
         solved=market.satisfied and market.stalled is None,
+        may_refine=True,
     )
     return replace_tax(market, payment)
 
@@ -87,6 +90,7 @@ def compute_vcg_payment(
     solved: bool,
     endowment: Vector | None = None,
     missed: Vector | None = None,
+    may_refine: bool = False,
 ) -> Generator[Say, Heard, VcgPayment]:
     """Compute this agent's payment for the outcome of a market. All agents return in the same round.
 
@@ -95,13 +99,14 @@ def compute_vcg_payment(
         endowment: its own amount of each private good; by default an equal share of the capacities.
         missed: in a market that rations goods at ``price_cap``, the amounts that this agent demands at that
             price but does not get. No unit then counts for more than the cap, whatever its utility says.
+        may_refine: whether it offers to search again if the taxes are small beside the stakes. That happens
+            only if all agents do, so the logged messages of version 0.15.0 replay as they were made.
     """
     public, goods = "features" in rules, utility.goods
     centre = (allocation if public else price) if solved else np.zeros(goods)
-    tree = yield from convergecast(
-        agent, maxima=[float(not solved), *centre, *local_scale_inputs(utility, rules)]
-    )
-    if tree.maxima[0]:
+    state = _UNSOLVED if not solved else _MAY_REFINE if may_refine else _SOLVED
+    tree = yield from convergecast(agent, maxima=[state, *centre, *local_scale_inputs(utility, rules)])
+    if tree.maxima[0] == _UNSOLVED:
         return VcgPayment(failure="no VCG payments, because the market did not converge")
     if tree.agents == 1:
         return VcgPayment()
@@ -118,11 +123,12 @@ def compute_vcg_payment(
     if missed is not None:
         value = utility.value(allocation + missed) - high * math.fsum(missed)
         stake = min(stake, 2 * high * math.fsum(np.abs(allocation)))
+    claim = Claim(claims.central + (value if public else -value), claims.change_along)
     least = yield from minimise_others_claims(
         tree,
         [GridAxis(middle, typical, low, high) for middle, typical in zip(centre, step, strict=True)],
-        central_claim=claims.central + (value if public else -value),
-        claim_change=claims.change_along,
+        claim,
+        fine_claim=(claims.factorise(allocation) or claim) if tree.maxima[0] == _MAY_REFINE else None,
         stake=stake,
         tolerance=rules["stopping"]["tolerance"],
         least_stake=scales.tax_error_floor,
@@ -177,6 +183,18 @@ class _Claims:
             wanted = np.minimum(np.maximum(wanted, self._low[good]), self._high[good])
             claims = (theta * wanted + (sigma - point)) * wanted + point * self._endowment[good]
         return np.asarray(claims[:-1] - claims[-1])
+
+    def factorise(self, level: Vector) -> Claim | None:
+        """Return the whole claim of a quadratic utility for a public good, and otherwise None. It subtracts
+        levels instead of utilities, and so keeps its digits far from the zero of their scale.
+        """
+        if self._quadratic is None or self._endowment is not None:
+            return None
+        theta, sigma, centre = self._quadratic.theta, self._quadratic.sigma, self._centre
+        return Claim(
+            math.fsum((theta * (level + centre) + sigma) * (level - centre)),
+            lambda k, points: (theta[k] * (points + centre[k]) + sigma[k]) * (centre[k] - points),
+        )
 
     def _evaluate(self, point: Vector) -> float:
         """Return the claim at one point, or NaN if the utility fails there. The run then stalls."""
