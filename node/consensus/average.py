@@ -46,6 +46,9 @@ MAX_PLAUSIBLE_MAGNITUDE = 2.0**1000
 # makes their scale more than this many times as large. A smaller factor costs a default run at most a
 # thousandth of the range.
 MAX_SCALE_INFLATION = 1000.0
+# Rounding is taken to move a mean by up to this many steps of a float64. The running sums of ``ratio`` lose
+# dozens in a hundred rounds, and ever more in longer runs.
+MAX_DRIFT_ULPS = 1e6
 
 
 def is_within(residual: float, tolerance: Tolerance | None, rounds: int) -> bool:

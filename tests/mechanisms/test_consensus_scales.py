@@ -44,7 +44,14 @@ def read_cure(result):
 
 
 @pytest.mark.parametrize("placeholder", [0.0, 1e200])
-@pytest.mark.parametrize("overrides", [{}, {"stopping.tolerance": 1e-6}, FREE])
+@pytest.mark.parametrize(
+    "overrides",
+    [
+        {},
+        {"stopping.tolerance": 1e-6},
+        pytest.param(FREE, marks=pytest.mark.extended("runs in virtual time")),
+    ],
+)
 def test_the_placeholder_of_a_relay_does_not_set_the_accuracy(placeholder, overrides):
     clocks = [NOW + 0.001, NOW + 0.004, placeholder, NOW + 0.010, NOW + 0.005]
     result = average(clocks, overrides=overrides, environment=WITH_RELAY)
@@ -99,6 +106,14 @@ def test_only_an_offset_that_endangers_a_stated_tolerance_costs_rounds(offset, t
     # With the diameter 1, discovery takes four rounds, the degrees none, and a flood one.
     assert result.rounds - result.primitive_rounds == 4 + floods
     assert not verify_run_directory(tmp_path / "run").failed
+
+
+def test_a_tolerance_that_is_lost_to_a_smaller_offset_fails_with_advice_that_works():
+    inputs = 1e9 + np.array([0.1, 3e6, 1e6, 9e6, 5e6])
+    result = average(inputs, overrides={"stopping.tolerance": 1e-6})
+    (failed,) = [check for check in result.checks if check.verdict == "fail"]
+    assert "subtract a common offset" in failed.reason
+    assert average(inputs - 1e9, overrides={"stopping.tolerance": 1e-6}).passed
 
 
 @pytest.mark.parametrize(

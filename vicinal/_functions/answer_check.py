@@ -69,11 +69,7 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[s
     if without_curve := _list_agents_without_curve(expected, run):
         numbers["without_curve"] = without_curve
     numbers |= dict.fromkeys(CONVERGENCE_MEASURES)
-    short = {i: value for i, value in expected.values.items() if value.size <= MAX_RECORDED_ENTRIES}
-    if short and (expected.allows_long_estimates or len(short) == len(expected.values)):
-        numbers["expected"] = {i: value.tolist() for i, value in short.items() if i in run.results}
-    if infinite := [i for i in expected.values if run.results.get(i, {}).get(NEVER_FINITE)]:
-        numbers[NEVER_FINITE] = infinite
+    numbers |= _describe_expected_values(expected, run.results)
     own_rounds = {} if run.free else count_own_rounds(run)
     comparison = EstimateComparison.of_result({**known, **numbers, RETURNED_AFTER: own_rounds})
     errors = None if comparison is None or run.record is None else comparison.measure(run.record)
@@ -82,13 +78,31 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[s
     if numbers["error"] is None:
         return numbers
     is_met = numbers["error"] <= expected.tolerance
-    if is_met and (difference := measure_passing_start(expected, run.results, errors)):
-        numbers[START_DIFFERENCE] = difference
-    if is_met and numbers["error"]:
-        numbers |= as_numbers(describe_coarse_entries(expected, run.results, numbers["error"]))
+    if is_met:
+        numbers |= _find_doubts_on_scale(expected, run.results, numbers["error"], errors)
     if errors is not None:
         numbers |= _measure_convergence(errors, expected, run, is_met=is_met)
     return numbers
+
+
+def _describe_expected_values(expected: ExpectedAnswer, results: Results) -> dict[str, Any]:
+    """Return the expected values if they are short, and the agents whose estimate of them stayed infinite."""
+    numbers: dict[str, Any] = {}
+    short = {i: value for i, value in expected.values.items() if value.size <= MAX_RECORDED_ENTRIES}
+    if short and (expected.allows_long_estimates or len(short) == len(expected.values)):
+        numbers["expected"] = {i: value.tolist() for i, value in short.items() if i in results}
+    if infinite := [i for i in expected.values if results.get(i, {}).get(NEVER_FINITE)]:
+        numbers[NEVER_FINITE] = infinite
+    return numbers
+
+
+def _find_doubts_on_scale(
+    expected: ExpectedAnswer, results: Results, error: float, errors: AgentErrors | None
+) -> dict[str, Any]:
+    """Return the numbers which show that a run may pass only because its errors' divisor is large."""
+    if difference := measure_passing_start(expected, results, errors):
+        return {START_DIFFERENCE: difference}  # its notice already asks for a finer scale
+    return as_numbers(describe_coarse_entries(expected, results, error)) if error else {}
 
 
 def _list_agents_without_curve(expected: ExpectedAnswer, run: FinishedRun) -> list[str]:

@@ -35,7 +35,7 @@ from vicinal.node.consensus._primitives.catalogue import (
 )
 from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus._runs.asynchronous_average import MAX_COORDINATES
-from vicinal.node.consensus.average import MAX_INPUT_MAGNITUDE, MAX_SCALE_INFLATION
+from vicinal.node.consensus.average import MAX_DRIFT_ULPS, MAX_INPUT_MAGNITUDE, MAX_SCALE_INFLATION
 from vicinal.topologies._graphs.diameter import measure_diameter
 from vicinal.topologies._sections.utility_families import QuadraticFamily
 from vicinal.topologies._sections.value_types import Uniform
@@ -56,9 +56,6 @@ UNDIRECTED_ALGORITHMS = tuple(name for name, each in PRIMITIVES.items() if not e
 # A diameter stated in the scenario is verified before the run for up to this many agents, which takes up to a
 # second. On larger graphs, the agents verify it during the run.
 MAX_AGENTS_FOR_DIAMETER = 2000
-# Rounding is taken to move a mean by up to this many steps of a float64. The running sums of ``ratio`` lose
-# dozens in a hundred rounds, and ever more in longer runs.
-_MAX_DRIFT_ULPS = 1e6
 
 
 def check_section_consistency(spec: Scenario) -> None:
@@ -280,7 +277,7 @@ def _is_tolerance_lost_in_offset(spec: Scenario, inputs: Mapping[str, PrivateInp
         return False
     values = [private_input["value"][0] for private_input in typed_inputs(inputs).values()]
     magnitude, width = max(map(abs, values)), max(values) - min(values)
-    is_near_rounding = spec.stopping.tolerance < _MAX_DRIFT_ULPS * math.ulp(magnitude)
+    is_near_rounding = spec.stopping.tolerance < MAX_DRIFT_ULPS * math.ulp(magnitude)
     return is_near_rounding and magnitude > MAX_SCALE_INFLATION * width
 
 
