@@ -32,12 +32,9 @@ def list_coarse_goods(
     name = "the level of feature" if "features" in rules else "a share of good"
     sentences = []
     for k in np.flatnonzero(errors > OWN_SIZE_TOLERANCE * sizes):
-        is_hidden_by_rounding = OWN_SIZE_TOLERANCE * sizes[k] < FINEST_ACCURACY * sizes.max()
-        cure = (
-            'mechanism.solver = "price-search"'
-            if is_hidden_by_rounding
-            else f"stopping.scale = {sizes[k]:.3g}"
-        )
+        cure = f"stopping.scale = {sizes[k]:.3g}"
+        if OWN_SIZE_TOLERANCE * sizes[k] < FINEST_ACCURACY * sizes.max():  # no scale gets below rounding
+            cure = 'mechanism.solver = "price-search", or choose units in which the amounts are alike'
         sentence = describe_coarse_answer(
             f"{name} {k}",
             found[:, k],

@@ -52,11 +52,12 @@ class _PriceBracket:
     The root lies beyond ``near`` and not beyond ``far``, seen from zero.
 
     Args:
-        is_guess: whether ``unit`` may be many orders too high, so that it must not limit the resolution.
+        is_guess: whether ``unit`` may be off by many orders, so that it must not limit the search.
     """
 
     def __init__(self, target: float, unit: float, at_most: bool, is_guess: bool = False) -> None:
         self.resolution = _MIN_ROOT_RATIO * (min(unit, 1.0) if is_guess else unit)
+        self.reach = _MAX_ROOT_RATIO * (max(unit, 1.0) if is_guess else unit)
         self.target = target
         self.unit = unit
         self.at_most = at_most
@@ -100,7 +101,7 @@ class _PriceBracket:
                 break
             self.near = point
         if self.far is None:
-            self.done = not abs(self.near.position) < _MAX_ROOT_RATIO * self.unit
+            self.done = not abs(self.near.position) < self.reach
         else:
             width = abs(self.far.position - self.near.position)
             self.done = not width > max(_RESOLUTION * abs(self.far.position), self.resolution)

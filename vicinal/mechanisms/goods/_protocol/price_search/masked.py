@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.goods._protocol.level_scales import LEVELS
 from vicinal.mechanisms.goods._protocol.price_search.on_tree import search_price_on_tree
 from vicinal.mechanisms.goods._protocol.price_search.participant import equal_share
 from vicinal.mechanisms.goods._protocol.scales import share_bounds
@@ -47,7 +48,9 @@ def _typical_root(rules: GoodsRules, utility: Utility, share: Vector) -> Vector:
     """
     satiation = np.abs(utility.demand(np.zeros(utility.goods)))
     if "features" in rules:
-        return np.where(np.isfinite(satiation), satiation, 0.0)
+        # A function that never falls, such as log x, demands the end of its range. That is no guess.
+        unlimited = LEVELS[-1] if rules.get("unscaled_level") and rules.get("own_scales") else np.inf
+        return np.where(satiation < unlimited, satiation, 0.0)
     if rules.get("at_most"):  # an upper limit may be far above any demand
         share = np.minimum(share, satiation)
     slopes = [utility.gradient(np.clip(amount, *share_bounds(utility))) for amount in (share, 0.0 * share)]

@@ -5,6 +5,7 @@ agents the same prices, bit for bit.
 from __future__ import annotations
 
 from collections.abc import Generator
+from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -21,6 +22,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
+
+# A term of a masked sum must be below this.
+_LARGEST_TERM = 2.0**107
 
 
 def search_price_on_tree(
@@ -41,12 +45,15 @@ def search_price_on_tree(
     """
     public = "features" in rules
     share = equal_share(rules, tree.agents)
+    respond = utility.gradient if public else utility.demand
+    if rules.get("unscaled_level"):
+        respond = partial(_find_summable_slope, utility)
     sum_rounds = 2 * tree.depth
     max_rounds = rules["stopping"].get("max_rounds", np.inf)
     search, rounds = RootSearch(rules, ProblemScales(unit, unit, unit, "the agents have a tree")), 0
     while not search.done and rounds + sum_rounds <= max_rounds:
         candidates = search.candidates() if rounds or first_candidates is None else first_candidates
-        replies = evaluate_candidates(utility, utility.gradient if public else utility.demand, candidates)
+        replies = evaluate_candidates(utility, respond, candidates)
         (total,), _ = yield from aggregate_over_tree(tree, TreeAggregation([replies]))
         search.narrow(candidates, total, replies)
         rounds += sum_rounds
@@ -70,3 +77,9 @@ def search_price_on_tree(
         satisfied=search.done and stalled is None,
         stalled=stalled,
     )
+
+
+def _find_summable_slope(utility: Utility, level: Vector) -> Vector:
+    """Return a function's slope. Far from the best level, it may be so steep that it counts as infinite."""
+    slope = utility.gradient(level)
+    return np.where(np.abs(slope) < _LARGEST_TERM, slope, np.copysign(np.inf, slope))
