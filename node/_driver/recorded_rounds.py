@@ -14,4 +14,4 @@ def needs_row(round_: int, previous: int, every: int, *, has_new_names: bool) ->
     An agent need not measure in exactly the rounds that are due, so its next measurement stands in for them.
     Other names than last time are always recorded, because a constant is measured only once.
     """
-    return has_new_names or bool(list_due_rounds(previous, round_, every))
+    return has_new_names or every == 1 or bool(list_due_rounds(previous, round_, every))
