@@ -78,12 +78,17 @@ def median_ratio(first, second):
     return statistics.median(a / b for a, b in zip(first, second, strict=True))
 
 
-def peers():
+def install_simulators():
+    """Make SimPy and mango importable."""
     place = Path(sys.prefix) / "simulators"
     if not place.exists():
         install = [sys.executable, "-m", "pip", "install", "--quiet", "--target", place]
         subprocess.run([*install, "--requirement", HERE / "peers" / "simulators.txt"], check=True)
     sys.path.append(str(place))
+
+
+def peers():
+    install_simulators()
     from benchmarks.peers import simulators
 
     graph = graph_of_degree_four(100)
