@@ -70,7 +70,7 @@ def find_precheck_problem(game: Game) -> Problem | None:
         or not stopping["tolerance"] < DEFAULT_TOLERANCE
     ):
         # If max_rounds is set, accept even a tolerance that the agents cannot prove they have met. The run
-        # then simply ends after max_rounds rounds.
+        # then ends after max_rounds rounds, or once only rounding error remains.
         return None
     finest, agent = smallest_provable_error(contracts, optimum)
     scale = stopping.get("scale") or largest

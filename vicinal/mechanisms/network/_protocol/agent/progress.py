@@ -126,8 +126,7 @@ class ProgressMonitor:
         if self._allows_corners:
             self.is_gap_rounding_error = self.gap <= BARE * self._agents * -minima[3]
         verdict = float(self._is_accurate(step, largest_allocation=-minima[1]))
-        runs_until_proved = self._needs_proof and self._stopping.get("max_rounds") is None
-        if not verdict and runs_until_proved and self._is_limited_by_rounding(step):
+        if not verdict and self._needs_proof and self._is_limited_by_rounding(step):
             verdict = UNPROVABLE
         are_taxes_refunded = step.unsettled <= MAX_UNREFUNDED_FRACTION
         return with_duality_gap(step, self.gap, verdict if are_taxes_refunded else 0.0)

@@ -76,8 +76,8 @@ class NetworkAgentResult:
         moves: the number of price moves per step.
         steps: the number of steps, each of which takes ``moves`` x ``depth`` + D rounds.
         gap: a proved bound on the welfare loss; bit-identical at all agents.
-        satisfied: whether every agent reached the tolerance or, without ``max_rounds``, found that only
-            rounding error prevents a proof.
+        satisfied: whether every agent reached the tolerance, or found that only rounding error prevents a
+            proof.
         proved: whether the accuracy was proved, as opposed to inferred from consecutive small residuals.
         stalled: the reason why the agents gave up, or None.
     """
