@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     Index = NDArray[np.int64]
 
 MAX_STEPS = 500
+# The limit on the steps if prices differ by so many orders of magnitude that each link needs its own centre.
+MAX_SEPARATE_STEPS = 5000
 SOLVER_TOLERANCE = 1e-13
 
 
@@ -132,13 +134,18 @@ def solve_bandwidths_and_prices(
     need = np.array(
         [coefficients[i][j] if coefficients else 1.0 for i, needed in needs.items() for j in needed]
     )
-    prices = _solve_link_prices(agent_of, link_of, need, np.array([links[j] for j in names]), power)
+    problem = (agent_of, link_of, need, np.array([links[j] for j in names]), power)
+    try:
+        with np.errstate(over="raise", invalid="raise", divide="raise"):
+            prices = _solve_link_prices(*problem, separate_centres=False)
+    except (ArithmeticError, np.linalg.LinAlgError):
+        prices = _solve_link_prices(*problem, separate_centres=True)
     amounts = np.bincount(agent_of, need * prices[link_of]) ** (-1.0 / power)
     return dict(zip(needs, amounts.tolist(), strict=True)), dict(zip(names, prices.tolist(), strict=True))
 
 
 def _solve_link_prices(
-    agent_of: Index, link_of: Index, need: Vector, supplies: Vector, power: float
+    agent_of: Index, link_of: Index, need: Vector, supplies: Vector, power: float, *, separate_centres: bool
 ) -> Vector:
     """Return the optimal link prices q, computed by a primal-dual interior-point method.
 
@@ -148,6 +155,8 @@ def _solve_link_prices(
     Args:
         agent_of, link_of: the agent and the link of each need, sorted by agent.
         need: the coefficient of each need.
+        separate_centres: whether a link's centre is relative to the highest price that its users could pay.
+            A common centre follows the dearest link, and far below rho = 0 it throws the others off.
     """
     size = len(supplies)
     counts = np.bincount(agent_of)
@@ -163,7 +172,8 @@ def _solve_link_prices(
     np.minimum.at(least, link_of, need)
     prices = (np.bincount(link_of, need) / supplies) ** power / least
     slack = np.full(size, np.nan)
-    for _ in range(MAX_STEPS):
+    steps = MAX_SEPARATE_STEPS if separate_centres else MAX_STEPS
+    for _ in range(steps):
         total_price = np.bincount(agent_of, need * prices[link_of])
         amounts = total_price ** (-1.0 / power)
         demand = np.bincount(link_of, need * amounts[agent_of])
@@ -177,7 +187,8 @@ def _solve_link_prices(
         left = slack / supplies
         if error.max() < SOLVER_TOLERANCE and np.minimum(left, spent).max() < SOLVER_TOLERANCE:
             return np.where(left > spent, 0.0, prices)
-        centre = 0.1 * float(np.mean(prices * slack))
+        units = supplies * prices / spent if separate_centres else np.ones(size)
+        centre = 0.1 * float(np.mean(prices * slack / units)) * units
         flat = np.bincount(
             link_a * size + link_b, product * (amounts / total_price / power)[agent], size * size
         ).astype(float)
@@ -203,5 +214,5 @@ def _solve_link_prices(
         )
         prices, slack = prices + length * step, slack + length * change
     raise ArithmeticError(
-        f"no optimum after {MAX_STEPS} steps; a supply is missed by {error.max():.1e} of itself"
+        f"no optimum after {steps} steps; a supply is missed by {error.max():.1e} of itself"
     )
