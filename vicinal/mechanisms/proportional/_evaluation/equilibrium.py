@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._protocol.agent import RESOURCE
-from vicinal.mechanisms.proportional._protocol.bidding import build_player
+from vicinal.mechanisms.proportional._protocol.bidding import (
+    MAX_SCALE_PER_TRADE,
+    MIN_TOLERANCE,
+    build_player,
+    resolve_small_trades,
+)
 from vicinal.mechanisms.proportional._protocol.market import Consumer, MarketParameters
 from vicinal.mechanisms.proportional._protocol.roots import bracket_root
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
@@ -80,6 +85,16 @@ class MarketPlayers:
         return math.fsum(player.value(amounts[i]) for i, player in self.sides.items())
 
     def _find_clearing_price(self, amount_at: Callable[[MarketPlayer, float], float]) -> MarketClearing:
+        """Find the price at which demand equals supply, however far the capacities exceed the trade."""
+        clearing = self._solve_for_price(amount_at)
+        traded = max(clearing.amounts.values())
+        if MAX_SCALE_PER_TRADE * traded >= self.market.supply:
+            return clearing
+        scale = traded or MIN_TOLERANCE * self.market.supply
+        sides = {i: resolve_small_trades(player, scale) for i, player in self.sides.items()}
+        return replace(self, sides=sides)._solve_for_price(amount_at)
+
+    def _solve_for_price(self, amount_at: Callable[[MarketPlayer, float], float]) -> MarketClearing:
         """Find the price at which demand equals supply, to machine precision."""
 
         def amounts(price: float) -> dict[str, float]:

@@ -8,10 +8,11 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._comparison import relative_error
-from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER, SUPPLIER
-from vicinal.mechanisms.proportional._protocol.curves import build_curve
+from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER, MAX_SCALE_PER_TRADE, SUPPLIER
+from vicinal.mechanisms.proportional._protocol.curves import build_curve, resolve_small_amounts
 from vicinal.mechanisms.proportional._protocol.market import MarketParameters
 from vicinal.mechanisms.proportional._protocol.network_agent import (
+    AMOUNT_ROUNDING,
     NetworkBuyer,
     NetworkSeller,
     restrict_routes_to_edges,
@@ -24,7 +25,7 @@ from vicinal.mechanisms.proportional._protocol.schema import market_inputs
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
 
-# The solvers stop when excess demand is at most this fraction of the smallest capacity, or after _MAX_STEPS.
+# The solvers stop when excess demand is at most this fraction of their scale, or after _MAX_STEPS.
 _CLEARING_TOLERANCE = 1e-10
 _MAX_STEPS = 2000
 # ADMM adapts its penalty at this interval, and only in the first half of its steps: convergence is proved for
@@ -35,13 +36,35 @@ INITIAL_ADMM_PENALTY = 0.4
 
 
 def optimal_amounts(game: Game) -> dict[str, float]:
-    """Return each consumer's flow and each supplier's supply at the welfare optimum.
+    """Return each consumer's flow and each supplier's supply at the welfare optimum."""
+    return _solve_at_scale_of_trade(game, _solve_optimum)
+
+
+def equilibrium_amounts(game: Game) -> dict[str, float]:
+    """Return each consumer's flow and each supplier's supply at the Nash equilibrium of a network market."""
+    return _solve_at_scale_of_trade(game, _solve_equilibrium)
+
+
+def _solve_at_scale_of_trade(
+    game: Game, solve: Callable[[Game, float], dict[str, float]]
+) -> dict[str, float]:
+    """Solve at the scale of the smallest capacity, and again at that of the trade if it is far smaller."""
+    smallest = smallest_capacity(game)
+    amounts = solve(game, math.inf)
+    traded = max(amounts.values(), default=0.0)
+    if AMOUNT_ROUNDING * smallest < traded < smallest / MAX_SCALE_PER_TRADE:
+        return solve(game, traded)
+    return amounts
+
+
+def _solve_optimum(game: Game, scale: float) -> dict[str, float]:
+    """Return the optimal amounts, to an accuracy relative to ``scale`` or else to the smallest capacity.
 
     The method is ADMM: each player responds to a price, with a penalty for moving away from its previous
     amount minus its share of the excess demand. This converges for all concave valuations and convex costs,
     including linear ones.
     """
-    solver = _AdmmSolver(game)
+    solver = _AdmmSolver(game, scale)
     for step in range(1, _MAX_STEPS + 1):
         change = solver.step()
         if max(change, solver.largest_excess) <= _CLEARING_TOLERANCE * solver.amount_scale:
@@ -61,11 +84,11 @@ class _AdmmSolver:
         scaled_prices: each edge's price, divided by ``penalty``.
     """
 
-    def __init__(self, game: Game) -> None:
-        traders = build_traders(game)
+    def __init__(self, game: Game, scale: float) -> None:
+        traders = build_traders(game, scale)
         self.buyers = {i: trader.sender for i, trader in traders.items() if isinstance(trader, NetworkBuyer)}
         self.sellers = {i: trader for i, trader in traders.items() if isinstance(trader, NetworkSeller)}
-        self.amount_scale = smallest_capacity(game)
+        self.amount_scale = min(smallest_capacity(game), scale)
         slopes = [buyer.curve.slope(0.1 * self.amount_scale) for buyer in self.buyers.values()]
         self.penalty = INITIAL_ADMM_PENALTY * max(slopes, default=0.0) / self.amount_scale
         self.flows = {i: [0.0] * len(buyer.routes) for i, buyer in self.buyers.items()}
@@ -140,14 +163,14 @@ def _penalty_derivative(penalty: float, centre: float) -> Callable[[float], floa
     return lambda x: penalty * (x - centre)
 
 
-def equilibrium_amounts(game: Game) -> dict[str, float]:
-    """Return each consumer's flow and each supplier's supply at the Nash equilibrium of a network market.
+def _solve_equilibrium(game: Game, scale: float) -> dict[str, float]:
+    """Return the equilibrium amounts, to an accuracy relative to ``scale`` or else to the smallest capacity.
 
-    Prices are adjusted as in the protocol until excess demand is negligible. The players' regrets show
-    whether the result is an equilibrium.
+    Prices are adjusted as in the protocol until excess demand is negligible, so no verdict rests on this.
     """
-    traders = build_traders(game)
+    traders = build_traders(game, scale)
     smallest = smallest_capacity(game)
+    accuracy = max(_CLEARING_TOLERANCE * min(smallest, scale), AMOUNT_ROUNDING * smallest)
     slopes = [
         candidate.sender.curve.slope(0.0)
         for candidate in traders.values()
@@ -165,7 +188,7 @@ def equilibrium_amounts(game: Game) -> dict[str, float]:
             excess = math.fsum(signed)
             worst = max(worst, abs(excess))
             pricing.update_price(excess)
-        if worst <= _CLEARING_TOLERANCE * smallest:
+        if worst <= accuracy:
             break
     return {
         i: trader.sender.max_flow(desired[i]) if isinstance(trader, NetworkBuyer) else desired[i][trader.edge]
@@ -207,15 +230,19 @@ def smallest_capacity(game: Game) -> float:
     return min(capacities, default=1.0)
 
 
-def build_traders(game: Game) -> dict[str, NetworkBuyer | NetworkSeller]:
-    """Build each player's ``NetworkBuyer`` or ``NetworkSeller`` from its true valuation or cost function."""
+def build_traders(game: Game, scale: float = math.inf) -> dict[str, NetworkBuyer | NetworkSeller]:
+    """Build each player's ``NetworkBuyer`` or ``NetworkSeller`` from its true valuation or cost function.
+
+    Args:
+        scale: the size of the trades, if it is far below the capacities.
+    """
     markets, supplies = supplier_counts_by_edge(game), capacities_by_edge(game)
     traders: dict[str, NetworkBuyer | NetworkSeller] = {}
     for i, private_input in market_inputs(game).items():
         if private_input["role"] == CONSUMER:
             traders[i] = NetworkBuyer(
                 restrict_routes_to_edges(private_input, markets),
-                build_curve(private_input["valuation"]),
+                resolve_small_amounts(build_curve(private_input["valuation"]), scale),
                 supplies,
             )
         elif private_input["role"] == SUPPLIER:

@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
 from vicinal.mechanisms.proportional._evaluation.planner import build_traders, smallest_capacity
-from vicinal.mechanisms.proportional._protocol.market import regret_of_bid
+from vicinal.mechanisms.proportional._protocol.market import MAX_PRICE_BASE, regret_of_bid
 from vicinal.mechanisms.proportional._protocol.network_agent import NetworkBuyer, NetworkSeller
 from vicinal.mechanisms.proportional._protocol.schema import (
     RecordedMarketResult,
     market_inputs,
     market_results,
+    market_rules,
 )
 
 if TYPE_CHECKING:
@@ -60,20 +61,26 @@ def _expected_market_fields(
     game: Game, results: Mapping[str, RecordedMarketResult]
 ) -> Iterator[ExpectedField]:
     players = MarketPlayers.from_game(game)
+    inputs = market_inputs(game)
+    capacities = {i: own.get("capacity", 1.0) for i, own in inputs.items() if "cost" in own}
+    supply = math.fsum(capacities.values())
     unit = smallest_capacity(game)
     source = "its bid and total"
     for i, result in results.items():
         bid, total = float(result["bid"]), float(result["total"])
-        price = players.market.price(max(total, 0.0))
+        bid_per_unit = max(total, 0.0) / supply
+        price = min(bid_per_unit, MAX_PRICE_BASE) ** market_rules(game).get("power", 1.0)
         yield ExpectedField(i, "price", price, source="its total")
         if (player := players.sides.get(i)) is None:
             yield ExpectedField(i, "bid", 0.0)
             yield from _expected_resource_fields(i)
             continue
-        amount = player.amount(bid, total)
+        bought = supply * bid / total if total > 0.0 else capacities.get(i, 0.0)
+        amount = capacities[i] - bought if i in capacities else bought
+        tax = -price * amount if i in capacities else price * amount
         yield ExpectedField(i, "bid", max(bid, 0.0))
         yield ExpectedField(i, "allocation", [amount], unit, source)
-        yield ExpectedField(i, "tax", player.tax(amount, price), price * unit, source)
+        yield ExpectedField(i, "tax", tax, price * unit, source)
         money = max(price * unit, abs(player.value(max(amount, 0.0))))
         yield ExpectedField(i, "regret", regret_of_bid(player, max(bid, 0.0), total - bid), money, source)
 

@@ -19,6 +19,7 @@ from vicinal.mechanisms.proportional._protocol.bidding import (
     build_bidder,
     build_player,
     minimum_suppliers,
+    resolve_small_trades,
 )
 from vicinal.mechanisms.proportional._protocol.clearing import ClearingState
 from vicinal.mechanisms.proportional._protocol.curves import build_curve
@@ -123,6 +124,7 @@ def _run_player(
             check_enough_players(reply, minimum_suppliers(rules))
             player = build_player(private_input, reply.market(rules["power"]))
             bidder = build_bidder(rules, config.agent, player, responses_factory)
+            scale = reply.smallest
         else:
             price, amount = player.market.price(reply.total), player.amount(bid, reply.total)
             residual = bidder.residual(bid, reply.total, posted)
@@ -137,6 +139,9 @@ def _run_player(
             }
         if heard.decision is not None or rounds == limit or reply.stalled:
             break
+        if reply.smallest < scale:
+            scale = reply.smallest
+            bidder = build_bidder(rules, config.agent, resolve_small_trades(player, scale), responses_factory)
         next_bid = bidder.next_bid(bid, reply, first=not rounds, converged=has_converged)
         heard = yield Say(next_bid, kind="bids", accepts=is_empty_body, report=has_converged)
         if heard.decision is not None:
@@ -167,6 +172,7 @@ def _run_resource_agent(config: AgentConfig) -> Generator[Say, Heard, MarketResu
     players = sorted(
         heard.messages, key=lambda i: (heard.messages[i][0], i)
     )  # consumers first, then suppliers
+    consumers = [i for i in players if heard.messages[i][0] == CONSUMER]
     clearing = ClearingState(rules, build_opening_reply(heard.messages.values()), players)
     market = clearing.market
     rounds = 0
@@ -190,6 +196,10 @@ def _run_resource_agent(config: AgentConfig) -> Generator[Say, Heard, MarketResu
             break
         total, rounds = math.fsum(heard.messages.values()), rounds + 1
         clearing.update(total)
+        if clearing.converged and total > 0.0:
+            bought = market.supply * math.fsum(heard.messages[i] for i in consumers) / total
+            if clearing.is_too_coarse_for(traded := max(bought, abs(clearing.excess))):
+                clearing.search_again(traded)
         has_converged, measurements = clearing.converged, {"price": market.price(total)}
         if clearing.search is not None:
             measurements["posted"], measurements["residual"] = reply.price, min(clearing.search.step, 1.0)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from vicinal.mechanisms.proportional._protocol.curves import build_curve
+from vicinal.mechanisms.proportional._protocol.curves import build_curve, resolve_small_amounts
 from vicinal.mechanisms.proportional._protocol.market import Consumer, MarketParameters, Supplier
 
 if TYPE_CHECKING:
@@ -24,6 +24,9 @@ START_PRICE_FRACTION = 0.3
 PRICE_ROUNDING = 2.0**-50
 # The smallest allowed stopping tolerance. Below it, rounding errors keep players from ever converging.
 MIN_TOLERANCE = 1e-12
+# The tolerance is relative to the smallest capacity. If that is over this many times the amount traded, the
+# players bid again, with the tolerance relative to that amount.
+MAX_SCALE_PER_TRADE = 1000.0
 
 
 class MarketReply(NamedTuple):
@@ -35,6 +38,7 @@ class MarketReply(NamedTuple):
         price: the posted price, or the largest marginal value if no prices are posted.
         turn: the next player to bid under sequential dynamics.
         capacity, smallest: the suppliers' total capacity (None: one unit each), and the smallest one.
+            The tolerance is relative to ``smallest``, so a much smaller amount traded takes its place.
         lower, weight: players mix in their amount at this lower price with this weight; see
             ``ClearingPriceSearch``.
         stalled: the reason for ending without convergence; empty while bidding continues.
@@ -110,6 +114,11 @@ def build_player(own: MarketInput, market: MarketParameters) -> MarketPlayer:
     if own["role"] == CONSUMER:
         return Consumer(market, build_curve(own["valuation"]))
     return Supplier(market, build_curve(own["cost"]), own.get("capacity", 1.0))
+
+
+def resolve_small_trades(player: MarketPlayer, scale: float) -> MarketPlayer:
+    """Return the player for a market whose trades are of the size ``scale``, far below its capacities."""
+    return replace(player, curve=resolve_small_amounts(player.curve, scale))
 
 
 def minimum_suppliers(rules: MarketRules) -> int:

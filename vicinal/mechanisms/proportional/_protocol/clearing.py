@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.proportional._protocol.bidding import PRICE_ROUNDING
+from vicinal.mechanisms.proportional._protocol.bidding import MAX_SCALE_PER_TRADE, PRICE_ROUNDING
 from vicinal.mechanisms.proportional._protocol.price_posting import FalsePositionSearch
 from vicinal.mechanisms.proportional._protocol.price_search import ClearingPriceSearch, PeakErrorStallDetector
 
@@ -35,6 +35,7 @@ class ClearingState:
     Attributes:
         answer: the reply that players respond to next.
         converged: whether the price search, if there is one, has ended.
+        excess: demand minus supply at the latest posted price.
     """
 
     def __init__(
@@ -43,22 +44,41 @@ class ClearingState:
         self.market = opening.market(rules["power"])
         self._players = players
         self._rounds = 0
-        self._tolerance = tolerance = rules["stopping"]["tolerance"]
+        self._tolerance = rules["stopping"]["tolerance"]
+        self._highest = opening.price
         self.search: FalsePositionSearch | ClearingPriceSearch | None = None
         self._progress = (
             PeakErrorStallDetector(len(players), _STALL_TURNS) if rules.get("safeguarded") else None
         )
         if rules["dynamics"] == "posting" and opening.price > 0.0:
-            accuracy = 0.5 * opening.amount_tolerance(tolerance)
             self.search = (
-                ClearingPriceSearch(
-                    opening.price, accuracy, noise * self.market.supply, _SEARCH_TOLERANCE_FACTOR * tolerance
-                )
+                self._create_search(opening, noise)
                 if rules.get("safeguarded")
                 else FalsePositionSearch(opening.price)
             )
             opening = opening._replace(price=self.search.price)
         self.answer, self.converged = opening, False
+        self.excess = 0.0
+
+    def _create_search(self, reply: MarketReply, noise: float) -> ClearingPriceSearch:
+        accuracy = 0.5 * reply.amount_tolerance(self._tolerance)
+        return ClearingPriceSearch(
+            self._highest, accuracy, noise * self.market.supply, _SEARCH_TOLERANCE_FACTOR * self._tolerance
+        )
+
+    def is_too_coarse_for(self, traded: float) -> bool:
+        """Return whether the search has ended with a tolerance that hides a trade of this size."""
+        if not (self.converged and isinstance(self.search, ClearingPriceSearch)):
+            return False
+        rounding = self.answer.amount_tolerance(0.0)
+        return rounding < traded < self.answer.smallest / MAX_SCALE_PER_TRADE
+
+    def search_again(self, traded: float, noise: float = PRICE_ROUNDING) -> None:
+        """Begin a new search for the price, with the tolerance relative to the amount ``traded``."""
+        reply = self.answer._replace(smallest=traded, lower=0.0, weight=0.0)
+        self.search = self._create_search(reply, noise)
+        self.answer = reply._replace(price=self.search.price)
+        self.converged = False
 
     def update(self, total: float) -> None:
         """Process the sum of one round's bids, and prepare the reply to the players in ``self.answer``."""
@@ -73,9 +93,8 @@ class ClearingState:
         else:
             # Derive excess demand by comparing the sum of bids with the sum that would clear the market at
             # the posted price.
-            search.update_price(
-                self.market.supply * (total / self.market.total_bid_at(previous_reply.price) - 1.0)
-            )
+            self.excess = self.market.supply * (total / self.market.total_bid_at(previous_reply.price) - 1.0)
+            search.update_price(self.excess)
             reply, self.converged = reply._replace(price=search.price), search.step <= self._tolerance
             if isinstance(search, ClearingPriceSearch):
                 reply = reply._replace(lower=search.lower, weight=search.weight, stalled=search.stalled)

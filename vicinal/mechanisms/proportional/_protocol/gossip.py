@@ -12,16 +12,18 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.proportional._protocol.agent import MarketResult, check_enough_players
 from vicinal.mechanisms.proportional._protocol.bidding import (
+    MAX_SCALE_PER_TRADE,
     PRICE_ROUNDING,
     SUPPLIER,
     MarketReply,
     build_bidder,
     build_player,
     minimum_suppliers,
+    resolve_small_trades,
 )
 from vicinal.mechanisms.proportional._protocol.clearing import ClearingState
 from vicinal.mechanisms.proportional._protocol.curves import build_curve
-from vicinal.mechanisms.proportional._protocol.market import MAX_MONEY, MarketParameters, regret_of_bid
+from vicinal.mechanisms.proportional._protocol.market import MAX_MONEY, regret_of_bid
 from vicinal.mechanisms.proportional._protocol.schema import market_input, market_rules
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.consensus.ratio import ratio
@@ -62,11 +64,10 @@ def run_gossip_player(
     market = opening.market(rules["power"])
     player = build_player(private_input, market)
     bidder = build_bidder(rules, part.agent, player, behave)
-    accuracy = min(1.0, tolerance * opening.smallest / (4.0 * players * market.supply))
-    aggregator = _BidAggregator(part, routes, market, accuracy)
-    noise = PRICE_ROUNDING if rules["sums"] == "tree" else max(accuracy, MIN_GOSSIP_ERROR)
-    clearing = ClearingState(rules, opening, routes.agents, noise)
+    aggregator = _BidAggregator(part, routes, opening)
+    clearing = ClearingState(rules, opening, routes.agents, aggregator.noise)
     bid = 0.0
+    vote = 1.0
     rounds = 0
     has_converged = False
     measurements = dict[str, float]()
@@ -78,9 +79,7 @@ def run_gossip_player(
             # dynamics post no price, so estimate the price from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
             price_estimate = market.price(largest)
-        total, unconverged = yield from aggregator.sum_bids(
-            bid, float(not has_converged), price_estimate, measurements
-        )
+        total, votes = yield from aggregator.sum_bids(bid, vote, price_estimate, measurements)
         clearing.update(total)
         price = market.price(total)
         amount = player.amount(bid, total)
@@ -93,10 +92,22 @@ def run_gossip_player(
         has_converged = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
         tax = player.tax(amount, price)
         measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual, "bid": bid}
-        # Stop if every player had converged in the previous round (``unconverged`` is 0). Converged players
-        # keep their bids, so the outcome has not changed since.
-        if not unconverged or rounds == limit or clearing.answer.stalled:
+        if (
+            votes < 0.0
+            and rounds != limit
+            and clearing.is_too_coarse_for(traded := aggregator.read_trade(votes))
+        ):
+            aggregator = _BidAggregator(part, routes, opening._replace(smallest=traded))
+            clearing.search_again(traded, aggregator.noise)
+            bidder = build_bidder(rules, part.agent, resolve_small_trades(player, traded), behave)
+            has_converged = False
+        # Stop if every player had converged in the previous round. Converged players keep their bids, so the
+        # outcome has not changed since.
+        elif votes <= 0.0 or rounds == limit or clearing.answer.stalled:
             break
+        vote = float(not has_converged)
+        if has_converged and bounded:  # then all players have converged, so no vote is positive
+            vote = aggregator.vote_on_trade(max(abs(amount), abs(clearing.excess)))
     return MarketResult(
         role=private_input["role"],
         allocation=(amount,),
@@ -132,35 +143,46 @@ class _BidAggregator:
     Args:
         config: the agent's configuration.
         routes: the result of discovery.
-        market: the public parameters.
-        accuracy: the relative accuracy of the sum.
+        opening: the summary of the players' introductions.
+
+    Attributes:
+        noise: the relative error of a sum.
     """
 
-    def __init__(
-        self, config: AgentConfig, routes: Routes, market: MarketParameters, accuracy: float
-    ) -> None:
+    def __init__(self, config: AgentConfig, routes: Routes, opening: MarketReply) -> None:
+        rules = market_rules(config)
         self._config = config
         self._routes = routes
-        self._market = market
+        self._market = opening.market(rules["power"])
+        tolerance = rules["stopping"]["tolerance"] * opening.smallest
+        accuracy = min(1.0, tolerance / (4.0 * len(routes.agents) * self._market.supply))
         self._accuracy = max(accuracy, MIN_GOSSIP_ERROR)
-        self._exactly = market_rules(config)["sums"] == "tree"
+        self._exactly = rules["sums"] == "tree"
         self._sells = float(market_input(config)["role"] == SUPPLIER)
+        self._small_trade = opening.smallest / MAX_SCALE_PER_TRADE
+        self.noise = PRICE_ROUNDING if self._exactly else self._accuracy
+
+    def vote_on_trade(self, amount: float) -> float:
+        """Return a converged player's vote: 0, or minus what its amount lacks to be worth the tolerance."""
+        return min(0.0, amount - self._small_trade)
+
+    def read_trade(self, votes: float) -> float:
+        """Return the size of the trade, if all players have voted that their amounts are small."""
+        return votes + self._small_trade * (len(self._routes.agents) if self._exactly else 1)
 
     def sum_bids(
-        self, bid: float, unconverged: float, price: float, measurements: Mapping[str, float]
+        self, bid: float, vote: float, price: float, measurements: Mapping[str, float]
     ) -> Generator[Say, Heard, tuple[float, float]]:
-        """Return the sum of all bids, and a number that is positive if any player has not converged.
+        """Return the sum of all bids, and the sum or, with gossip, the maximum of all votes.
 
         Args:
             bid: this player's bid.
-            unconverged: 1 if this player has not converged, otherwise 0.
+            vote: 1 if this player has not converged, and otherwise at most 0.
             price: an estimate of the market price, which sets the scale of the accuracy.
             measurements: measurements to record with the first message.
         """
         if self._exactly:
-            gathered = yield from _with_measurements(
-                tree_sum(self._config.agent, (bid, unconverged)), measurements
-            )
+            gathered = yield from _with_measurements(tree_sum(self._config.agent, (bid, vote)), measurements)
             return gathered.total[0], gathered.total[1]
         # Gossip computes (sum of bids) / (sum of weights). Giving suppliers weight 1 and consumers weight 0
         # makes this the sum of bids per supplier.
@@ -173,8 +195,8 @@ class _BidAggregator:
             measurements,
         )
         estimate = averaged.estimate or 0.0
-        unit, any_unconverged = yield from maximum((estimate, unconverged), self._routes.diameter)
-        return self._market.suppliers * unit, any_unconverged
+        unit, votes = yield from maximum((estimate, vote), self._routes.diameter)
+        return self._market.suppliers * unit, votes
 
 
 def _with_measurements(protocol: Protocol, measurements: Mapping[str, float]) -> Generator[Say, Heard, Any]:

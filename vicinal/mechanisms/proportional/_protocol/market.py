@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 MAX_MONEY = 2.0**80
 # The limit on the sum of bids divided by the total capacity. The price is this ratio raised to an exponent of
 # at most 10, and the tenth power of this limit fits into a double.
-_MAX_PRICE_BASE = 2.0**96
+MAX_PRICE_BASE = 2.0**96
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class MarketParameters:
     def price(self, total: float) -> float:
         """Return the price when the bids add up to ``total``."""
         unit = total / self.supply
-        return unit if self.power == 1.0 else float(min(unit, _MAX_PRICE_BASE) ** self.power)
+        return unit if self.power == 1.0 else float(min(unit, MAX_PRICE_BASE) ** self.power)
 
     def total_bid_at(self, price: float) -> float:
         """Return the sum of bids that gives this price."""

@@ -21,8 +21,13 @@ from vicinal.mechanisms.proportional._protocol.agent import (
     is_valid_introduction,
     is_valid_reply,
 )
-from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER, SUPPLIER, MarketReply
-from vicinal.mechanisms.proportional._protocol.curves import ValueCurve, build_curve
+from vicinal.mechanisms.proportional._protocol.bidding import (
+    CONSUMER,
+    MAX_SCALE_PER_TRADE,
+    SUPPLIER,
+    MarketReply,
+)
+from vicinal.mechanisms.proportional._protocol.curves import ValueCurve, build_curve, resolve_small_amounts
 from vicinal.mechanisms.proportional._protocol.flow_consumer import FlowConsumer
 from vicinal.mechanisms.proportional._protocol.market import (
     MAX_MONEY,
@@ -51,6 +56,8 @@ NO_TRADE_REPLY = MarketReply(0.0, 0, 1, 0.0, "")
 _STALL_WINDOW = 10
 # An agent gives up after this many windows in which its error has not fallen.
 _STALL_WINDOWS = 30
+# Amounts below this fraction of a capacity are lost in the rounding of bids and prices.
+AMOUNT_ROUNDING = 1e-14
 CurveMisreport = Callable[
     [ValueCurve], ValueCurve
 ]  # maps a true valuation or cost function to a misreported one
@@ -94,6 +101,21 @@ class _Trader:
     bids: dict[str, float] = field(default_factory=dict)
 
 
+@dataclass(frozen=True, slots=True)
+class _Phase:
+    """The settings of one search for the prices. Another follows if the trade proves far below ``scale``.
+
+    Attributes:
+        accuracy: the allowed error of an amount.
+        max_rounds: the bidding rounds that are left, or None if there is no limit.
+        scale: the largest amount of the previous search; infinite in the first.
+    """
+
+    accuracy: float
+    max_rounds: int | None
+    scale: float = math.inf
+
+
 def run_network_market_agent(
     part: AgentConfig, resume: object = None, claim: CurveMisreport | None = None
 ) -> Protocol:
@@ -107,30 +129,52 @@ def run_network_market_agent(
     routes = yield from survey(part.agent)
     private_input = market_input(part)
     stopping = market_rules(part)["stopping"]
-    safeguarded = market_rules(part).get("safeguarded")
-    accuracy = stopping["tolerance"]
-    if safeguarded:
-        capacity = private_input.get("capacity", 1.0) if private_input["role"] == SUPPLIER else MAX_MONEY
-        accuracy *= (yield from minimum((capacity,), routes.diameter))[0]
+    tolerance, limit = stopping["tolerance"], stopping.get("max_rounds")
+    if not market_rules(part).get("safeguarded"):
+        result, _ = yield from _search_prices(part, routes, claim, _Phase(tolerance, limit))
+        return result
+    capacity = private_input.get("capacity", 1.0) if private_input["role"] == SUPPLIER else MAX_MONEY
+    (smallest,) = yield from minimum((capacity,), routes.diameter)
+    rounding = AMOUNT_ROUNDING * smallest
+    phase = _Phase(tolerance * smallest, limit)
+    rounds = 0
+    while True:
+        result, amount = yield from _search_prices(part, routes, claim, phase)
+        rounds += result.play_rounds
+        result = replace(result, play_rounds=rounds)
+        # Bidding also ends if agents give up or reach the round limit, so find out whether all converged.
+        # Those that did send 0, or minus what their amount lacks to be worth the tolerance.
+        small_trade = min(smallest, phase.scale) / MAX_SCALE_PER_TRADE
+        vote = min(0.0, abs(amount) - small_trade) if result.satisfied else 1.0
+        (vote,) = yield from maximum((vote,), routes.diameter)
+        if vote > 0.0:
+            return replace(result, satisfied=False, stalled=_explain_stall(rounds, limit))
+        traded = vote + small_trade
+        if vote == 0.0 or traded <= rounding or rounds == limit:
+            return result
+        phase = _Phase(max(tolerance * traded, rounding), None if limit is None else limit - rounds, traded)
+
+
+def _search_prices(
+    config: AgentConfig, routes: Routes, claim: CurveMisreport | None, phase: _Phase
+) -> Protocol:
+    """Bid until all agents are done. Return the result, and the amount traded or the edge's excess demand."""
     main = (
-        _run_edge_agent(part, routes, accuracy)
-        if private_input["role"] == RESOURCE
-        else _run_player(part, routes, claim, accuracy)
+        _run_edge_agent(config, routes, phase)
+        if market_input(config)["role"] == RESOURCE
+        else _run_player(config, routes, claim, phase)
     )
-    result = yield from together(lambda _: main, lambda _: counters(routes.diameter))
-    if safeguarded:
-        # Bidding also ends if agents give up or reach the round limit, so find out whether all agents
-        # converged.
-        (gave_up,) = yield from maximum((float(not result.satisfied),), routes.diameter)
-        if gave_up:
-            reason = "the prices of edges made no progress, or did not stay converged"
-            if result.play_rounds == stopping.get("max_rounds"):
-                reason = (
-                    f"the prices of edges did not converge within stopping.max_rounds = {result.play_rounds}"
-                )
-            advice = "try a larger stopping.tolerance, or capacities closer to the flow on parallel routes"
-            return replace(result, satisfied=False, stalled=f"{reason}; {advice}")
-    return result
+    return together(lambda _: main, lambda _: counters(routes.diameter))
+
+
+def _explain_stall(rounds: int, limit: int | None) -> str:
+    reason = "made no progress, or did not stay converged"
+    if rounds == limit:
+        reason = f"did not converge within stopping.max_rounds = {limit}"
+    return (
+        f"the prices of edges {reason}; if capacities far exceed the flows, lower them to about ten times "
+        "the flows, and otherwise try a larger stopping.tolerance"
+    )
 
 
 def _create_stall_detector(config: AgentConfig) -> Callable[[float], bool]:
@@ -141,12 +185,11 @@ def _create_stall_detector(config: AgentConfig) -> Callable[[float], bool]:
 
 
 def _run_player(
-    config: AgentConfig, routes: Routes, misreport: CurveMisreport | None, accuracy: float
-) -> Generator[Say, Heard, NetworkMarketResult]:
-    private_input, stopping = market_input(config), market_rules(config)["stopping"]
-    true_curve = build_curve(
-        private_input["valuation"] if private_input["role"] == CONSUMER else private_input["cost"]
-    )
+    config: AgentConfig, routes: Routes, misreport: CurveMisreport | None, phase: _Phase
+) -> Generator[Say, Heard, tuple[NetworkMarketResult, float]]:
+    private_input = market_input(config)
+    parameters = private_input["valuation"] if private_input["role"] == CONSUMER else private_input["cost"]
+    true_curve = resolve_small_amounts(build_curve(parameters), phase.scale)
     reported_curve = true_curve if misreport is None else misreport(true_curve)
     announced = (
         reported_curve.slope(0.0) if private_input["role"] == CONSUMER else private_input.get("capacity", 0.0)
@@ -179,12 +222,12 @@ def _run_player(
             residual = max((abs(amounts[e] - x) for e, x in request.wanted.items()), default=0.0)
             # Allow each edge only half of the tolerance. The errors on two edges can add up when a route's
             # flow and value are computed.
-            has_converged = residual <= 0.5 * accuracy
+            has_converged = residual <= 0.5 * phase.accuracy
             done = stalled(residual) or has_converged
             allocation, tax = trader.outcome(amounts, final_bids, totals)
             measurements = {"allocation": allocation, "tax": tax, "residual": residual}
             measurements |= {f"bid.{e}": bid for e, bid in final_bids.items()}
-        if heard.decision is not None or rounds == stopping.get("max_rounds"):
+        if heard.decision is not None or rounds == phase.max_rounds:
             break
         next_request = trader.amounts_and_bids_at({e: reply.price for e, reply in replies.items()})
         to = {e: bid for e, bid in next_request.bids.items() if e not in missing_replies}
@@ -193,7 +236,7 @@ def _run_player(
             break
         request, rounds = next_request, rounds + 1
     others = {e: max(0.0, totals[e] - b) for e, b in final_bids.items()}
-    return NetworkMarketResult(
+    result = NetworkMarketResult(
         role=private_input["role"],
         allocation=(allocation,),
         tax=tax,
@@ -205,6 +248,7 @@ def _run_player(
         play_rounds=rounds,
         satisfied=has_converged,
     )
+    return result, allocation
 
 
 def restrict_routes_to_edges(own: MarketInput, edges: Collection[str]) -> MarketInput:
@@ -314,14 +358,13 @@ def _build_trader(
 
 
 def _run_edge_agent(
-    config: AgentConfig, routes: Routes, accuracy: float
-) -> Generator[Say, Heard, NetworkMarketResult]:
-    stopping = market_rules(config)["stopping"]
+    config: AgentConfig, routes: Routes, phase: _Phase
+) -> Generator[Say, Heard, tuple[NetworkMarketResult, float]]:
     heard = yield Say(None, kind="bids", accepts=is_empty_body, accepts_told=is_valid_introduction)
     buyers = {i for i, (role, _) in heard.direct.items() if role == CONSUMER}
     opening = build_opening_reply(heard.direct.values())
     supply, pricing = opening.market().supply, IncrementalPricing(opening.price if buyers else 1.0)
-    total = 0.0
+    total = excess = 0.0
     rounds = 0
     has_converged = False
     stalled, done = _create_stall_detector(config), False
@@ -331,7 +374,7 @@ def _run_edge_agent(
         heard = yield Say(
             reply.to_message(), kind="answers", accepts=is_empty_body, report=done, record=measurements
         )
-        if heard.decision is not None or rounds == stopping.get("max_rounds"):
+        if heard.decision is not None or rounds == phase.max_rounds:
             break
         heard = yield Say(None, kind="bids", accepts=is_empty_body, accepts_told=is_valid_bid, report=done)
         if heard.decision is not None:
@@ -341,14 +384,14 @@ def _run_edge_agent(
         excess = bids / pricing.price - supply if reply.can_trade and pricing.price else 0.0
         # Keep the price fixed while excess demand is small, because every player then trades nearly what it
         # wants on this edge. Resume the search if price changes on other edges make the excess grow.
-        has_converged = abs(excess) <= 0.45 * accuracy
+        has_converged = abs(excess) <= 0.45 * phase.accuracy
         done = stalled(abs(excess)) or has_converged
         if not has_converged:
             pricing.update_price(excess)
         # If no consumer bid on this edge, announce 0 as the sum of bids. Players read that as "no trade".
         total = bids if consumer_bids > 0.0 else 0.0
         measurements = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
-    return NetworkMarketResult(
+    result = NetworkMarketResult(
         role=RESOURCE,
         allocation=(0.0,),
         tax=0.0,
@@ -360,3 +403,4 @@ def _run_edge_agent(
         play_rounds=rounds,
         satisfied=has_converged,
     )
+    return result, excess
