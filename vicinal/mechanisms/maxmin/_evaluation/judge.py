@@ -5,9 +5,10 @@ its needs.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._missing_results import needs_all_results
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, Check, measured, shown
@@ -37,6 +38,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         welfare, optimal_welfare: the smallest bandwidth.
         gain: the largest gain from reporting one link more or fewer, in units of bandwidth.
         overshoot: the largest relative excess over a supply.
+        unmet_condition: an agent that no full link holds back; None if there is none.
         dominant_shares: present under dominant resource fairness. Welfare is then the smallest dominant
             share, and ``off`` and ``gain`` are relative to each agent's own amount.
 
@@ -47,6 +49,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     allocation: dict[str, list[float]] = {}
     optimal_allocation: dict[str, list[float]] = {}
     gain = overshoot = 0.0
+    unmet = None
     for component in run.finished_components:
         game = run.game.among(component.agents)
         results = {i: typed_results(run.results)[i] for i in component.reported}
@@ -62,6 +65,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
             overshoot = max(overshoot, used / supply - 1.0)
         if not component.unheard:
             gain = max(gain, _max_gain_from_extra_link(game, collect_claims(results)))
+            unmet = unmet or _find_agent_without_bottleneck(game, {i: x for i, (x,) in amounts.items()})
     served = [i for i, (x,) in optimal_allocation.items() if x]
     return {
         "allocation": allocation,
@@ -79,8 +83,37 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         ),
         "gain": gain,
         "overshoot": overshoot,
+        "unmet_condition": unmet,
         **({"dominant_shares": True} if "coefficients" in run.game.rules else {}),
     }
+
+
+def _find_agent_without_bottleneck(game: Game, amounts: Mapping[str, float]) -> str | None:
+    """Describe an agent that could get more without harming a poorer one, or return None.
+
+    Under dominant resource fairness, each agent needs a full link on which nobody has a larger dominant
+    share. Otherwise all amounts must be equal, and fill some link.
+    """
+    supplies = optimum.link_capacities(game.private)
+    demands = {i: demand for i, demand in optimum.demands_per_job(game).items() if demand}
+    has_coefficients = "coefficients" in game.rules
+    loads = dict.fromkeys(supplies, 0.0)
+    highest = dict.fromkeys(supplies, 0.0)
+    shares = {}
+    for i, demand in demands.items():
+        fractions = {link: units * amounts[i] / supplies[link] for link, units in demand.items()}
+        shares[i] = max(fractions.values()) if has_coefficients else amounts[i]
+        for link, fraction in fractions.items():
+            loads[link] += fraction
+            highest[link] = max(highest[link], shares[i])
+    full = {link for link, load in loads.items() if load >= 1.0 - OWN_SIZE_TOLERANCE}
+    for i, demand in demands.items():
+        bottlenecks = full.intersection(demand) if has_coefficients else full
+        if not any(
+            math.isclose(shares[i], highest[link], rel_tol=OWN_SIZE_TOLERANCE) for link in bottlenecks
+        ):
+            return f"no full link explains why {i} gets {amounts[i]:.6g}"
+    return None
 
 
 def _allocation_excess(game: Game, amount: float, reference: float) -> float:
@@ -126,7 +159,9 @@ def list_checks(found: Result) -> Iterator[Check]:
         limit = _FILLING_TOLERANCE
         text = "largest relative error of jobs under dominant resource fairness; only rounding is allowed"
     yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
-    yield measured(EFFICIENCY, found.off, limit, text, group=group)
+    if "unmet_condition" in found.numbers:  # older runs were not held to the condition
+        text += "; a full link must hold each agent back"
+    yield measured(EFFICIENCY, found.off, limit, text, found.numbers.get("unmet_condition"), group=group)
     group = "guarantees"
     yield measured(
         DEVIATION,

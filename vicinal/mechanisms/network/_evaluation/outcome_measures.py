@@ -48,7 +48,7 @@ def capacity_fractions_used(
     """
     fractions: dict[str, float] = {}
     for contract in contracts.values():
-        for name, channel in _constraints_of(contract).items():
+        for name, channel in list_constraints(contract).items():
             if name in fractions:
                 continue
             fractions[name] = _constraint_load(channel, amounts) / channel.capacity
@@ -65,7 +65,7 @@ def capacity_fractions_used_by(
     """
     fractions: dict[str, float] = {}
     for contract in contracts.values():
-        for name, channel in _constraints_of(contract).items():
+        for name, channel in list_constraints(contract).items():
             if name not in fractions and not _torn(channel, amounts):
                 members = channel.members if isinstance(channel, LinkConstraint) else channel.carriers
                 load = _constraint_load(channel, {j: amounts.get(j, 0.0) for j in members})
@@ -79,7 +79,8 @@ def _torn(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, flo
     return any(0 < sum(j in amounts for j in group.members) < len(group.members) for group in channel.groups)
 
 
-def _constraints_of(contract: NetworkContract) -> Mapping[str, LinkConstraint | RowConstraint]:
+def list_constraints(contract: NetworkContract) -> Mapping[str, LinkConstraint | RowConstraint]:
+    """Return the links or rows that limit an agent."""
     match contract:
         case UnicastContract() | MulticastContract():
             return contract.links

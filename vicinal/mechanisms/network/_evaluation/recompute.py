@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 from vicinal.interface._comparison import relative_difference
 from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
+from vicinal.mechanisms.network._evaluation.outcome_measures import list_constraints
+from vicinal.mechanisms.network._evaluation.tax_formulas import compute_taxes
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
 from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
 from vicinal.mechanisms.network._protocol.contracts.multicast import (
@@ -34,6 +36,8 @@ if TYPE_CHECKING:
 # The allowed relative difference between a reported and a recomputed value. Both come from the same formulas
 # and messages, so they may differ only by rounding.
 RECOMPUTE_TOLERANCE = 1e-9
+# A tax is a difference of sums over its links, so its scale is at least this fraction of their turnover.
+_LEAST_TAX_SCALE = 1e-4
 
 
 def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:
@@ -61,12 +65,17 @@ def check_reported_results(
     mechanism's rules give for the agents' final messages.
     """
     min_limit = min(best_response.scaling_limits_by_link(contracts, tables).values(), default=NO_LIMIT)
+    first = next(iter(contracts.values()))
+    factor = first.closing(first.factor(min_limit))
+    taxes = compute_taxes(contracts, tables, factor)
+    turnovers = _bound_turnovers(contracts, tables)
     proofs = Counter(result["proved"] for result in results.values())
     worst, flaws = 0.0, []
     for i, result in results.items():
-        for field, reported, expected, scale in _recompute_result_fields(
-            rules, contracts[i], result, tables, min_limit
-        ):
+        turnover = max(turnovers[name] for name in contracts[i].channels)
+        tax_scale = max(abs(result["price"]) * result["allocation"], _LEAST_TAX_SCALE * turnover)
+        fields = _recompute_result_fields(rules, contracts[i], result, tables, factor)
+        for field, reported, expected, scale in (("tax", result["tax"], taxes[i], tax_scale), *fields):
             error = relative_difference(reported, expected, scale)
             worst = max(worst, error)
             if error > RECOMPUTE_TOLERANCE:
@@ -78,9 +87,24 @@ def check_reported_results(
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
             flaws.append(f"agent {i} reports proved, but did not stop on a proof of accuracy")
     reason = (
-        "largest relative difference between a reported field and its value recomputed from the final quotes"
+        "largest relative difference between a reported field and its value recomputed from the final "
+        "quotes, for taxes by the thesis' formula"
     )
     return measured("outcome", worst, RECOMPUTE_TOLERANCE, reason, "; ".join(flaws[:5]) or None)
+
+
+def _bound_turnovers(contracts: Mapping[str, NetworkContract], tables: Tables) -> dict[str, float]:
+    """Return the highest price times the capacity of each link, and times the amount of each public good."""
+    turnovers: dict[str, float] = {}
+    for contract in contracts.values():
+        links = list_constraints(contract)
+        for name in set(contract.channels).difference(turnovers):
+            quotes = tables[name].values()
+            if name in links:
+                turnovers[name] = links[name].capacity * max(quote[1] for quote in quotes)
+            else:
+                turnovers[name] = max(quote[0] * max(quote[1:]) for quote in quotes)
+    return turnovers
 
 
 def _recompute_result_fields(
@@ -88,12 +112,11 @@ def _recompute_result_fields(
     contract: NetworkContract,
     result: RecordedNetworkResult,
     tables: Tables,
-    min_limit: float,
+    factor: float,
 ) -> Iterator[tuple[str, float, float, float]]:
-    """Yield (name, reported value, recomputed value, error scale) for each field of one agent's result."""
+    """Yield (name, reported value, recomputed value, error scale) for an agent's fields, except its tax."""
     assert isinstance(contract, UnicastContract | MulticastContract | LinearContract)
-    rule, factor = rules["dynamics"]["rule"], contract.closing(contract.factor(min_limit))
-    share = contract.share(tables, factor)
+    rule, allocation = rules["dynamics"]["rule"], contract.allocation(tables, factor)
     quotes = {name: tables[name][contract.me] for name in contract.channels}
     price = create_best_responder(contract, PriceDynamics())._unit_price(tables)
     # An agent that shares a public good both pays and receives prices, so its net price can be near 0.
@@ -104,14 +127,13 @@ def _recompute_result_fields(
         else ()
     )
     price_scale = math.fsum((abs(price), *group))
-    yield "allocation", result["allocation"], share.allocation, 0.0
-    yield "tax", result["tax"], share.tax, price_scale * share.allocation
+    yield "allocation", result["allocation"], allocation, 0.0
     yield "factor", result["factor"], factor, 0.0
     if not isinstance(contract, MulticastContract) or contract.corners or rule == "strategic":
         # In other multicast runs, which use the unscaled taxes (defaults = 1), the reported price is from an
         # earlier iteration than the agent's final messages.
         yield "price", result["price"], price, price_scale
-    for name, quote in contract.settled(quotes, share.allocation, factor).items():
+    for name, quote in contract.settled(quotes, allocation, factor).items():
         yield "demand", result["demand"], quotes[name][0], 0.0
         expected_quote = list(quote)
         if isinstance(contract, MulticastContract) and rule != "strategic":

@@ -22,6 +22,7 @@ from vicinal.interface.checks import (
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner
 from vicinal.mechanisms.network._evaluation import cvxpy_optimum, outcome_measures
 from vicinal.mechanisms.network._evaluation.assumptions import find_monopolists, find_waived_guarantees
+from vicinal.mechanisms.network._evaluation.conditions import TESTED_CONDITIONS, find_unmet_condition
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
 from vicinal.mechanisms.network._evaluation.incentives import (
     NEGLIGIBLE_GAIN,
@@ -179,19 +180,20 @@ def _check_efficiency(
     # relative 1e-12 to guard against rounding. With concave utilities, this shrinking costs at most the same
     # fraction of the welfare.
     proved = all(result.get("proved") for result in network_results(run.results).values())
-    flaw = None
+    tolerance = _guaranteed_accuracy(run, largest)
+    flaw = find_unmet_condition(contracts, network_results(run.results), tolerance, largest)
     if welfare_loss > gap + 2e-12 * math.fsum(
         outcome_measures.allocation_money_scale(contract, optimal[i]) for i, contract in contracts.items()
     ):
         flaw = f"the agents bounded the welfare loss by {gap:.2e}, but it is {welfare_loss:.2e}"
-    tolerance = _guaranteed_accuracy(run, largest)
     return measured(
         EFFICIENCY,
         allocation_error,
         tolerance,
         f"largest |x - x*| relative to the largest x*; x* meets the KKT conditions to {optimum.residual:.1e} "
         f"and is {confirmation}; tolerance {tolerance:.3g}; welfare loss {welfare_loss:.1e}, "
-        f"{'proved' if proved else 'claimed'} bound {gap:.1e} plus a safety margin of 1e-12 of each share",
+        f"{'proved' if proved else 'claimed'} bound {gap:.1e} plus a safety margin of 1e-12 of each share; "
+        f"{TESTED_CONDITIONS}",
         flaw,
     )
 

@@ -19,6 +19,7 @@ from vicinal.interface.checks import (
     shown,
 )
 from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._evaluation.conditions import TESTED_CONDITIONS
 from vicinal.mechanisms.network._evaluation.incentives import NEGLIGIBLE_GAIN
 from vicinal.mechanisms.network._protocol.prices.price_taker import RELATIVE_ROUNDING
 
@@ -37,9 +38,10 @@ def optimum_comparison_rows(found: Result) -> Iterator[Check]:
     text = f"relative to the largest; tolerance {found.tolerance:.1e}"
     if found.lonely and allocation_error > found.tolerance and not found.numbers.get("waivers"):
         text += f"; fewer than two agents demand {', '.join(found.lonely)}: (A4) may fail"
-    yield measured(
-        EFFICIENCY, allocation_error, found.tolerance, text, value=f"{allocation_error:.1e} off", group=group
-    )
+    if "unmet_condition" in found.numbers:  # older runs were not held to the conditions
+        text += f"; {TESTED_CONDITIONS}"
+    flaw, value = found.numbers.get("unmet_condition"), f"{allocation_error:.1e} off"
+    yield measured(EFFICIENCY, allocation_error, found.tolerance, text, flaw, value=value, group=group)
     if found.numbers.get("interior_agents") == 0:
         text = "every agent gets nothing or all that it can, so no marginal utility determines the price"
         yield Check(
