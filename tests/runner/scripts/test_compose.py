@@ -382,6 +382,14 @@ class Count:
     assert "reveals all their private inputs" in capsys.readouterr().out
 
 
+@pytest.mark.extended("imports the code in a new process")
+def test_a_singledispatch_function_of_a_module_may_have_been_called(case):
+    definitions = "@functools.singledispatch\ndef f(x): pass\n@f.register\ndef _(x: int): return -x\n"
+    Path("dispatching.py").write_text(f"import functools\n{definitions}")
+    study, _ = case("from dispatching import f\nf(1)\n")
+    assert_same_values(study)
+
+
 def test_a_script_that_was_edited_since_it_ran_is_refused(script, compose):
     study = script(CALL + "def f(x):\n    return x - 1\n" + AGENT)
     Path("study.py").write_text(Path("study.py").read_text().replace("x - 1", "1  - x"))

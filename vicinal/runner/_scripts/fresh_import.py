@@ -16,6 +16,7 @@ import tempfile
 import traceback
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from types import FunctionType
 from typing import Any
 
 from vicinal.node._shared_state.variables import AgentCode
@@ -67,12 +68,19 @@ def require_equal_import(files: Mapping[str, bytes], variables: Mapping[str, obj
 
 def _digest_variable(value: object) -> dict[str, str]:
     """Return the digest of a value under "", after those of a class's attributes, which errors can name."""
+    if _is_dispatcher(value):  # the rest of it is a cache, which calls have filled
+        value = dict(vars(value)["registry"])
     members = list_members(value) if isinstance(value, type) and is_users_module(value.__module__) else {}
     data = {f".{name}": x for name, x in members.items() if not hasattr(type(x), "__get__")}
     try:
         return {name: digest_object(part) for name, part in (data | {"": value}).items()}
     except RecursionError:
         raise UserError(f"a {type(value).__name__} is nested too deeply; {_READ_IT_FIRST}") from None
+
+
+def _is_dispatcher(value: object) -> bool:
+    """Return whether ``functools.singledispatch`` has made a value."""
+    return type(value) is FunctionType and value.__code__.co_qualname.startswith("singledispatch.")
 
 
 def _refuse_difference(path: str, value: object, written: str) -> UserError:
@@ -83,7 +91,7 @@ def _refuse_difference(path: str, value: object, written: str) -> UserError:
             "compared with its source text; move it to a module that is no test, or put the word "
             "PYTEST_DONT_REWRITE into the docstring of its module"
         )
-    if module == written and hasattr(value, "dispatch") and hasattr(value, "registry"):
+    if _is_dispatcher(value) and value.__module__ == "__main__":
         return UserError(
             f"{name} is a singledispatch function, whose registered implementations cannot be written as "
             f"text; {USE_MODULE}"
