@@ -300,7 +300,8 @@ def test_every_container_has_resource_limits_and_no_privileges(compose, override
         outside = (name == "broker" and "guest" in wishes) or name == "page"
         assert ("ports" in service) == outside
         # Ports are published on loopback only.
-        assert all(re.match(r"127\.0\.0\.1:(\d+):\1\Z", port) for port in service.get("ports", ()))
+        on_loopback = {"127.0.0.1:8884:8884", "127.0.0.1:${VICINAL_PAGE_PORT:-8230}:8230"}
+        assert on_loopback.issuperset(service.get("ports", ()))
         assert ("outside" in service["networks"]) == outside
         assert ("agents" in service["networks"]) == (name != "page")
     for network in document["networks"].keys() - {"outside"}:
