@@ -13,6 +13,7 @@ import vicinal
 from vicinal.mechanisms.goods._evaluation.conditions import OptimalityConditions
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.mechanisms.goods._protocol.public_goods import PublicGoods
+from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally
 from vicinal.mechanisms.summary._protocol.contracts import AnchoredContract, AnchoredPublicContract
 from vicinal.node.utilities._one_good import OneGoodUtility
 from vicinal.runner._check.run_checks import verify_run_directory
@@ -70,7 +71,9 @@ def find_flaws(rules, amounts, prices, **bounds):
     rules = {"solver": "auto", "stopping": {"tolerance": 1e-6}, **rules}
     outcomes = enumerate(zip(amounts, np.broadcast_to(prices, 2), strict=True))
     results = {i: {"allocation": [x], "price": [p], "parameters": {}} for i, (x, p) in outcomes}
-    conditions = OptimalityConditions(rules, private, results)
+    conditions = OptimalityConditions(
+        rules, private, results, compute_scales_centrally(rules, private.values())
+    )
     return conditions.find_allocation_flaw() or conditions.find_price_flaw()
 
 

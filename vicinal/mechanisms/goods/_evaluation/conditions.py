@@ -15,7 +15,7 @@ import numpy as np
 
 from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms.game.outcome import allocation_error_scale
-from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally, fill_promised_scale
+from vicinal.mechanisms.goods._protocol.scales import ProblemScales, fill_promised_scale
 from vicinal.node.utilities import build
 from vicinal.node.utilities.batch import join_quadratics
 
@@ -44,9 +44,18 @@ def promises_conditions(rules: GoodsRules, results: Results) -> bool:
 
 
 class OptimalityConditions:
-    """The conditions for the results of all agents of one component. Matrices have a row for each agent."""
+    """The conditions for the results of all agents of one component. Matrices have a row for each agent.
 
-    def __init__(self, rules: GoodsRules, private: Mapping[str, Mapping[str, Any]], results: Results) -> None:
+    ``scales`` only tells what the run's tolerance allows.
+    """
+
+    def __init__(
+        self,
+        rules: GoodsRules,
+        private: Mapping[str, Mapping[str, Any]],
+        results: Results,
+        scales: ProblemScales,
+    ) -> None:
         self._rules, self._agents = rules, list(results)
         self._is_public = "features" in rules
         tables = [private[i] for i in results]
@@ -55,11 +64,10 @@ class OptimalityConditions:
         self._parameters = next(iter(results.values()))["parameters"]
 
         size = np.abs(self._x).max(axis=0)
-        scales = compute_scales_centrally(rules, tables).at_levels(size, rules)
         scale = allocation_error_scale(fill_promised_scale(rules, scales, float(size.max())), len(tables))
         self._accuracy = max(rules["stopping"]["tolerance"], _FINEST_TOLERANCE) * max(scale, size.max())
         self._allowance = np.maximum(OWN_SIZE_TOLERANCE * size, self._accuracy)
-        self._typical_curvature = scales.penalty
+        self._typical_curvature = scales.at_levels(size, rules).penalty
         self._lowest, self._highest = self._find_price_ranges(tables)
 
     def _find_price_ranges(self, tables: list[Mapping[str, Any]]) -> tuple[Matrix, Matrix]:

@@ -90,7 +90,8 @@ def _apply_conditions(run: RecordedRun, check: Check) -> Check:
     is_open = check.name in (EFFICIENCY, NASH, "optimality") and check.verdict != "fail"
     if not is_open or run._unheard or not promises_conditions(rules, run.results):
         return check
-    conditions = OptimalityConditions(rules, run.loaded.private, run.results)
+    scales = compute_scales_centrally(rules, run.loaded.private.values())
+    conditions = OptimalityConditions(rules, run.loaded.private, run.results, scales)
     flaw = conditions.find_allocation_flaw() if check.name == EFFICIENCY else conditions.find_price_flaw()
     return check if flaw is None else replace(check, verdict="fail", flaw=flaw)
 
