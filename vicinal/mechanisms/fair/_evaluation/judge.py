@@ -21,6 +21,10 @@ from vicinal.interface.checks import (
 )
 from vicinal.mechanisms._components import label_first_component
 from vicinal.mechanisms.fair._evaluation.inequality import gini_index, sample_standard_deviation
+from vicinal.mechanisms.fair._evaluation.share_conditions import (
+    describe_unfair_type_shares,
+    describe_wrong_posted_price,
+)
 from vicinal.mechanisms.fair._protocol import unique_taxes
 from vicinal.mechanisms.fair._protocol.allocation import fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.dominant_taxes import largest_truthful_eps
@@ -62,6 +66,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
             and agent -> [price].
         allocation_error: the largest difference between ``allocation`` and ``due``, in units of the good. A
             sweep calls it ``distance``.
+        share_flaw: the condition of an optimum that the shares or the posted price violate, or None.
         gain: the largest gain from a different report, relative to the value of a share.
         loss: the largest loss from taking part, on the same scale; 0 if no agent loses.
         excess: the violation of the capacity or the minimum, in units of the good.
@@ -110,6 +115,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
             key: max(evaluation[key] for evaluation in evaluations)
             for key in ("allocation_error", "gain", "loss", "excess")
         },
+        "share_flaw": next(filter(None, (evaluation["share_flaw"] for evaluation in evaluations)), None),
         "eps_max": _largest_allowed_eps(run.game.among(run.finished_components[0].agents)),
         "compulsory": _why_not_individually_rational(rules),
         "balanced": rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"),
@@ -179,6 +185,7 @@ def _evaluate_component(
         "allocation": {i: [x] for i, x in shares.items()},
         "due": {i: [due[kinds[i]]] for i in agents},
         "allocation_error": max(abs(x - due[kinds[i]]) for i, x in shares.items()),
+        "share_flaw": _describe_share_flaw(rules, counts, due, [(kinds[i], x) for i, x in shares.items()]),
         "at_stake": money_scale,
         "benchmark_welfare": benchmark.optimal_welfare(counts),
         "gain": relative_error(max(_misreport_gains(game, results, agents)), money_scale),
@@ -197,6 +204,24 @@ def _evaluate_component(
         "optimal_welfare": math.fsum(n * problem.value(efficient[k], k) for k, n in enumerate(counts))
         - problem.supply_cost(efficient_total),
     }
+
+
+def _describe_share_flaw(
+    rules: FairSharingRules, counts: Counts, due: Sequence[float], reported: Sequence[tuple[int, float]]
+) -> str | None:
+    """Test the shares by conditions that need no solver.
+
+    Each type is represented by its ``reported`` share that is furthest from ``due``, or by ``due`` itself if
+    no such agent has a result.
+    """
+    furthest = dict(sorted(reported, key=lambda pair: abs(pair[1] - due[pair[0]])))
+    shares = [furthest.get(kind, x) for kind, x in enumerate(due)]
+    if rules["mechanism"] != "peak-price":
+        return describe_unfair_type_shares(rules, [counts], [shares])
+    price = profit_maximising_price(
+        build_sharing_problem(rules), build_common_prior(rules).prior, sum(counts)
+    )
+    return describe_wrong_posted_price(rules, counts, shares, price)
 
 
 def _misreport_gains(
@@ -274,14 +299,7 @@ def _gini_if_defined(values: Sequence[float]) -> float | None:
 def guarantee_checks(found: Result) -> Iterator[Check]:
     """Yield the checks of shares, truthfulness, individual rationality, budget balance and feasibility."""
     yield _welfare_loss_check(found)
-    text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
-    yield measured(
-        _PRESCRIBED,
-        relative_error(found.allocation_error, found.amount_scale),
-        RELATIVE_TOLERANCE,
-        text,
-        statement="the shares are those of the rule",
-    )
+    yield _prescribed_shares_check(found)
     average = ", in expectation over the other agents' types" if found.mechanism == "fair-bayesian" else ""
     text = f"largest gain from a misreport{average}, relative to the value of a share"
     yield measured(DEVIATION, found.gain, RELATIVE_TOLERANCE, f"{text}; only rounding is allowed")
@@ -305,6 +323,22 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         text = "shortfall below the minimum, in units of the good"
         yield _unguaranteed_check(FEASIBILITY, found.excess, text, "households choose their own amounts")
     yield from _inequality_check(found)
+
+
+def _prescribed_shares_check(result: Result) -> Check:
+    """Return the check that the shares are those of the rule, and that the rule has met its conditions."""
+    error = relative_error(result.allocation_error, result.amount_scale)
+    text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
+    statement = "the shares are those of the rule"
+    if "share_flaw" in result.numbers:  # results of version 0.15 and earlier were not tested so
+        statement = (
+            "marginal fair values meet supply at one price"
+            if result.minimum_holds
+            else "the shares are the demands, and no price tried earns more"
+        )
+        text += f"; {statement}, within a thousandth of the largest share"
+    flaw = result.numbers.get("share_flaw") if error <= RELATIVE_TOLERANCE else None
+    return measured(_PRESCRIBED, error, RELATIVE_TOLERANCE, text, flaw, statement=statement)
 
 
 def _unguaranteed_check(name: str, number: float | None, text: str, reason: str, value: str = "") -> Check:

@@ -1,13 +1,15 @@
-"""Recompute every agent's result from the true types."""
+"""Recompute every agent's result from the true types, and test the taxes by the judge's own sums."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.fair._evaluation.judge import guarantee_checks
+from vicinal.mechanisms.fair._evaluation.tax_conditions import describe_wrong_taxes
 from vicinal.mechanisms.fair._protocol import unique_taxes
 from vicinal.mechanisms.fair._protocol.outcome_rules import (
     build_common_prior,
@@ -30,9 +32,7 @@ def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:
     """Compare each agent's result with the one that the true types give."""
     results = fair_results(run.results)
     table = _find_majority_table(run.game, results)
-    return _reject_invalid_table(run.game, table, results) or compare_result_fields(
-        results, _recompute_result_fields(run.game, table, results)
-    )
+    return _reject_invalid_table(run.game, table, results) or _compare_results(run.game, table, results)
 
 
 def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
@@ -45,8 +45,17 @@ def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
     if rejection := _reject_invalid_table(game, table, results):
         yield rejection
         return  # the guarantees cannot be evaluated with an invalid table
-    yield compare_result_fields(results, _recompute_result_fields(game, table, results))
+    yield _compare_results(game, table, results)
     yield from guarantee_checks(run.judged())
+
+
+def _compare_results(game: Game, table: TaxTable, results: Mapping[str, StoredSharingResult]) -> Check:
+    """Check that the agents report the rule's outcome, and that the rule's taxes are as promised."""
+    rules, counts = fair_rules(game), count_agents_by_type(game)
+    flaw = describe_wrong_taxes(rules, counts, compute_shares_and_taxes(rules, counts, table), table)
+    check = compare_result_fields(results, _recompute_result_fields(game, table, results), flaw)
+    tested = "the table of taxes is balanced and truthful" if table else "the taxes meet their definition"
+    return replace(check, reason=f"{check.reason}; by separate sums, {tested}, within a thousandth")
 
 
 def _find_majority_table(game: Game, results: Mapping[str, StoredSharingResult]) -> TaxTable:

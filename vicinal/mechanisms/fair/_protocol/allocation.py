@@ -17,6 +17,11 @@ from vicinal.mechanisms.fair._protocol.valuations import QUADRATIC_VALUATIONS, v
 # The tolerance of the search for the market-clearing price. Shares need an accuracy of only 1e-9, but the
 # extra iterations are cheap.
 CLEARING_TOLERANCE = 1e-13
+# That accuracy, relative to the largest possible share.
+_SHARE_TOLERANCE = 1e-9
+# The sum of all agents' errors must also stay below this fraction of the largest actual share. It is a tenth
+# of what the judge allows.
+_TOTAL_ERROR_TOLERANCE = 1e-4
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +106,41 @@ def fair_shares_by_type(setting: SharingProblem, counts: tuple[int, ...]) -> tup
 
     max_price = max(form.slope(setting.minimum, theta) for theta in setting.types)
     tolerance = CLEARING_TOLERANCE * setting.largest_share if setting.scaled else CLEARING_TOLERANCE
-    return tuple(demands(_find_clearing_price(excess, max_price, tolerance)))
+    price = _find_clearing_price(excess, max_price, tolerance)
+    shares = demands(price)
+    scale = price if setting.form == "grid" else setting.largest_share
+    if price > 0.0 and abs(excess(price)) > _SHARE_TOLERANCE * scale:
+        # The fast search can stop far from the price. Its shares stay if they are right, since stored runs
+        # have their bits.
+        exact = demands(_bisect_clearing_price(excess, max_price))
+        if not _are_shares_close(setting, counts, shares, exact):
+            return tuple(exact)
+    return tuple(shares)
+
+
+def _are_shares_close(
+    problem: SharingProblem, counts: Sequence[int], shares: Sequence[float], exact: Sequence[float]
+) -> bool:
+    errors = [abs(x - y) if n else 0.0 for n, x, y in zip(counts, shares, exact, strict=True)]
+    total_error = math.fsum(n * error for n, error in zip(counts, errors, strict=True))
+    own_size = max((x for n, x in zip(counts, exact, strict=True) if n), default=0.0)
+    return (
+        max(errors) <= _SHARE_TOLERANCE * problem.largest_share
+        and total_error <= _TOTAL_ERROR_TOLERANCE * own_size
+    )
+
+
+def _bisect_clearing_price(excess: Callable[[float], float], max_price: float) -> float:
+    """Return the lowest positive price at which demand does not exceed supply, or else ``max_price``."""
+    low, high = 0.0, max_price
+    if excess(high) > 0.0:
+        return high
+    while low < (middle := 0.5 * (low + high)) < high:
+        if excess(middle) > 0.0:
+            low = middle
+        else:
+            high = middle
+    return high
 
 
 def _find_clearing_price(excess: Callable[[float], float], max_price: float, tolerance: float) -> float:
