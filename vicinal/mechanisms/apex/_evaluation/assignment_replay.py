@@ -8,6 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.apex._evaluation.charge_conditions import (
+    describe_wrong_regularised_round,
+    describe_wrong_round,
+)
 from vicinal.mechanisms.apex._evaluation.competitive_equilibrium import distance_from_equilibrium, vcg_prices
 from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.assignment_menu import AssignmentMenu
@@ -119,6 +123,10 @@ class AssignmentReplay:
     def total_charge(self, agent: str) -> float:
         """Return the sum of an agent's charges."""
         return math.fsum(self._charges[:, self.agents.index(agent)])
+
+    def describe_wrong_round(self, t: int) -> str | None:
+        """Describe why a round's outcome or charges are wrong, by conditions that need no solver."""
+        return describe_wrong_round(self.market, self._bids_by_round[t], self._charges[t], self._utilities[t])
 
     def deviation_menu(self, agent: str) -> AssignmentMenu:
         """Return the prices that an agent faced, for computing what it could have gained by deviating. Long
@@ -232,6 +240,8 @@ class RegularisedReplay(AssignmentReplay):
         assert regulariser is not None
         self._kind, self._betas = regulariser
         self.beta = self._betas.first
+        stated = np.geomspace(rules["beta"], rules.get("final_beta", rules["beta"]), self.terms.rounds)
+        self._stated_betas = stated / self.terms.unit  # for tests that share no code with the agents
         count = len(self.agents)
         self._lotteries = np.empty((self.terms.rounds, count, self.market.size))
         self._charges = np.empty((self.terms.rounds, count))
@@ -255,6 +265,13 @@ class RegularisedReplay(AssignmentReplay):
         """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
         return sample_regularised_outcome(
             self.market, self._bids_by_round, number, agent, (self._kind, self._betas)
+        )
+
+    def describe_wrong_round(self, t: int) -> str | None:
+        """Describe why a round's lotteries or charges are wrong, by conditions that need no solver."""
+        bids, beta = self._bids_by_round[t], self._stated_betas[t]
+        return describe_wrong_regularised_round(
+            self.market, bids, self._kind, beta, self._charges[t], self._lotteries[t]
         )
 
     def deviation_menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates

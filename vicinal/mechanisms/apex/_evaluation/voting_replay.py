@@ -60,7 +60,10 @@ class VotingReplay:
         # This product is exact, because all values are integers below 2^63.
         totals = self._bids.T @ self._rows
         self._totals = totals
-        exponents = totals / float(UNIT) ** 2 / np.reshape(self._betas, (-1, 1))
+        # The lotteries do not rely on the agents' schedule of weights.
+        growth = self._rules.get("final_beta", self.beta) / self.beta
+        betas = self.beta * growth ** np.linspace(0.0, 1.0, self.terms.rounds)
+        exponents = totals / float(UNIT) ** 2 / betas[:, None]
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
         self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
         excluded = own[self.agents[0]].get("excluded", ())

@@ -47,7 +47,7 @@ class ApexRules(TypedDict):
 
 
 class ApexInput(TypedDict):
-    """An agent's scores. Only ``scores``, ``alone`` and ``stated_ranks`` differ between agents."""
+    """An agent's scores. The entries in ``PUBLIC_INPUT_KEYS`` and the names are the same for all agents."""
 
     family: NotRequired[str]
     scores: list[float]
@@ -58,6 +58,7 @@ class ApexInput(TypedDict):
     alone: NotRequired[float]  # the score for staying unmatched
     forbidden: NotRequired[dict[str, list[int]]]  # agent -> indices of items or partners
     excluded: NotRequired[list[int]]  # the indices of the alternatives that cannot win
+    ignores_excluded: NotRequired[bool]  # whether their scores stay out of this voter's range
     complete: NotRequired[bool]  # whether a matching must have as many pairs as possible
     stated_ranks: NotRequired[list[int]]  # for display; 0 means not ranked
 
@@ -88,6 +89,18 @@ class ApexResultData(TypedDict):
 def list_candidates(private_input: ApexInput) -> list[int]:
     """Return the indices of the alternatives that can win a vote."""
     return sorted(set(range(len(private_input["scores"]))).difference(private_input.get("excluded", ())))
+
+
+def list_counted_scores(private_input: ApexInput) -> list[float]:
+    """Return the scores from which an agent's utilities are scaled. An excluded alternative that the agent
+    ignores has the lowest score of the others.
+    """
+    scores = list(private_input["scores"])
+    if private_input.get("ignores_excluded"):
+        lowest = min(scores[k] for k in list_candidates(private_input))
+        for k in private_input["excluded"]:
+            scores[k] = lowest
+    return scores
 
 
 def typed_rules(rules: Mapping[str, object]) -> ApexRules:

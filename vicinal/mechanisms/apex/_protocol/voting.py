@@ -28,7 +28,12 @@ from vicinal.mechanisms.apex._protocol.fixed_point import (
     shared_random_number,
 )
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
-from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import (
+    list_candidates,
+    list_counted_scores,
+    typed_input,
+    typed_rules,
+)
 from vicinal.mechanisms.apex._protocol.token_scaling import (
     budget_share,
     rescale_token_amounts,
@@ -104,7 +109,7 @@ def derive_voting_parameters(
 
 def candidate_utilities(private_input: ApexInput) -> FixedPointRow:
     """Return a voter's utilities for the alternatives that can win. Bids and lotteries cover only these."""
-    row = normalise_scores(private_input["scores"])
+    row = normalise_scores(list_counted_scores(private_input))
     return tuple(row[k] for k in list_candidates(private_input))
 
 

@@ -171,7 +171,7 @@ def _require_bayesian_taxes(
         return
     worth = game.average(game.worth)
     if rules["taxes"] == "balanced":
-        _require_largest_margin(rules, counts, worth)
+        _require_largest_margin(rules, counts, outcome, worth)
         return
     gains = worth[HIGH] - worth[LOW]  # both types are truthful if the high one's extra tax is between these
     if rules["taxes"] == "least":
@@ -186,14 +186,16 @@ def _require_bayesian_taxes(
     _require_equal(rules, counts, outcome, expected, f"the {rules['taxes']} that keeps it truthful")
 
 
-def _require_largest_margin(rules: FairSharingRules, counts: Counts, worth: Matrix) -> None:
+def _require_largest_margin(
+    rules: FairSharingRules, counts: Counts, outcome: SharingRule, worth: Matrix
+) -> None:
     """Require that no other balanced taxes would raise the smallest expected loss from a misreport.
 
     Taxes cancel along a cycle of misreports. So it is enough that those with the smallest loss form a cycle.
     """
     agents = sum(counts)
-    taxes = np.array(bayesian_taxes_by_type(rules, counts))
-    # An agent gets back no part of its own payment, so a report changes its tax by less than it appears to.
+    taxes = np.where(counts, outcome.taxes, bayesian_taxes_by_type(rules, counts))
+    # The other agents share an agent's payment, so taxes differ by N / (N - 1) times as much as payments.
     payoffs = worth - (taxes * (agents - 1) / agents)[:, None]
     losses = payoffs.diagonal() - payoffs + np.diag(np.full(len(counts), math.inf))
     allowed = max(OWN_SIZE_TOLERANCE * np.ptp(taxes), _measure_rounding(rules, counts))
