@@ -85,7 +85,7 @@ def test_every_check_can_fail(incentives):
         finished_components=[SimpleNamespace(agents=game.private)],
     )
     checks = FairSharing().checks(SimpleNamespace(numbers=FairSharing().judge(run)))
-    assert [check.verdict for check in checks] == ["fail"] * 3
+    assert [check.verdict for check in checks] == ["fail"] * 4
 
 
 @pytest.mark.parametrize(

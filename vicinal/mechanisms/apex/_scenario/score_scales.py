@@ -38,7 +38,7 @@ def _measure_widening(scores: Sequence[float], impossible: Collection[int]) -> f
 def list_scale_notices(loaded: LoadedScenario) -> Iterator[Notice]:
     """Yield a notice for given scores that become ties, and one for impossible outcomes that shrink them."""
     section = loaded.spec.environment
-    is_sampled = isinstance(section.scores, Uniform) and section.file is None
+    is_sampled = isinstance(getattr(section, "scores", None), Uniform) and not getattr(section, "file", None)
     if is_sampled or getattr(loaded.spec.mechanism, "rule", TOTAL_RULE) == TOTAL_RULE:
         return
     ties, shrunk = {}, []

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -47,6 +47,17 @@ def describe_unfair_table(mechanism: FairSharing, agents: Sequence[str], shares:
     minimums = np.array([(mechanism.minimums or {}).get(i, 0.0) for i in agents])
     supply = Supply(mechanism.cost, mechanism.capacity or math.inf, minimums)
     return describe_unfair_shares(shares.reshape(len(agents), -1).T, 1, marginal, supply, MIN_EVALUATED_SHARE)
+
+
+def describe_unlisted_shares(shares: Vector, reported: Mapping[int, float]) -> str | None:
+    """Return a sentence unless the shares that the agents at these positions report are in the table. An
+    agent may have misreported its type, so any combination of types counts.
+    """
+    rows = shares.reshape(len(shares), -1).T
+    errors = np.abs(rows[:, list(reported)] - list(reported.values())).max(axis=1, initial=0.0)
+    if (errors <= OWN_SIZE_TOLERANCE * rows.max(axis=1)).any():
+        return None
+    return "the agents' shares are not the fair ones for any combination of types"
 
 
 def describe_wrong_table_taxes(
