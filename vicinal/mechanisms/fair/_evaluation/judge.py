@@ -361,7 +361,8 @@ def _welfare_loss_check(result: Result) -> Check:
     text = f"welfare is {reached} of {optimum}, {optimal_welfare:.6g}"
     if result.efficient:
         lost = relative_error(optimal_welfare - result.welfare, optimal_welfare, result.tax_scale)
-        return measured(EFFICIENCY, lost, RELATIVE_TOLERANCE, text, value=reached)
+        statement = f"the welfare is that of the optimal shares, which {_PRESCRIBED} tests"
+        return measured(EFFICIENCY, lost, RELATIVE_TOLERANCE, text, value=reached, statement=statement)
     return _unguaranteed_check(
         EFFICIENCY,
         1.0 - result.welfare / optimal_welfare if optimal_welfare > 0.0 else None,

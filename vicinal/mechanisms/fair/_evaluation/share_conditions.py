@@ -51,7 +51,8 @@ def describe_unfair_shares(
             the shares, for slopes that need two points. All lie within the bounds.
         rounding: the error of an amount that is always allowed.
     """
-    is_present = np.broadcast_to(counts, shares.shape) > 0
+    counts = np.broadcast_to(counts, shares.shape)
+    is_present = counts > 0
     largest = shares.max(axis=1, keepdims=True, where=is_present, initial=0.0)
     step = np.maximum(OWN_SIZE_TOLERANCE * largest, rounding)
     less, much_less, more, much_more = (
@@ -128,7 +129,7 @@ def describe_wrong_posted_price(
     is_present, rounding = np.greater(counts, 0), ROUNDING * types[-1]
     demands = 2.0 * np.maximum(types - price, 0.0)
     allowed = max(OWN_SIZE_TOLERANCE * demands[is_present].max(), rounding)
-    if not np.abs(shares - demands)[is_present].max() <= allowed:
+    if not np.abs(np.subtract(shares, demands))[is_present].max() <= allowed:
         return f"the shares are not the demands at the price {price:.6g}"
 
     step = max(2.0 * OWN_SIZE_TOLERANCE * min(price, types[-1] - price), rounding)
