@@ -51,6 +51,9 @@ ROUNDING = 1e-9
 BILL_TOLERANCE = 1e-4
 # The numbers that some bundled mechanisms have gained since their keys were pinned.
 ADDED_NUMBERS = {"at_default_capacity", "bids", "interior_agents", "late_allocation", "late_bids", "prices"}
+ADDED_NUMBERS |= {"share_flaw", "tax_flaw", "tested_rounds"}
+# The checks that bundled scenarios have gained, as their judges began to test what they had only recomputed.
+ADDED_CHECKS = {"fair-unequal-3": ["prescribed-shares: pass"]}
 # The names of the notices that bundled scenarios have.
 BUNDLED_NOTICES = {
     "network-corn-strategic-5": ["mechanism-caveat"],  # it is there to show that these prices do not converge
@@ -236,6 +239,9 @@ def test_a_complete_run_keeps_its_verdicts(scenario):
     found["numbers"] = [
         key for key in found["numbers"] if key in pinned["numbers"] or key not in ADDED_NUMBERS
     ]
+    for check in ADDED_CHECKS.get(scenario, ()):
+        found["run"].remove(check)
+        found["check"].remove(check)
     assert found == pinned
 
 
