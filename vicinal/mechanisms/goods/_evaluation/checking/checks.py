@@ -87,12 +87,14 @@ def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
 def _apply_conditions(run: RecordedRun, check: Check) -> Check:
     """Return the check of the amounts or of the prices as failed, if these violate the judge's conditions."""
     rules = goods_rules(run.rules)
-    is_open = check.name in (EFFICIENCY, NASH, "optimality") and check.verdict != "fail"
+    is_open = check.name in (EFFICIENCY, reported_outcomes.OUTCOME, "optimality") and check.verdict != "fail"
     if not is_open or run._unheard or not promises_conditions(rules, run.results):
         return check
     scales = compute_scales_centrally(rules, run.loaded.private.values())
     conditions = OptimalityConditions(rules, run.loaded.private, run.results, scales)
-    flaw = conditions.find_allocation_flaw() if check.name == EFFICIENCY else conditions.find_price_flaw()
+    flaw = conditions.find_allocation_flaw()
+    if check.name != EFFICIENCY:  # no prices support other amounts than the best
+        flaw = None if flaw else conditions.find_price_flaw()
     return check if flaw is None else replace(check, verdict="fail", flaw=flaw)
 
 
