@@ -1,8 +1,8 @@
 """Test that fair sharing is right at awkward scales, and that a fault which agents and judge share fails.
 
 These faults remain unnoticed, because the outcome is still valid: one in ``TaxProgram``, or in the rows,
-limits and probabilities that it gets, if the table stays balanced and truthful. The manual promises no more
-of a table, and the judge tests both by its own sums.
+limits and probabilities that it gets, or in the table that it gives, if that stays balanced and truthful.
+The manual promises no more of a table, and the judge tests both by its own sums.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from vicinal._cli.entry_point import main
 from vicinal.mechanisms import FairSharing
 from vicinal.mechanisms.fair import custom_sharing
 from vicinal.mechanisms.fair._evaluation.tax_conditions import describe_wrong_taxes
@@ -143,6 +144,19 @@ def test_check_passes_a_former_tax_only_if_it_is_nearly_right(tmp_path, version,
     run = load_recorded_run(tmp_path / "run")
     run.results["2"]["tax"] *= 1.0 + error
     assert next(family.verify(run)).verdict == verdict
+
+
+def test_check_passes_a_former_run_with_a_slightly_different_tax(plant, monkeypatch, tmp_path):
+    plant(bayesian_taxes, "solve_balanced_taxes", 1.0 + 1e-6)
+    folder = tmp_path / "run"
+    assert share(BAYESIAN, FEEDER, out=folder).passed
+    monkeypatch.undo()
+    meta, result = (json.loads((folder / name).read_text()) for name in ("meta.json", "result.json"))
+    meta["versions"]["vicinal"] = "0.15.0"
+    del result["share_flaw"]
+    (folder / "meta.json").write_text(json.dumps(meta))
+    (folder / "result.json").write_text(json.dumps(result))
+    assert main(["check", str(folder)]) == 0
 
 
 @pytest.mark.parametrize(

@@ -115,7 +115,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
             key: max(evaluation[key] for evaluation in evaluations)
             for key in ("allocation_error", "gain", "loss", "excess")
         },
-        "share_flaw": next(filter(None, (evaluation["share_flaw"] for evaluation in evaluations)), None),
+        "share_flaw": _find_first_share_flaw(evaluations),
         "eps_max": _largest_allowed_eps(run.game.among(run.finished_components[0].agents)),
         "compulsory": _why_not_individually_rational(rules),
         "balanced": rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"),
@@ -129,6 +129,10 @@ def judge(run: FinishedRun) -> dict[str, object]:
         },
         **(_compute_posted_prices(run) if rules["mechanism"] == "peak-price" else {}),
     }
+
+
+def _find_first_share_flaw(evaluations: Sequence[Mapping[str, Any]]) -> str | None:
+    return next((evaluation["share_flaw"] for evaluation in evaluations if evaluation["share_flaw"]), None)
 
 
 def _compute_posted_prices(run: FinishedRun) -> dict[str, object]:
