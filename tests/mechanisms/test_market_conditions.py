@@ -125,6 +125,12 @@ def test_a_network_fails_prices_that_the_values_contradict(monkeypatch, mechanis
     assert "wants more" in flaws(result)["efficiency"]
 
 
+def test_a_network_fails_a_slope_that_only_the_planners_prices_rest_on(monkeypatch):
+    plant(monkeypatch, LogValuation, "slope")
+    result = run("linear", utilities=FLOWS, environment=NETWORKS["linear"][1])
+    assert "contradicts its values" in flaws(result)["efficiency"]
+
+
 def test_a_network_fails_a_link_that_has_a_price_and_room(monkeypatch):
     def shrink(result):  # each agent wants its smaller amount at its higher price
         amount = 0.9 * result["allocation"]

@@ -1,4 +1,4 @@
-"""Test a network's allocation and quoted prices by the optimality conditions, without a solver or a slope."""
+"""Test a network's allocation and quoted prices by the optimality conditions, without a solver."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from vicinal.mechanisms._chords import bound_slope_above, bound_slope_below
 from vicinal.mechanisms.network._evaluation.outcome_measures import list_constraints
 from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.node.utilities._function import FunctionValuation
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
@@ -42,6 +43,12 @@ def find_unmet_condition(
             return (
                 f"by the values of its utility, {i} wants {wish} than {amount:.6g} at its price {price:.6g}"
             )
+        # The planner's prices rest on the slopes. The check ``slopes`` covers those of a user's function.
+        valuation = contracts[i].valuation
+        if not isinstance(valuation, FunctionValuation) and _find_wish(
+            contracts[i], amount, valuation.slope(amount), share * amount_scale
+        ):
+            return f"the slope of the utility of {i} at {amount:.6g} contradicts its values"
     if results.keys() != contracts.keys():
         return None
     return next(_list_link_flaws(contracts, results, share, share * amount_scale), None)
