@@ -112,6 +112,26 @@ def test_a_market_without_gains_from_trade_gets_no_notice():
     assert not coarse(result)
 
 
+@pytest.mark.extended("the judge solves a tie, which is slow")
+def test_a_network_without_gains_from_trade_does_not_bid_again():
+    problem = route({"form": "linear", "slope": 8.0}, 1.0)
+    for k in (1, 2):
+        problem["utilities"][f"ab-{k}"]["cost"] = {"form": "linear", "slope": 8.0}
+    result = run("proportional-network", **problem)
+    assert result.passed
+    assert not coarse(result)
+    assert result.play_rounds < 100  # a second search would take as many again
+
+
+@pytest.mark.extended("a linear valuation converges slowly")
+def test_a_flow_is_found_although_the_first_search_ends_without_trade():
+    problem = route({"form": "linear", "slope": 3.0}, 1e8)
+    problem["environment"]["edges"] = {"ab": ["a", "c"], "bc": ["a", "c"]}
+    result = run("proportional-network", **problem)
+    assert result.passed
+    assert amounts(result)["anna"] == pytest.approx(9.0, rel=1e-4)  # at the price 3: 2 * 3 + 2 * 1.5
+
+
 @pytest.mark.extended("runs to the limit of 1,000 rounds")
 def test_a_route_that_stalls_passes_with_the_capacities_that_it_advises():
     linear = {"form": "linear", "slope": 3.0}

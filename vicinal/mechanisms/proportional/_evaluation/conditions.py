@@ -61,7 +61,7 @@ class MarketConditions:
         tolerance = rules["stopping"]["tolerance"]
         # Excess demand within the tolerance moves the price of the bids away from the posted one.
         self.price_margin = 1.0 + max(OWN_SIZE_TOLERANCE, 2.0 * self.power * tolerance)
-        bids_again = bool(rules.get("safeguarded")) and rules.get("dynamics", "posting") == "posting"
+        bids_again = bool(rules.get("safeguarded")) and rules.get("dynamics") == "posting"
         self.allowance = self._find_allowance(tolerance, bids_again=bids_again)
 
     def _find_allowance(self, tolerance: float, *, bids_again: bool) -> float:
@@ -69,7 +69,7 @@ class MarketConditions:
         largest = max(self.supplies.values(), default=1.0)
         traded = max(map(abs, self.amounts.values()), default=0.0)
         scale = smallest
-        if bids_again and traded > _CAPACITY_ROUNDING * largest:
+        if bids_again and traded > LEAST_AMOUNT_FRACTION * largest:
             scale = min(smallest, MAX_SCALE_PER_TRADE * len(self.inputs) * traded)
         # Players do not tell amounts apart that are this close to 0, where a slope may be infinite.
         least = LEAST_AMOUNT_FRACTION * largest * scale / smallest

@@ -108,11 +108,13 @@ class _Phase:
     Attributes:
         accuracy: the allowed error of an amount.
         max_rounds: the bidding rounds that are left, or None if there is no limit.
+        small_trade: the amount below which a trade is too small for this accuracy.
         scale: the largest amount of the previous search; infinite in the first.
     """
 
     accuracy: float
     max_rounds: int | None
+    small_trade: float = 0.0
     scale: float = math.inf
 
 
@@ -136,7 +138,7 @@ def run_network_market_agent(
     capacity = private_input.get("capacity", 1.0) if private_input["role"] == SUPPLIER else MAX_MONEY
     (smallest,) = yield from minimum((capacity,), routes.diameter)
     rounding = AMOUNT_ROUNDING * smallest
-    phase = _Phase(tolerance * smallest, limit)
+    phase = _Phase(tolerance * smallest, limit, smallest / MAX_SCALE_PER_TRADE)
     rounds = 0
     while True:
         result, amount = yield from _search_prices(part, routes, claim, phase)
@@ -144,21 +146,21 @@ def run_network_market_agent(
         result = replace(result, play_rounds=rounds)
         # Bidding also ends if agents give up or reach the round limit, so find out whether all converged.
         # Those that did send 0, or minus what their amount lacks to be worth the tolerance.
-        small_trade = min(smallest, phase.scale) / MAX_SCALE_PER_TRADE
-        vote = min(0.0, abs(amount) - small_trade) if result.satisfied else 1.0
+        vote = min(0.0, amount - phase.small_trade) if result.satisfied else 1.0
         (vote,) = yield from maximum((vote,), routes.diameter)
         if vote > 0.0:
             return replace(result, satisfied=False, stalled=_explain_stall(rounds, limit))
-        traded = vote + small_trade
+        traded = vote + phase.small_trade
         if vote == 0.0 or traded <= rounding or rounds == limit:
             return result
-        phase = _Phase(max(tolerance * traded, rounding), None if limit is None else limit - rounds, traded)
+        rounds_left = None if limit is None else limit - rounds
+        phase = _Phase(max(tolerance * traded, rounding), rounds_left, traded / MAX_SCALE_PER_TRADE, traded)
 
 
 def _search_prices(
     config: AgentConfig, routes: Routes, claim: CurveMisreport | None, phase: _Phase
 ) -> Protocol:
-    """Bid until all agents are done. Return the result, and the amount traded or the edge's excess demand."""
+    """Bid until all agents are done. Return the result, and the agent's evidence of the trade's size."""
     main = (
         _run_edge_agent(config, routes, phase)
         if market_input(config)["role"] == RESOURCE
@@ -215,6 +217,7 @@ def _run_player(
                 private_input, [e for e, reply in replies.items() if reply.can_trade]
             )
             trader = _build_trader(private_input, reported_curve, replies)
+            opening_price = min((reply.price for reply in replies.values()), default=math.inf)
             honest = trader if misreport is None else _build_trader(private_input, true_curve, replies)
         else:
             final_bids, totals = request.bids, {e: reply.total for e, reply in replies.items()}
@@ -248,7 +251,10 @@ def _run_player(
         play_rounds=rounds,
         satisfied=has_converged,
     )
-    return result, allocation
+    size = max([abs(allocation), *request.wanted.values()])
+    # A tiny amount is only the error of a market without trade, unless the curve itself bends at that size.
+    bends = abs(reported_curve.slope(phase.small_trade) - reported_curve.slope(0.0)) > opening_price
+    return result, size if bends or size >= phase.small_trade else 0.0
 
 
 def restrict_routes_to_edges(own: MarketInput, edges: Collection[str]) -> MarketInput:
@@ -364,7 +370,7 @@ def _run_edge_agent(
     buyers = {i for i, (role, _) in heard.direct.items() if role == CONSUMER}
     opening = build_opening_reply(heard.direct.values())
     supply, pricing = opening.market().supply, IncrementalPricing(opening.price if buyers else 1.0)
-    total = excess = 0.0
+    total = 0.0
     rounds = 0
     has_converged = False
     stalled, done = _create_stall_detector(config), False
@@ -403,4 +409,4 @@ def _run_edge_agent(
         play_rounds=rounds,
         satisfied=has_converged,
     )
-    return result, excess
+    return result, 0.0
