@@ -77,7 +77,7 @@ class UtilityBatch:
         ``ridge`` weights each agent's quadratic penalty; see ``Utility.demand``.
         """
         if not self._others:
-            return (price - self._sigma) / (2.0 * self._theta - ridge)
+            return np.asarray((price - self._sigma) / (2.0 * self._theta - ridge))
         demands = np.empty_like(price)
         ridges = np.broadcast_to(ridge, price.shape)
         if self._theta.size:
