@@ -185,7 +185,9 @@ def list_total_checks(result: Result) -> Iterator[Check]:
 
 def _list_recomputed_checks(result: Result) -> Iterator[Check]:
     text = f"distance from the highest total score, {result.optimal_welfare:.9g}; only rounding is allowed"
-    yield measured(EFFICIENCY, abs(result.optimal_welfare - result.welfare), result.resolution, text)
+    distance = abs(result.optimal_welfare - result.welfare)
+    statement = "the total score is the highest that a recomputation finds"
+    yield measured(EFFICIENCY, distance, result.resolution, text, statement=statement)
     for name, agents, text in (
         (FEASIBILITY, result.infeasible, "number of agents with an impossible or forbidden outcome"),
         (REPORTS_CHECK, result.misreported, "number of agents whose outcome differs from a recomputation"),
