@@ -132,3 +132,14 @@ def test_units_of_scores_and_tokens_change_nothing(mechanism, environment, seed)
     result = decide({**mechanism, "budget": budget}, {**environment, "scores": scores})
     assert result.passed
     assert result.allocation == decide(mechanism, environment).allocation
+
+
+@pytest.mark.extended("the bids need over a thousand rounds to run away")
+@pytest.mark.parametrize(("rule", "count"), [("pace", 1), ("hold", 0), ("steady", 0)])
+def test_an_allocation_far_from_the_market_gets_advice_that_works(rule, count):
+    scores = dict(enumerate(np.random.default_rng(1).random((4, 4)).tolist()))
+    mechanism = {**ALLOCATION, "rounds": 1500, "rule": rule}
+    ring = [(0, 1), (1, 2), (2, 3), (3, 0)]
+    result = vicinal.run(ring, mechanism, environment={"scores": scores}, lockstep=True, out=False)
+    assert result.passed
+    assert ['"hold" or "steady"' in notice and notice.advisory for notice in result.notices] == [True] * count
