@@ -12,6 +12,7 @@ from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._missing_results import needs_all_results
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, Check, measured, shown
+from vicinal.mechanisms._unmet_conditions import report_first_unmet
 from vicinal.mechanisms.maxmin._evaluation.claims import allocate_from_claims, collect_claims
 from vicinal.mechanisms.maxmin._protocol.schema import typed_inputs, typed_results
 from vicinal.mechanisms.trading._evaluation import optimum
@@ -38,7 +39,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         welfare, optimal_welfare: the smallest bandwidth.
         gain: the largest gain from reporting one link more or fewer, in units of bandwidth.
         overshoot: the largest relative excess over a supply.
-        unmet_condition: an agent that no full link holds back; None if there is none.
+        unmet_condition: an agent that no full link holds back; absent if there is none.
         dominant_shares: present under dominant resource fairness. Welfare is then the smallest dominant
             share, and ``off`` and ``gain`` are relative to each agent's own amount.
 
@@ -83,7 +84,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         ),
         "gain": gain,
         "overshoot": overshoot,
-        "unmet_condition": unmet,
+        **report_first_unmet([unmet]),
         **({"dominant_shares": True} if "coefficients" in run.game.rules else {}),
     }
 
@@ -159,8 +160,7 @@ def list_checks(found: Result) -> Iterator[Check]:
         limit = _FILLING_TOLERANCE
         text = "largest relative error of jobs under dominant resource fairness; only rounding is allowed"
     yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
-    if "unmet_condition" in found.numbers:  # older runs were not held to the condition
-        text += "; a full link must hold each agent back"
+    text += "; a full link must hold each agent back"
     yield measured(EFFICIENCY, found.off, limit, text, found.numbers.get("unmet_condition"), group=group)
     group = "guarantees"
     yield measured(

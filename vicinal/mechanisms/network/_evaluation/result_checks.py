@@ -38,8 +38,7 @@ def optimum_comparison_rows(found: Result) -> Iterator[Check]:
     text = f"relative to the largest; tolerance {found.tolerance:.1e}"
     if found.lonely and allocation_error > found.tolerance and not found.numbers.get("waivers"):
         text += f"; fewer than two agents demand {', '.join(found.lonely)}: (A4) may fail"
-    if "unmet_condition" in found.numbers:  # older runs were not held to the conditions
-        text += f"; {TESTED_CONDITIONS}"
+    text += f"; {TESTED_CONDITIONS}"
     flaw, value = found.numbers.get("unmet_condition"), f"{allocation_error:.1e} off"
     yield measured(EFFICIENCY, allocation_error, found.tolerance, text, flaw, value=value, group=group)
     if found.numbers.get("interior_agents") == 0:

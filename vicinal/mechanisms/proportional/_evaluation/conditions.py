@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 # The name of a single market's only edge.
 SINGLE_EDGE = ""
+# What the reason of a check says about these conditions.
+TESTED_CONDITIONS = "each marginal value and cost, from the curve's values, must also match the prices"
 # An amount may be off by this fraction of an edge's capacity. That covers the rounding of sums by gossip, and
 # leaves a chord wide enough to have digits.
 _CAPACITY_ROUNDING = 1e-10

@@ -128,13 +128,6 @@ def find_suppliers_at_default_capacity(game: Game, amounts: Mapping[str, float])
     return [i for i in unstated if amounts[i] >= 1.0 - rules["stopping"]["tolerance"]]
 
 
-def describe_tested_conditions(found: Result) -> str:
-    """Return the clause of a check's reason on ``MarketConditions``, which older runs were not held to."""
-    if "unmet_condition" not in found.numbers:
-        return ""
-    return "; each marginal value and cost, from the curve's values, must also match the prices"
-
-
 def list_balance_checks(
     found: Result, tolerance: float, meaning: str, flaw: str | None = None
 ) -> Iterator[Check]:
