@@ -58,11 +58,13 @@ def flood_input_range(config: AgentConfig, values: Vector, diameter: int) -> Gen
 
     The largest averaging weight is an extra, last coordinate. Once an agent knows of a relay, which has the
     weight 0, two more rows hold the range without the relays. The result has them only if a relay widens a
-    range by more than ``MAX_SCALE_INFLATION``.
+    range by more than ``MAX_SCALE_INFLATION``. A relay whose private input has the key ``counted`` sends the
+    message of version 0.15 instead, and so counts in any case.
     """
     weight = config.private.get("weight", 1.0)
-    bounds = np.array((np.append(values, weight), np.append(-values, _EMPTY)))
-    if not weight:
+    is_counted = "counted" in config.private
+    bounds = np.array((np.append(values, weight), np.append(-values, -weight if is_counted else _EMPTY)))
+    if not weight and not is_counted:
         bounds = np.vstack((bounds, np.full_like(bounds, _EMPTY)))
     is_one_range, is_two_ranges = (array_validator(rows, len(values) + 1) for rows in (2, 4))
     for _ in range(diameter):
