@@ -142,6 +142,7 @@ def test_an_entry_beside_a_timestamp_gets_a_notice_whose_setting_exposes_it(wrap
     [
         (0.0, 1e-7, {}, True),  # errors are divided by at least 1
         ([3.0, 1e-7], [3.0, 1e-17], {}, False),
+        ([3.0, 1.002e-12], [3.0, 1e-12], {}, False),  # the error is a few rounding steps of 3
         ([3.0, 0.22], [3.0, 0.2], {"stopping.tolerance": 1e-2}, False),
         ([NOW, 52.6], [NOW, 50.0], {"stopping.scale": 1e7}, False),
         ([NOW, 52.6], [NOW, 50.0], {"stopping.tolerance": 1e-8}, True),  # it is met only by the timestamp

@@ -102,6 +102,7 @@ def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | 
         np.minimum(expected.scale / MAX_SCALE_INFLATION, np.maximum(1.0, entries.size)) * MAX_SCALE_INFLATION
     )
     limits = np.maximum(OWN_SIZE_TOLERANCE * entries.size, allow_error_of_mean(entries.start_width))
+    limits = np.maximum(limits, ROUNDING * scale)
     if expected.tolerance != DEFAULT_TOLERANCE:  # a stored scenario states the default too
         limits = np.maximum(limits, expected.tolerance * scale)
     is_zero = entries.size <= ROUNDING * np.maximum(scale, entries.start_size)
@@ -113,7 +114,8 @@ def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | 
         quantity = f"entry {entries.names[worst]} of the returned value"
     else:
         quantity = f"entry {worst} of the returned value" if entries.size.size > 1 else "the returned value"
-    tolerance = round_tolerance_down(OWN_SIZE_TOLERANCE * entries.size[coarse].min() / expected.scale)
+    wanted = np.maximum(OWN_SIZE_TOLERANCE * entries.size, ROUNDING * scale)
+    tolerance = round_tolerance_down(wanted[coarse].min() / expected.scale)
     cure = f"stopping.tolerance = {tolerance:g}, with which such an error fails the run"
     size, error = entries.size[worst], entries.error[worst]
     sentence = describe_coarse_answer(quantity, size + error, size, cure=cure, rounding=0.0)
