@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 import vicinal
-from vicinal.runner._sweep import finished_cells, row_digests
+from vicinal.runner._scripts.code_digest import DigestRules
+from vicinal.runner._sweep import finished_cells, row_digests, stored_digests
 
 STUDY = """
 import dataclasses, enum, importlib, os, pathlib, random, runpy, types
@@ -244,6 +245,22 @@ def test_rows_of_version_0_15_are_not_compared_by_importing_a_module(late, monke
     stored.write_text(re.sub(r"(0\.15\.0 - )\w+", r"\g<1>0123", stored.read_text()))
     with pytest.raises(vicinal.UserError, match=r"first calls importlib\.import_module\('study_late'\)"):
         main.study(2)
+
+
+def test_rows_of_version_0_15_go_on_if_the_import_is_sure(late, script, monkeypatch, caplog):
+    source = LATE_IMPORTS.replace('    if config.rules.get("debug"):\n        import study_named\n', "")
+    with monkeypatch.context() as patch:  # store the digests of that version, which imported every module
+        for module in (finished_cells, row_digests):
+            patch.setattr(module, "version", lambda package: "0.15.0")
+        patch.setattr(stored_digests, "DigestRules", lambda **_: DigestRules(True, {"study_late": True}))
+        script(source).study(1)
+    manifest = json.loads(Path("study/sweep.json").read_text())
+    del manifest["late_imports"]
+    Path("study/sweep.json").write_text(json.dumps(manifest))
+    for seeds in (2, 3):
+        del sys.modules["study_late"]
+        assert script(source).study(seeds) == [6] * seeds
+    assert "reuses 1 run of vicinal 0.15.0;" in caplog.text
 
 
 SPARSE = """

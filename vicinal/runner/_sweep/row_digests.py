@@ -19,7 +19,7 @@ from vicinal.runner._sweep.grid import select_scenario
 from vicinal.runner._sweep.grid_functions import find_script_names
 from vicinal.runner._sweep.options import AGENT_KEY, INPUTS_KEY
 from vicinal.runner._sweep.source import InlineScenario
-from vicinal.runner._sweep.stored_digests import is_digest_of_0_15
+from vicinal.runner._sweep.stored_digests import import_first_modules, is_digest_of_0_15
 from vicinal.runner.errors import UserError
 from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 
@@ -61,6 +61,9 @@ class RowDigests:
         self._code_of_file = sorted(find_script_names([variants[0].text.replace("'", '"')]))
         self._classes = list(dict.fromkeys(x for loaded in variants for x in list_needed_classes(loaded)))
         self._draws = {cell: cell.draw for cell in cells}
+        if stored.rules_of_0_15:  # its digests need the values of the modules
+            for agent in dict.fromkeys(str(loaded.rules.get("function")) for loaded in variants):
+                import_first_modules(agent)
         self._code, found = self._digest_code(cells, stored.rules)
         self._code_of_0_15 = self._digest_code(cells, stored.rules_of_0_15)[0] if stored.rules_of_0_15 else {}
         self.obstacle = next((digest.obstacle for digest in found if digest.obstacle), None)

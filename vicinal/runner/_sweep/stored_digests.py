@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
+import dis
+import importlib
 import sys
-from collections.abc import Callable
-from types import ModuleType
+from collections.abc import Callable, Iterator
+from functools import partial
+from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING
 
 from vicinal.broker._spelling import spell_option
 from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice
+from vicinal.node.protocol.imports import import_object
 from vicinal.runner._scripts.code_digest import DigestRules
 from vicinal.runner._scripts.sources import list_names_in_targets
 from vicinal.runner._sweep.finished_cells import BY_ROW, MANIFEST_FILE, read_manifest
@@ -57,6 +62,34 @@ class StoredDigests:
                 f"{spell_option('out')}"
             )
             warn(Notice("stored-runs", text, advisory=True))
+
+
+def import_first_modules(agent: str) -> None:
+    """Import the modules that every run of the function ``module:name`` is sure to import."""
+    try:
+        function = import_object(agent)
+    except ValueError:  # the agents play a mechanism
+        return
+    for name in _list_first_imports(function):
+        with contextlib.suppress(Exception, SystemExit):  # a run reports the error
+            importlib.import_module(name)
+
+
+def _list_first_imports(agent: object) -> Iterator[str]:
+    """Yield the names that a function imports before its first branch or loop. Some may be no modules."""
+    while isinstance(agent, partial):
+        agent = agent.func
+    if not isinstance(agent, FunctionType):
+        return
+    package = ""
+    for step in dis.get_instructions(agent):
+        if step.opcode in dis.hasjrel:
+            return
+        if step.opname == "IMPORT_NAME":
+            package = step.argval
+            yield package
+        elif step.opname == "IMPORT_FROM":
+            yield f"{package}.{step.argval}"
 
 
 def _find_home(value: object) -> str:
