@@ -56,7 +56,7 @@ def test_each_row_matches_the_result_of_vicinal_run(tmp_path, capsys):
     code, said, _ = run_command(capsys, *SMALL, *GRID, "--out", out)
     assert code == 0
     table = pq.read_table(out / "sweep.parquet")
-    assert table.column_names == ["cell", "environment.eta", "seed", *METRICS, *STATUS_COLUMNS]
+    assert table.column_names == ["cell", "environment.eta", "seed", *METRICS, *STATUS_COLUMNS, "play.method"]
     rows = table.to_pylist()
     assert [(r["environment.eta"], r["seed"]) for r in rows] == [
         (e, s) for e in (26.0, 40.0) for s in range(3)

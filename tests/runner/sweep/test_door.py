@@ -199,7 +199,7 @@ def test_drawn_graphs_reuse_no_rows_without_out():
 @pytest.mark.parametrize(
     ("arguments", "options", "message"),
     [
-        ((GRID, {"name": "consensus"}), {}, "agent="),
+        ((GRID, {"name": "consensus"}), {}, "private: missing"),
         ((GRID, [largest, follow]), {}, "grid={'agent'"),
         ((GRID, largest), {"grid": {"agent": []}}, "is empty"),
         ((GRID, largest), {"lockstep": True, "virtual": True}, "only one"),
