@@ -8,6 +8,7 @@ import re
 import sys
 import traceback
 from pathlib import Path
+from types import ModuleType
 
 from vicinal.broker._errors import VicinalError
 from vicinal.node._user_code.compiled_packages import is_in_compiled_package
@@ -35,6 +36,21 @@ def is_user_file(file: str) -> bool:
     if file.startswith(_TYPED_CODE):
         return True
     return not (is_library_path(file) or is_in_compiled_package(Path(file)))
+
+
+def is_users_module(name: object) -> bool:
+    """Return whether an imported module is the script or one of the user's files.
+
+    A copy of a library outside the installed packages counts as the user's.
+    """
+    if name == "__main__":
+        return True
+    module = sys.modules.get(str(name))
+    if not isinstance(module, ModuleType):
+        return False
+    # An ordinary look-up would make a lazily imported module load.
+    file = object.__getattribute__(module, "__dict__").get("__file__")
+    return isinstance(file, str) and is_user_file(file)
 
 
 @functools.cache

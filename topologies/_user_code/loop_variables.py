@@ -11,6 +11,7 @@ from types import CodeType, FunctionType, ModuleType
 
 from vicinal.interface.errors import invalid
 from vicinal.node._notice import Notice
+from vicinal.node._user_code.nested_code import list_nested_code
 from vicinal.node.protocol.imports import import_object
 
 _LOOPS = (ast.For, ast.While, ast.DictComp, ast.ListComp, ast.GeneratorExp)
@@ -39,7 +40,7 @@ def check_loop_variables(paths: Mapping[str, Sequence[str]]) -> Iterator[str]:
 
 def _list_shared_variables(first: FunctionType, second: FunctionType) -> set[str]:
     cells = zip(first.__code__.co_freevars, first.__closure__ or (), second.__closure__ or (), strict=True)
-    steps = (step for code in _list_nested_code(first.__code__) for step in dis.get_instructions(code))
+    steps = (step for code in list_nested_code(first.__code__) for step in dis.get_instructions(code))
     names = {step.argval for step in steps if step.opname == "LOAD_GLOBAL"}
     names = {x for x in names & first.__globals__.keys() if not isinstance(first.__globals__[x], ModuleType)}
     return names | {name for name, one, other in cells if one is other}
@@ -57,7 +58,7 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
     if names.isdisjoint(_list_names(tree, ast.Store)):
         return set(), set()
     module = compile(tree, code.co_filename, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-    stores = [step for scope in _list_nested_code(module) for step in _list_stores_seen_by(code, scope)]
+    stores = [step for scope in list_nested_code(module) for step in _list_stores_seen_by(code, scope)]
     running = [frame.lineno for frame in traceback.extract_stack() if frame.filename == code.co_filename]
     certain: set[str] = set()
     possible: set[str] = set()
@@ -79,7 +80,7 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
 def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:
     """Return the names that a loop may change. The bytecode tells, if the defining code is still running."""
     for frame, _ in reversed(list(traceback.walk_stack(None))):
-        codes = _list_nested_code(frame.f_code)
+        codes = list_nested_code(frame.f_code)
         if frame.f_code.co_name == "<module>" and function.__code__ in codes:
             assigned: set[str] = set()
             for scope in codes:
@@ -89,17 +90,10 @@ def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:
     return {name for name in names if not _seems_constant(function, name)}
 
 
-def _list_nested_code(code: CodeType) -> list[CodeType]:
-    codes = [code]
-    for outer in codes:
-        codes.extend(constant for constant in outer.co_consts if isinstance(constant, CodeType))
-    return codes
-
-
 def _list_stores_seen_by(reader: CodeType, scope: CodeType) -> Iterator[dis.Instruction]:
     """Yield the assignments of a scope that can bind a variable of ``reader``, and not only its namesake."""
     place = reader.co_name, reader.co_firstlineno
-    encloses = any((code.co_name, code.co_firstlineno) == place for code in _list_nested_code(scope))
+    encloses = any((code.co_name, code.co_firstlineno) == place for code in list_nested_code(scope))
     for step in dis.get_instructions(scope):
         if step.opname == "STORE_DEREF":
             is_seen = step.argval in reader.co_freevars and (encloses or step.argval in scope.co_freevars)

@@ -20,9 +20,9 @@ from types import FunctionType
 from typing import Any
 
 from vicinal.node._shared_state.variables import AgentCode
-from vicinal.node._user_code.source_files import is_library_path
+from vicinal.node._user_code.source_files import is_library_path, is_users_module
 from vicinal.node.protocol.imports import extend_import_path
-from vicinal.runner._scripts.comparison import digest_object, is_users_module, list_members
+from vicinal.runner._scripts.comparison import digest_object, list_members
 from vicinal.runner._scripts.source_module import USE_MODULE
 from vicinal.runner.errors import UserError
 

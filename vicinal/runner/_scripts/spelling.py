@@ -24,8 +24,9 @@ import networkx as nx
 import numpy as np
 
 from vicinal.node._async.linearizability import Linearizable, linearizable
+from vicinal.node._user_code.source_files import is_users_module
 from vicinal.runner._scripts.builders import build_graph, restore_instance
-from vicinal.runner._scripts.comparison import SCALARS, digest_object, find_import, is_pandas, is_users_module
+from vicinal.runner._scripts.comparison import SCALARS, digest_object, find_import, is_pandas
 from vicinal.runner.errors import UserError
 
 _PASS_IT = "create it inside the function, or pass its data as rules= or private="

@@ -13,7 +13,8 @@ from typing import Any
 
 from vicinal.node._notice import Notice
 from vicinal.node._shared_state.variables import read_cell
-from vicinal.runner._scripts.comparison import find_import, is_users_module
+from vicinal.node._user_code.source_files import is_users_module
+from vicinal.runner._scripts.comparison import find_import
 from vicinal.runner._scripts.sources import find_function, list_nodes, list_sources
 from vicinal.runner._scripts.spelling import DRAW_OWN_NUMBERS
 from vicinal.runner.errors import UserError

@@ -16,10 +16,9 @@ from vicinal.node._shared_state.contents import list_parts
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.classes import FOREIGN, find_class
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
-from vicinal.node._user_code.source_files import is_bundled
+from vicinal.node._user_code.source_files import is_bundled, is_users_module
 from vicinal.node.protocol.imports import ask_for_guard, import_object
 from vicinal.runner._scripts import surroundings
-from vicinal.runner._scripts.comparison import is_users_module
 from vicinal.runner._scripts.fresh_import import require_equal_import
 from vicinal.runner._scripts.main_guard import is_script_unguarded
 from vicinal.runner._scripts.source_module import USE_MODULE, ModuleWriter

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from vicinal.interface.registry import protocol_path
-from vicinal.node._user_code.source_files import is_bundled, is_user_file
+from vicinal.node._user_code.source_files import is_bundled, is_users_module
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
 
 # The libraries that are known to survive a fork. They seed no generator but NumPy's global one, which each
@@ -42,7 +42,7 @@ def list_modules_to_preload(
         modules += _find_library_imports(_module_of(agent_code), set())
     for module in copied:
         package = module.partition(".")[0]
-        if package in _FORK_SAFE_LIBRARIES and not _is_users_module(package):
+        if package in _FORK_SAFE_LIBRARIES and not is_users_module(package):
             modules.append(module)
     return list(dict.fromkeys(modules))
 
@@ -57,17 +57,11 @@ def _find_library_imports(module: str, visited: set[str]) -> Iterator[str]:
     for path in _list_leading_imports(module):
         imported = _module_of(path)
         package = imported.partition(".")[0]
-        if not _is_users_module(package):
+        if not is_users_module(package):
             if package in _FORK_SAFE_LIBRARIES:
                 yield path
         elif imported not in visited:
             yield from _find_library_imports(imported, visited)
-
-
-def _is_users_module(name: str) -> bool:
-    """Return whether a module is the user's. So is a copy of a library outside the installed packages."""
-    file = getattr(sys.modules.get(name), "__file__", None)
-    return file is not None and is_user_file(file)
 
 
 def _list_leading_imports(module: str) -> list[str]:

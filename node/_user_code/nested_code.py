@@ -1,0 +1,14 @@
+"""Find the bytecode within a function, which Python compiles apart from the function's own."""
+
+from __future__ import annotations
+
+from types import CodeType
+
+
+def list_nested_code(code: CodeType) -> list[CodeType]:
+    """Return ``code`` and all functions, classes and comprehensions in it, each before those that it holds.
+
+    The digests of stored sweeps depend on this order.
+    """
+    inner = (constant for constant in code.co_consts if isinstance(constant, CodeType))
+    return [code, *(nested for constant in inner for nested in list_nested_code(constant))]
