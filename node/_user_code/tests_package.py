@@ -18,15 +18,12 @@ _NAMES = ("tests", "test")
 
 
 class _TestsFinder:
-    """A finder for ``sys.meta_path`` that looks for those packages only in ``folders``."""
-
-    def __init__(self) -> None:
-        self.folders: list[str] = []
+    """A finder for ``sys.meta_path`` that looks for those packages only in the user's own folders."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if name not in _NAMES:
             return None
-        folders = [x for x in self.folders if x in sys.path and os.path.isdir(os.path.join(x, name))]
+        folders = [os.path.abspath(folder) for folder in sys.path if _has_own_package(folder, name)]
         spec = PathFinder.find_spec(name, folders)
         if spec is not None and spec.submodule_search_locations is not None:
             spec.submodule_search_locations = [os.path.join(folder, name) for folder in folders]
@@ -37,9 +34,14 @@ _FINDER = _TestsFinder()
 
 
 def prefer_tests_in(folders: Iterable[str]) -> None:
-    """Let a package of tests in these folders of ``sys.path`` win over an installed one."""
-    found = [x for x in folders if any(os.path.isdir(os.path.join(x, name)) for name in _NAMES)]
-    if own := [folder for folder in found if not is_library_path(folder)]:
-        _FINDER.folders = list(dict.fromkeys([*own, *_FINDER.folders]))
-        if _FINDER not in sys.meta_path:
-            sys.meta_path.insert(0, _FINDER)
+    """If one of these folders has a package of tests, let the user's win over installed ones.
+
+    Among the user's own, the order of ``sys.path`` decides.
+    """
+    has_tests = any(_has_own_package(folder, name) for folder in folders for name in _NAMES)
+    if has_tests and _FINDER not in sys.meta_path:
+        sys.meta_path.insert(0, _FINDER)
+
+
+def _has_own_package(folder: str, name: str) -> bool:
+    return os.path.isdir(os.path.join(folder, name)) and not is_library_path(os.fspath(folder))

@@ -1,10 +1,14 @@
 """Test that other processes find an agent in a test that pytest has imported without ``sys.path``."""
 
+import importlib.util
 import os
 import subprocess
 import sys
 
 import pytest
+
+from vicinal.interface._importable import list_own_import_roots
+from vicinal.node.protocol.imports import extend_import_path
 
 TEST = """
 import pytest
@@ -61,3 +65,25 @@ def test_agents_of_a_folder_without_init_run_everywhere(tmp_path, folder):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
     assert "5 passed" in done.stdout, done.stdout
+
+
+def test_the_tests_of_a_later_project_do_not_replace_those_of_the_first(tmp_path, monkeypatch):
+    mine, library = tmp_path / "mine", tmp_path / "library"
+    for project in (mine, library):
+        (project / "tests").mkdir(parents=True)
+        (project / "tests/__init__.py").touch()
+    monkeypatch.setattr("sys.path", [str(mine), *sys.path])
+    monkeypatch.setattr("sys.meta_path", list(sys.meta_path))
+    extend_import_path([str(library)])
+    spec = next(filter(None, (finder.find_spec("tests", None) for finder in sys.meta_path)))
+    assert spec.origin == str(mine / "tests/__init__.py")
+    assert spec.submodule_search_locations[0] == str(mine / "tests")
+
+
+def test_listing_the_import_roots_runs_no_lazy_module(tmp_path, monkeypatch):
+    (tmp_path / "optional.py").write_text("raise ImportError('it needs a GPU')\n")
+    spec = importlib.util.spec_from_file_location("optional", tmp_path / "optional.py")
+    spec.loader = importlib.util.LazyLoader(spec.loader)
+    monkeypatch.setitem(sys.modules, "optional", importlib.util.module_from_spec(spec))
+    spec.loader.exec_module(sys.modules["optional"])
+    assert str(tmp_path) in list_own_import_roots()
