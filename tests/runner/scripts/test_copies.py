@@ -1,5 +1,6 @@
 """Test what a copy of a script's code holds, names and refuses."""
 
+import base64
 import gc
 import random
 import re
@@ -31,6 +32,12 @@ def copy_of(name):
 def test_a_copy_keeps_its_file_name(script):
     main = script("def f(): pass")
     assert copy_of("f").__code__.co_filename == main.__file__
+
+
+@pytest.mark.parametrize("body", ["lambda: xml.dom.minidom", "lambda: (xml.dom.minidom for _ in 'a')"])
+def test_a_copy_imports_the_submodules_that_its_inner_code_names(script, body):
+    script(f"import xml\nfrom xml.dom import minidom\ndef f(): return {body}")
+    assert b"xml.dom.minidom" in base64.b64decode(copy_script_code(["__main__:f"]).data)
 
 
 def test_the_global_generators_are_not_copied(script):
