@@ -1,5 +1,6 @@
 """Tests in Chromium of the states in "All agents", and of what a notebook's frame shows without scrolling."""
 
+import asyncio
 import math
 
 import networkx as nx
@@ -20,6 +21,12 @@ def broken(config):
             raise ValueError("my bug")
 
 
+async def broken_later(node):
+    node.record(k=1)
+    await asyncio.sleep(0.1 if str(node.id) == "1" else 60)
+    raise ValueError("my bug")
+
+
 def distance(config):
     d = 0.0 if config.agent == 0 else math.inf
     for _ in range(3):
@@ -38,6 +45,15 @@ def test_a_failed_run_ends_with_one_failed_agent(eyes, tmp_path, trace):
         eyes.page.keyboard.press("Home")
         wait_for_column(eyes, "state", ["running"] * 3)
         eyes.page.keyboard.press("End")
+    wait_for_column(eyes, "state", ["ended", "failed", "ended"])
+
+
+@pytest.mark.parametrize("virtual", [True, pytest.param(False, marks=pytest.mark.processes)])
+def test_an_async_agent_that_has_raised_is_the_failed_one(eyes, tmp_path, virtual):
+    with pytest.raises(vicinal.RunFailed):
+        vicinal.run([(0, 1), (1, 10)], broken_later, virtual=virtual, trace=False, out=tmp_path / "run")
+    save_page(tmp_path / "run", tmp_path / "run.html")
+    eyes.open((tmp_path / "run.html").as_uri())
     wait_for_column(eyes, "state", ["ended", "failed", "ended"])
 
 

@@ -58,7 +58,11 @@ export function outagesWithin(outages, from, to = from) {
 }
 
 // Return whether the error of a failed run begins with the agent of this name, as that of its exception does.
-const blames = (error, name) => [", round ", ": ", " raised ", " in "].some((next) => error.startsWith(`agent ${name}${next}`));
+// For an async agent, the exception's class and the time come first.
+function blames(error, name) {
+  const text = error.replace(/^\w+ at [\d.]+ s: /, "");
+  return [", round ", ": ", " raised ", " in "].some((next) => text.startsWith(`agent ${name}${next}`));
+}
 
 // Return every agent's state at a frame. Live statuses from the broker apply only if it is the `newest`.
 export function statesAt(data, sketch, frame, { newest, away, unrecorded, names }) {
