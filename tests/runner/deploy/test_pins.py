@@ -60,10 +60,17 @@ def test_a_package_from_git_is_pinned_by_its_commit_without_the_login(install):
 
 @pytest.mark.parametrize(("need", "pinned"), [("lab>=1", True), ("lab @ git+https://example.org/lab", False)])
 def test_a_dependency_from_git_is_not_left_to_the_index(install, need, pinned):
-    install("tools", "tools.py", needs=[need, "absent"])
+    install("tools", "tools.py", {"url": "https://example.org/tools.whl"}, needs=[need, "absent"])
     install("lab", "lab.py", GIT)
     lab = ["lab @ git+https://git.example.org/lab.git@0a1b"] if pinned else []
-    assert pin_packages(["tools"], []) == ["tools==1.0", *lab]
+    assert pin_packages(["tools"], []) == ["tools @ https://example.org/tools.whl", *lab]
+
+
+@pytest.mark.parametrize("origin", [GIT, {"url": "file:///home/anna/lab-1.0-py3-none-any.whl"}])
+def test_the_index_supplies_what_one_of_its_packages_depends_on(install, origin):
+    install("tools", "tools.py", needs=["lab"])
+    install("lab", "lab.py", origin)
+    assert pin_packages(["tools"], []) == ["tools==1.0"]
 
 
 @pytest.mark.parametrize(

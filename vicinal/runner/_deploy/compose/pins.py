@@ -6,6 +6,7 @@ import json
 import sys
 from collections.abc import Iterator, Sequence
 from importlib import metadata
+from typing import Any
 from urllib.parse import urlsplit
 
 from vicinal.runner._deploy.compose.missing_packages import (
@@ -22,7 +23,7 @@ def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
     """Return the user's requirements, and one for each other package that these imports need.
 
     A package that was installed from a URL is never left to an index, where its name may be someone else's.
-    That also holds for one that the imported packages depend on.
+    That also holds for one that such a package depends on. What a package of an index needs is on that index.
 
     Raises:
         UserError: if a build could not fetch such a package.
@@ -35,7 +36,8 @@ def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
             settled.add(normalise_name(package))
             # PyPI has no local versions such as 2.5.0+cpu.
             pins.append(_pin_origin(package) or f"{package}=={metadata.version(package).partition('+')[0]}")
-    needed = [package for package in _list_dependencies_by_name(imported) if package not in settled]
+    from_urls = list(filter(_read_origin, imported))
+    needed = [package for package in _list_dependencies_by_name(from_urls) if package not in settled]
     return [*pins, *filter(None, map(_pin_origin, needed)), *stated]
 
 
@@ -52,14 +54,20 @@ def _list_dependencies_by_name(packages: Sequence[str]) -> list[str]:
     return [package for package in found if package not in with_url]
 
 
-def _pin_origin(package: str) -> str | None:
-    """Return a requirement with the URL from which a package was installed, or None if it has none."""
+def _read_origin(package: str) -> dict[str, Any] | None:
+    """Return the record of the URL from which a package was installed, or None if it is from an index."""
     distribution = next(iter(metadata.distributions(name=package)), None)
     if distribution is None or (text := distribution.read_text("direct_url.json")) is None:
         return None
     if (distribution.read_text("INSTALLER") or "").strip() == "conda":  # it names the folder of its build
         return None
-    origin = json.loads(text)
+    return dict(json.loads(text))
+
+
+def _pin_origin(package: str) -> str | None:
+    """Return a requirement with the URL from which a package was installed, or None if it has none."""
+    if (origin := _read_origin(package)) is None:
+        return None
     parts = urlsplit(origin["url"])
     url = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
     if parts.scheme not in ("https", "http") or parts.query:  # a query may hold a token
