@@ -51,6 +51,22 @@ def test_the_end_of_an_earlier_downtime_does_not_end_a_later_one():
         assert 0 not in sim.states
 
 
+def test_an_agent_that_is_restarted_before_its_join_joins_then_and_not_again():
+    def list_joins(sim):
+        return [line for line in sim.diagram().splitlines() if "join" in line]
+
+    faults = {"event": [{"kind": "join", "at": 5, "agents": [0, 1]}]}
+    with Simulation(PAIR, count_starts, faults=faults) as sim:
+        sim.advance(1)
+        sim.restart(0)
+        assert len(list_joins(sim)) == 1
+        sim.kill(0)
+        sim.restart(0)
+        sim.advance(9)
+        assert len(list_joins(sim)) == 2
+        assert sim.states == {0: {"starts": 2, "began": 1}, 1: {"starts": 1, "began": 5}}
+
+
 def test_kill_keeps_its_default_of_a_second():
     with Simulation(PAIR, count_starts) as sim:
         sim.advance(1)
