@@ -109,6 +109,14 @@ def test_taxes_that_are_off_against_their_own_size_get_a_notice_with_a_cure(monk
     assert list(cured.taxes.values()) == pytest.approx(list_clarke_taxes(), abs=2.5e-5)
 
 
+def test_taxes_below_the_rounding_of_the_utilities_get_a_notice_with_a_cure():
+    # The utilities are about 1e12, and the level's error of a ten-thousandth moves each tax.
+    (sentence,) = run(public_good(1e6)).coarse_answers
+    cured = run(public_good(1e6) | {"stopping": {"tolerance": float(sentence.rpartition("= ")[2])}})
+    assert (cured.passed, cured.numbers.get("coarse_answers")) == (True, None)
+    assert list(cured.taxes.values()) == pytest.approx(list_clarke_taxes(), abs=2.5e-5)
+
+
 def test_the_coarse_tax_of_a_small_agent_gets_a_notice(monkeypatch):
     first_search_only(monkeypatch, "abc")
     (sentence,) = run(public_good(0.0, (1.0, 1.0, 1e5))).coarse_answers

@@ -36,6 +36,7 @@ class Stakes:
         highest_price: the largest magnitude of a market price, in the unit of ``price_cap``.
         optimal_utilities: the utilities at the optimum, if that is unique. By default, ``utilities``.
         noise: the error in money that a centrally computed tax may have.
+        exact_taxes: the VCG taxes, if a formula gives more digits of them than a difference of welfares.
     """
 
     utilities: Mapping[str, float]
@@ -43,6 +44,7 @@ class Stakes:
     highest_price: float = 0.0
     optimal_utilities: Mapping[str, float] | None = None
     noise: float = 0.0
+    exact_taxes: Mapping[str, float] | None = None
 
 
 def unsupported_mechanism(scenario: Scenario) -> Invalid:
@@ -82,7 +84,7 @@ def describe_coarse_taxes(
     agents that are tiny beside the scale of money. ``best_without`` has the others' best welfare.
     """
     utilities = stakes.optimal_utilities or stakes.utilities
-    promised = {i: welfare - sum_others(utilities, i) for i, welfare in best_without.items()}
+    promised = stakes.exact_taxes or {i: best - sum_others(utilities, i) for i, best in best_without.items()}
     tiny = [i for i in promised if abs(utilities[i]) + abs(promised[i]) < OWN_SIZE_TOLERANCE * stakes.scale]
     for quantity, agents in (("a VCG tax", list(promised)), ("the VCG tax of a small agent", tiny)):
         size = max((abs(promised[i]) for i in agents), default=0.0)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface._coarse_answers import ROUNDING
 from vicinal.interface.errors import invalid
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._evaluation.quadratic_optimum import QuadraticProblem
@@ -97,10 +98,28 @@ class GoodsWithVcg(VcgMechanism):
         ).tax_error_floor
         scale = (math.fsum(stakes) or min_stake) / (len(utilities) - 1)
         highest_price = max(map(abs, numbers["multiplier"]), default=0.0)
+        rules = goods_rules(run.game.rules)
+        if "features" in rules and (quadratic := QuadraticProblem.build(rules, run.game.private)):
+            taxes, noise = _compute_clarke_taxes(quadratic)
+            return Stakes(utilities, scale, highest_price, optimal, noise, taxes)
         # Without a capacity, the welfare is flat at its optimum, and only rounding remains.
-        accuracy = _ROUNDING if "features" in run.game.rules else _PRICE_ACCURACY
+        accuracy = _ROUNDING if "features" in rules else _PRICE_ACCURACY
         noise = accuracy * math.fsum([*stakes, *map(abs, utilities.values())])
         return Stakes(utilities, scale, highest_price, optimal, noise)
+
+
+def _compute_clarke_taxes(problem: QuadraticProblem) -> tuple[dict[str, float], float]:
+    """Return the taxes for a public good, and their rounding error.
+
+    At the optimum, the others' slope is minus an agent's own, so they lose its square over twice their
+    curvature. Unlike a difference of welfares, that keeps its digits far from the zero of the good's scale.
+    """
+    slopes = np.abs(list(problem.optimum().prices.values()))
+    curvatures = -2.0 * (problem.theta.sum(axis=0) - problem.theta)
+    weights = np.divide(0.5, curvatures, out=np.zeros_like(curvatures), where=curvatures > 0.0)
+    taxes = (weights * np.square(slopes)).sum(axis=1)
+    highest = (weights * np.square(slopes + ROUNDING * np.abs(problem.sigma).sum(axis=0))).sum(axis=1)
+    return dict(zip(problem.agents, taxes.tolist(), strict=True)), float((highest - taxes).max())
 
 
 def _find_indispensable_agent(game: Game, utilities: Mapping[str, Utility]) -> str | None:
