@@ -171,6 +171,14 @@ def test_a_coarse_level_gets_a_notice_whose_setting_cures_it(thetas, sigmas, key
     )
 
 
+def test_a_notice_calls_a_good_by_its_name():
+    # The water is lost in the rounding of the air.
+    utilities = [{"theta": [-0.02, -1], "sigma": [sigma, 2e15]} for sigma in (0.7, 0.8, 1.8)]
+    problem = {"capacities": [30, 3e15], "environment": {"names": ["water", "air"]}}
+    (notice,) = run("private-goods", utilities, **problem, warn=lambda text: None).notices
+    assert notice.startswith("a share of good water is off by")
+
+
 @pytest.mark.parametrize(
     ("sigmas", "overrides"),
     [((0.1, 0.2, -0.3), {}), ((2, 3, -4.9), {"stopping.tolerance": 0.1})],

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -23,6 +23,7 @@ def list_coarse_goods(
     allocation: Mapping[str, Vector],
     optimum: Mapping[str, Vector],
     accuracy: float,
+    names: Sequence[str],
 ) -> list[str | None]:
     """Describe the goods that are far off. The run's tolerance allows an error of ``accuracy``."""
     if rules.get("joint_prices"):  # optima may tie, and the conditions hold each good to its own size
@@ -36,7 +37,7 @@ def list_coarse_goods(
         if OWN_SIZE_TOLERANCE * sizes[k] < FINEST_ACCURACY * sizes.max():  # no scale gets below rounding
             cure = 'mechanism.solver = "price-search", or choose units in which the amounts are alike'
         sentence = describe_coarse_answer(
-            f"{name} {k}",
+            f"{name} {names[k] if names else k}",
             found[:, k],
             best[:, k],
             cure=cure,

@@ -8,7 +8,7 @@ right for an agent if it lies between the slopes a little above and a little bel
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -46,7 +46,7 @@ def promises_conditions(rules: GoodsRules, results: Results) -> bool:
 class OptimalityConditions:
     """The conditions for the results of all agents of one component. Matrices have a row for each agent.
 
-    ``scales`` only tells what the run's tolerance allows.
+    ``scales`` only tells what the run's tolerance allows. Without ``names``, the goods go by their numbers.
     """
 
     def __init__(
@@ -55,6 +55,7 @@ class OptimalityConditions:
         private: Mapping[str, Mapping[str, Any]],
         results: Results,
         scales: ProblemScales,
+        names: Sequence[str] = (),
     ) -> None:
         self._rules, self._agents = rules, list(results)
         self._is_public = "features" in rules
@@ -62,6 +63,7 @@ class OptimalityConditions:
         self._x = np.array([result["allocation"] for result in results.values()], np.float64)
         self._prices = np.array([result["price"] for result in results.values()], np.float64)
         self._parameters = next(iter(results.values()))["parameters"]
+        self._names = names or range(self._x.shape[1])
 
         size = np.abs(self._x).max(axis=0)
         scale = allocation_error_scale(fill_promised_scale(rules, scales, float(size.max())), len(tables))
@@ -121,11 +123,10 @@ class OptimalityConditions:
             highest = np.where(spare > allowed, np.minimum(highest, 0.0), highest)
             spare = np.minimum(spare, 0.0)
         if (k := _find_first(np.abs(spare) > allowed)) is not None:
-            return (
-                f"the shares of good {k} add up to {total[k]:.6g}, not to {self._rules['capacities'][k]:.6g}"
-            )
+            capacity = self._rules["capacities"][k]
+            return f"the shares of good {self._names[k]} add up to {total[k]:.6g}, not to {capacity:.6g}"
         if (k := _find_first(lowest > highest + slack / len(self._agents))) is not None:
-            return f"by the utilities' values, no price of good {k} makes every agent want its share"
+            return f"by the utilities' values, no price of good {self._names[k]} makes all want their shares"
         return None
 
     def find_price_flaw(self) -> str | None:
@@ -145,7 +146,8 @@ class OptimalityConditions:
             if (k := _find_first(np.abs(prices.mean(axis=0)) > allowed)) is not None:
                 return f"the personal prices of feature {k} add up to {prices[:, k].sum():.6g}, not to 0"
         elif (k := _find_first(np.ptp(prices, axis=0) > 2.0 * allowed)) is not None:
-            return f"the prices of good {k} differ, from {prices[:, k].min():.6g} to {prices[:, k].max():.6g}"
+            lowest, highest = prices[:, k].min(), prices[:, k].max()
+            return f"the prices of good {self._names[k]} differ, from {lowest:.6g} to {highest:.6g}"
         return None
 
     def _bound_price_response(self) -> Matrix:

@@ -91,7 +91,7 @@ def _apply_conditions(run: RecordedRun, check: Check) -> Check:
     if not is_open or run._unheard or not promises_conditions(rules, run.results):
         return check
     scales = compute_scales_centrally(rules, run.loaded.private.values())
-    conditions = OptimalityConditions(rules, run.loaded.private, run.results, scales)
+    conditions = OptimalityConditions(rules, run.loaded.private, run.results, scales, run.loaded._good_names)
     flaw = conditions.find_allocation_flaw()
     if check.name != EFFICIENCY:  # no prices support other amounts than the best
         flaw = None if flaw else conditions.find_price_flaw()
