@@ -49,6 +49,19 @@ def test_a_small_market_beside_a_large_one_gets_a_notice_with_a_cure():
     assert measure_error(cured, "small", 1e-3, 1e-3) < 1e-3
 
 
+@pytest.mark.extended("clears twice")
+def test_nearly_linear_costs_get_a_notice_with_a_cure():
+    # Both start at the cost 20, and the second rises twice as fast, so they share the load of 70 by 2 to 1.
+    generator = {"device": "generator", "high": 50.0, "linear": 20.0}
+    agents = {f"g{k}": generator | {"quadratic": k * 1e-6} for k in (1, 2)}
+    agents["load"] = {"device": "load", "power": 70.0}
+    flat = {"agents": agents, "limits": {"balance": {"equal": 0.0}}}
+    (sentence,) = clear(flat).coarse_answers
+    cured = clear(flat, stopping={"tolerance": float(sentence.rpartition("= ")[2])})
+    assert cured.passed
+    assert cured.allocation["g1"][0] == pytest.approx(-70 * 2 / 3, rel=1e-3)
+
+
 @pytest.mark.extended(but=["0"])
 @pytest.mark.parametrize("seed", range(12))
 def test_each_market_follows_its_units_or_the_run_says_why_not(seed):

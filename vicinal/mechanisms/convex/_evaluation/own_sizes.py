@@ -104,8 +104,10 @@ def describe_coarse_limits(
             math.fsum([*unused_value[k], *(s.regret for _, s in members)]),
             _smallest_positive(s.program.cost_scale for _, s in members),
         )
-        # An amount may have half as many digits as the money.
-        cure = advise_tolerance(1e-3 * money[0] / turnover, tolerance)
+        # An amount may have half as many digits as the money. With nearly linear costs it has even fewer,
+        # and its error falls only in proportion to the tolerance.
+        shrinking = uses[0] / uses[1] if uses[0] and uses[1] else math.inf
+        cure = advise_tolerance(min(1e-3 * money[0] / turnover, tolerance * shrinking), tolerance)
         sentences = (
             describe_coarse_answer(
                 f"{quantity} of the limit {name}", size + error, size, cure=cure, rounding=_ZERO_SHARE * least
