@@ -171,6 +171,19 @@ def test_a_coarse_level_gets_a_notice_whose_setting_cures_it(thetas, sigmas, key
     )
 
 
+@pytest.mark.extended(but=["log"])
+@pytest.mark.parametrize(
+    "falling",
+    [lambda x: log(1 + x) - 2 * x, lambda x: 1 - exp(-x) - 3 * x, lambda x: 2 * x - 3 * (exp(x) - 1)],
+    ids=["log", "saturating", "growing"],
+)
+def test_rounding_is_no_peak_of_a_utility_that_only_falls(falling):
+    problem = {"capacities": [5], "environment": {"at_most": True}}
+    result = run("private-goods", [falling, lambda x: 4 * x - x**2], **problem)
+    assert (result.passed, result.notices) == (True, [])
+    assert [x for (x,) in result.allocation.values()] == pytest.approx([0, 2])
+
+
 def test_a_notice_calls_a_good_by_its_name():
     # The water is lost in the rounding of the air.
     utilities = [{"theta": [-0.02, -1], "sigma": [sigma, 2e15]} for sigma in (0.7, 0.8, 1.8)]
