@@ -78,6 +78,19 @@ def test_a_guess_of_the_level_that_is_far_too_high_changes_no_tax():
     assert list(result.taxes.values()) == pytest.approx(expected, rel=1e-5)
 
 
+@pytest.mark.extended("fits functions")
+def test_a_function_that_never_falls_keeps_its_claim_at_the_price_0():
+    utilities = {"a": lambda x: -x, "b": lambda x: 4 * x - x**2, "c": np.log1p}
+    problem = {"utilities": utilities, "capacities": [5], "environment": {"at_most": True}}
+    mechanism = {"name": "private-goods", "payments": "vcg"}
+    result = vicinal.run([("a", "b"), ("b", "c")], mechanism, **problem, lockstep=True, out=False)
+    assert result.passed
+    # Without b, c would get the two thirds of the capacity that are left.
+    assert result.taxes["b"] == pytest.approx(
+        np.log1p(10 / 3) - np.log1p(result.allocation["c"][0]), abs=1e-5
+    )
+
+
 def first_search_only(monkeypatch, agents):
     """Let these agents compute their taxes as version 0.15.0 did."""
     compute = goods.compute_vcg_payment

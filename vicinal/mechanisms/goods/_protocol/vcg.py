@@ -5,6 +5,7 @@ a market's outcome.
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -201,7 +202,9 @@ class _Claims:
         try:
             if self._endowment is None:
                 return -self._utility.value(point)
-            wanted = np.clip(self._utility.demand(point), self._low, self._high)
+            # At a price of exactly 0, a rising function demands more than is best, to show that it is scarce.
+            price = np.where(point == 0.0, sys.float_info.min, point)
+            wanted = np.clip(self._utility.demand(price), self._low, self._high)
             return self._utility.value(wanted) - math.fsum(point * (wanted - self._endowment))
         except (UtilityError, ArithmeticError) as error:
             self.error = self.error or f"{type(error).__name__}: {error}"
