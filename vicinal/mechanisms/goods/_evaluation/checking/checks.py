@@ -45,6 +45,7 @@ from vicinal.mechanisms.goods._protocol.scales import (
     fill_promised_scale,
     why_price_search,
 )
+from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.utilities import Utility, UtilityError
 from vicinal.runner.errors import UserError
 
@@ -88,7 +89,8 @@ def _apply_conditions(run: RecordedRun, check: Check) -> Check:
     """Return the check of the amounts or of the prices as failed, if these violate the judge's conditions."""
     rules = goods_rules(run.rules)
     is_open = check.name in (EFFICIENCY, reported_outcomes.OUTCOME, "optimality") and check.verdict != "fail"
-    if not is_open or run._unheard or not promises_conditions(rules, run.results):
+    is_promised = is_bundled(run.loaded.family) and promises_conditions(rules, run.results)
+    if not is_open or run._unheard or not is_promised:
         return check
     scales = compute_scales_centrally(rules, run.loaded.private.values())
     conditions = OptimalityConditions(rules, run.loaded.private, run.results, scales, run.loaded._good_names)
