@@ -8,6 +8,8 @@ import random
 import pytest
 
 import vicinal
+from vicinal.mechanisms.proportional import mechanism as markets
+from vicinal.mechanisms.proportional import network_mechanism as network_markets
 
 HUB = {"topology": {"links": "hub"}}
 PATH = [("c", "d"), ("d", "s1"), ("s1", "s2")]
@@ -93,6 +95,21 @@ def test_an_unused_capacity_does_not_spoil_a_flow():
     assert result.passed
     assert not coarse(result)
     assert amounts(result)["anna"] == pytest.approx(1.0, abs=1e-5)  # 3 / (1 + d) = 1.5 d
+
+
+@pytest.mark.parametrize(
+    ("mechanism", "problem", "rounds"),
+    [
+        ("proportional", {"utilities": players(1e5)}, 110),
+        ({"name": "proportional-gossip", "sums": "tree"}, {"graph": PATH, "utilities": players(1e5)}, 497),
+        ("proportional-network", route({"form": "log", "weight": 3.0, "scale": 1.0}, 1e5), 48),
+    ],
+)
+def test_agents_that_version_0_15_launched_do_not_bid_again(monkeypatch, mechanism, problem, rounds):
+    """Their stores must replay as they were written. The rounds are those of that version."""
+    for module in (markets, network_markets):
+        monkeypatch.setattr(module, "safeguard_rules", lambda spec: {"safeguarded": True})
+    assert run(mechanism, **problem).rounds == rounds
 
 
 def test_a_trade_that_is_lost_in_rounding_gets_a_notice_whose_advice_works():

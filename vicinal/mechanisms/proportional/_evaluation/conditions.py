@@ -63,7 +63,7 @@ class MarketConditions:
         tolerance = rules["stopping"]["tolerance"]
         # Excess demand within the tolerance moves the price of the bids away from the posted one.
         self.price_margin = 1.0 + max(OWN_SIZE_TOLERANCE, 2.0 * self.power * tolerance)
-        bids_again = bool(rules.get("safeguarded")) and rules.get("dynamics") == "posting"
+        bids_again = bool(rules.get("own_scales")) and rules.get("dynamics") == "posting"
         self.allowance = self._find_allowance(tolerance, bids_again=bids_again)
 
     def _find_allowance(self, tolerance: float, *, bids_again: bool) -> float:

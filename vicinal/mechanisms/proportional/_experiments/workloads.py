@@ -52,6 +52,7 @@ def sample_central_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules,
         "guarantee": False,
         "resource": resource,
         "safeguarded": True,
+        "own_scales": True,
         "stopping": {"tolerance": rng.choice((1e-4, 1e-6)), "max_rounds": 400},
     }
     return rules, {resource: {"role": RESOURCE}, **sample_player_curves(players, rng)}
@@ -71,6 +72,7 @@ def sample_gossip_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, 
         "guarantee": False,
         "sums": rng.choice(("gossip", "tree")) if len(players) <= 10 else "tree",
         "safeguarded": True,
+        "own_scales": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-4)), "max_rounds": 100 if len(players) <= 10 else 4},
     }
     return rules, sample_player_curves(players, rng)
@@ -99,6 +101,7 @@ def sample_network_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules,
         "mechanism": "proportional-network",
         "life": "vicinal.mechanisms.proportional._protocol.network_agent:run_network_market_agent",
         "safeguarded": True,
+        "own_scales": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-5)), "max_rounds": 300},
     }
     return rules, {i: dict(private_input) for i, private_input in private_inputs.items()}

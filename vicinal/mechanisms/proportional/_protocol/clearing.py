@@ -46,6 +46,7 @@ class ClearingState:
         self._rounds = 0
         self._tolerance = rules["stopping"]["tolerance"]
         self._highest = opening.price
+        self._may_search_again = rules.get("own_scales", False)
         self.search: FalsePositionSearch | ClearingPriceSearch | None = None
         self._progress = (
             PeakErrorStallDetector(len(players), _STALL_TURNS) if rules.get("safeguarded") else None
@@ -68,7 +69,7 @@ class ClearingState:
 
     def is_too_coarse_for(self, traded: float) -> bool:
         """Return whether the search has ended with a tolerance that hides a trade of this size."""
-        if not (self.converged and isinstance(self.search, ClearingPriceSearch)):
+        if not (self._may_search_again and self.converged and self.search is not None):
             return False
         rounding = self.answer.amount_tolerance(0.0)
         return rounding < traded < self.answer.smallest / MAX_SCALE_PER_TRADE

@@ -159,7 +159,7 @@ class _BidAggregator:
         self._accuracy = max(accuracy, MIN_GOSSIP_ERROR)
         self._exactly = rules["sums"] == "tree"
         self._sells = float(market_input(config)["role"] == SUPPLIER)
-        self._small_trade = opening.smallest / MAX_SCALE_PER_TRADE
+        self._small_trade = opening.smallest / MAX_SCALE_PER_TRADE if rules.get("own_scales") else 0.0
         self.noise = PRICE_ROUNDING if self._exactly else self._accuracy
 
     def vote_on_trade(self, amount: float) -> float:

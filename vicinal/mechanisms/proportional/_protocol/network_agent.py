@@ -138,7 +138,8 @@ def run_network_market_agent(
     capacity = private_input.get("capacity", 1.0) if private_input["role"] == SUPPLIER else MAX_MONEY
     (smallest,) = yield from minimum((capacity,), routes.diameter)
     rounding = AMOUNT_ROUNDING * smallest
-    phase = _Phase(tolerance * smallest, limit, smallest / MAX_SCALE_PER_TRADE)
+    small_trade = smallest / MAX_SCALE_PER_TRADE if market_rules(part).get("own_scales") else 0.0
+    phase = _Phase(tolerance * smallest, limit, small_trade)
     rounds = 0
     while True:
         result, amount = yield from _search_prices(part, routes, claim, phase)

@@ -24,12 +24,16 @@ class MarketStopping(TypedDict):
 class MarketRules(TypedDict, total=False):
     """The public rules of a market. One on a network has no bidding options, so it lacks the keys from
     ``dynamics`` on.
+
+    With ``own_scales``, players bid again if the trade is far below the capacities. The rules of agents that
+    were launched by version 0.15 lack it, so their stores replay as they were written.
     """
 
     mechanism: str
     life: str
     stopping: MarketStopping
     safeguarded: bool  # absent with ``defaults = 1``
+    own_scales: bool
     dynamics: str
     answers: str | None
     power: float
