@@ -71,6 +71,19 @@ def test_check_replays_a_vote_in_which_excluded_scores_counted(monkeypatch, tmp_
     }
 
 
+@pytest.mark.parametrize("score_of_x", [1e4, -1e4])
+@pytest.mark.parametrize("is_former", [False, True])
+def test_a_stored_vote_is_plotted_by_the_rule_that_made_it(monkeypatch, tmp_path, score_of_x, is_former):
+    with monkeypatch.context() as version:
+        if is_former:
+            version.setattr(environments, "mark_ignored_scores", lambda *_: {})
+        result = vote_without_x(score_of_x, tmp_path / "run")
+    run = load_recorded_run(tmp_path / "run")
+    certificates, *_ = vicinal.open_run(tmp_path / "run").quantities
+    _, bounds, _ = certificates.read(run.record, run.loaded.game(), None)
+    assert bounds[-1] == pytest.approx(list(result.bounds.values()), abs=1e-6)
+
+
 @pytest.mark.parametrize(("low", "high", "count"), [(0, 0.4, 1), (0, 40, 0), (0.3, 0.1 + 0.2, 0)])
 def test_scores_that_become_ties_get_a_notice(low, high, count):
     result = decide(ALLOCATION, {"scores": {**SCORES, 0: [1e6, low, high]}})
