@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.custom_sharing import FairSharing
     from vicinal.node.protocol.numbers import Matrix, Vector
 
+# The relative rounding error of a value of f: a few operations in float64.
+_ROUNDING = 2.0**-50
+
 
 def describe_unfair_table(mechanism: FairSharing, agents: Sequence[str], shares: Vector) -> str | None:
     """Apply ``describe_unfair_shares`` to the shares for every combination of types."""
@@ -31,13 +34,13 @@ def describe_unfair_table(mechanism: FairSharing, agents: Sequence[str], shares:
         x, further = max(x, MIN_EVALUATED_SHARE), max(further, MIN_EVALUATED_SHARE)
         first, second = mechanism.value(x, theta), mechanism.value(further, theta)
         slope = mechanism.slope(x, theta)
-        if first == second or slope <= 0.0:
+        if slope <= 0.0:
             return slope
         if f is None:
             slope_of_f = first + second
-        else:  # a function such as v log v is undefined at 0
-            rise = f(second or MIN_EVALUATED_SHARE) - f(first or MIN_EVALUATED_SHARE)
-            slope_of_f = rise / (second - first)
+        else:
+            step = max(abs(second - first), mechanism._fairness_function.least_step)
+            slope_of_f = _bound_slope(f, first, math.copysign(step, further - x))
         return (1.0 - mechanism.eps * slope_of_f) * slope
 
     def marginal(amounts: Matrix, further: Matrix) -> Matrix:
@@ -47,6 +50,15 @@ def describe_unfair_table(mechanism: FairSharing, agents: Sequence[str], shares:
     minimums = np.array([(mechanism.minimums or {}).get(i, 0.0) for i in agents])
     supply = Supply(mechanism.cost, mechanism.capacity or math.inf, minimums)
     return describe_unfair_shares(shares.reshape(len(agents), -1).T, 1, marginal, supply, MIN_EVALUATED_SHARE)
+
+
+def _bound_slope(f: Callable[[float], float], value: float, step: float) -> float:
+    """Return an upper bound on the slope of a convex f at ``value``; a lower one if ``step`` is negative."""
+    # A function such as v log v is undefined at 0 and below.
+    value = value or MIN_EVALUATED_SHARE
+    other = max(value + step, 0.5 * value) if value > 0.0 else min(value + step, 0.5 * value)
+    first, second = f(value), f(other)
+    return (second - first + _ROUNDING * (abs(first) + abs(second))) / (other - value)
 
 
 def describe_unlisted_shares(shares: Vector, reported: Mapping[int, float]) -> str | None:

@@ -28,19 +28,21 @@ class FairnessFunction:
 
     Args:
         values: a sample of what shares are worth, which spans their range.
+    Attributes:
+        least_step: the shortest step in value over which a difference of f still has digits.
     Raises:
         InvalidFairnessFunction: if f is not convex in that range.
     """
 
     def __init__(self, function: Callable[[float], float], values: Sequence[float]) -> None:
         self._function = function
-        self._least_step = _LEAST_STEP * (max(map(abs, values)) or 1.0)
+        self.least_step = _LEAST_STEP * (max(map(abs, values)) or 1.0)
         self._require_convex(min(values), max(values))
 
     def slope(self, value: float) -> float:
         """Return the slope of a short secant. Unlike a formula of higher order, it also rises at a kink."""
         size = max(abs(value), _SMALLEST_VALUE)
-        step = max(_RELATIVE_STEP * size, self._least_step)
+        step = max(_RELATIVE_STEP * size, self.least_step)
         near, far = (math.copysign(x, value) for x in (max(size - step, 0.5 * size), size + step))
         return (self._evaluate(far) - self._evaluate(near)) / (far - near)
 
