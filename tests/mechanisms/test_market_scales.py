@@ -97,6 +97,7 @@ def test_an_unused_capacity_does_not_spoil_a_flow():
     assert amounts(result)["anna"] == pytest.approx(1.0, abs=1e-5)  # 3 / (1 + d) = 1.5 d
 
 
+@pytest.mark.extended("up to 500 rounds")
 @pytest.mark.parametrize(
     ("mechanism", "problem", "rounds"),
     [
@@ -110,6 +111,26 @@ def test_agents_that_version_0_15_launched_do_not_bid_again(monkeypatch, mechani
     for module in (markets, network_markets):
         monkeypatch.setattr(module, "safeguard_rules", lambda spec: {"safeguarded": True})
     assert run(mechanism, **problem).rounds == rounds
+
+
+@pytest.mark.extended("two runs each")
+@pytest.mark.parametrize("capacity", [1e4, 1e8])
+@pytest.mark.parametrize("mechanism", ["proportional", "proportional-gossip", "proportional-network"])
+def test_a_round_limit_that_suffices_for_one_search_passes(monkeypatch, mechanism, capacity):
+    problem = {"mechanism": mechanism, "utilities": players(capacity)}
+    if mechanism == "proportional-gossip":
+        problem |= {"mechanism": {"name": mechanism, "sums": "tree"}, "graph": PATH}
+    elif mechanism == "proportional-network":
+        problem |= route({"form": "log", "weight": 3.0, "scale": 1.0}, capacity)
+    with monkeypatch.context() as patch:
+        for module in (markets, network_markets):
+            patch.setattr(module, "safeguard_rules", lambda spec: {"safeguarded": True})
+        once = run(**problem)
+    limited = run(**problem, overrides={"stopping.max_rounds": once.play_rounds + 3})
+    assert limited.passed, limited.verdict
+    assert limited.allocation == once.allocation
+    assert coarse(limited) == coarse(once)
+    assert coarse(limited) or capacity < 1e8
 
 
 def test_a_trade_that_is_lost_in_rounding_gets_a_notice_whose_advice_works():

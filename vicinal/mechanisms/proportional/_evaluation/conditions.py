@@ -64,7 +64,8 @@ class MarketConditions:
         # Excess demand within the tolerance moves the price of the bids away from the posted one.
         self.price_margin = 1.0 + max(OWN_SIZE_TOLERANCE, 2.0 * self.power * tolerance)
         bids_again = bool(rules.get("own_scales")) and rules.get("dynamics") == "posting"
-        self.allowance = self._find_allowance(tolerance, bids_again=bids_again)
+        is_limited = "max_rounds" in rules["stopping"]
+        self.allowance = self._find_allowance(tolerance, bids_again=bids_again and not is_limited)
 
     def _find_allowance(self, tolerance: float, *, bids_again: bool) -> float:
         smallest = min((min(sizes.values()) for sizes in self.capacities.values()), default=1.0)

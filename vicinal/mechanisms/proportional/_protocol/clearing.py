@@ -5,6 +5,7 @@ The resource agent, which collects the bids, does this. In a market without one,
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -21,6 +22,9 @@ _STALL_TURNS = 200
 # The search for the clearing price is stricter than the scenario requires: it multiplies the stopping
 # tolerance by this factor. That costs only about one more round, because the search converges superlinearly.
 _SEARCH_TOLERANCE_FACTOR = 1e-3
+# Players bid again only if the round limit is this many times the rounds so far. A finer search takes longer,
+# and a run that reaches the limit fails.
+_SEARCHES_WITHIN_LIMIT = 5
 
 
 class ClearingState:
@@ -47,6 +51,7 @@ class ClearingState:
         self._tolerance = rules["stopping"]["tolerance"]
         self._highest = opening.price
         self._may_search_again = rules.get("own_scales", False)
+        self._limit = rules["stopping"].get("max_rounds") or math.inf
         self.search: FalsePositionSearch | ClearingPriceSearch | None = None
         self._progress = (
             PeakErrorStallDetector(len(players), _STALL_TURNS) if rules.get("safeguarded") else None
@@ -68,8 +73,12 @@ class ClearingState:
         )
 
     def is_too_coarse_for(self, traded: float) -> bool:
-        """Return whether the search has ended with a tolerance that hides a trade of this size."""
+        """Return whether the search has ended with a tolerance that hides a trade of this size, and the round
+        limit leaves room for another.
+        """
         if not (self._may_search_again and self.converged and self.search is not None):
+            return False
+        if _SEARCHES_WITHIN_LIMIT * self._rounds > self._limit:
             return False
         rounding = self.answer.amount_tolerance(0.0)
         return rounding < traded < self.answer.smallest / MAX_SCALE_PER_TRADE

@@ -92,11 +92,7 @@ def run_gossip_player(
         has_converged = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
         tax = player.tax(amount, price)
         measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual, "bid": bid}
-        if (
-            votes < 0.0
-            and rounds != limit
-            and clearing.is_too_coarse_for(traded := aggregator.read_trade(votes))
-        ):
+        if votes < 0.0 and clearing.is_too_coarse_for(traded := aggregator.read_trade(votes)):
             aggregator = _BidAggregator(part, routes, opening._replace(smallest=traded))
             clearing.search_again(traded, aggregator.noise)
             bidder = build_bidder(rules, part.agent, resolve_small_trades(player, traded), behave)

@@ -141,6 +141,7 @@ def run_network_market_agent(
     small_trade = smallest / MAX_SCALE_PER_TRADE if market_rules(part).get("own_scales") else 0.0
     phase = _Phase(tolerance * smallest, limit, small_trade)
     rounds = 0
+    converged: NetworkMarketResult | None = None
     while True:
         result, amount = yield from _search_prices(part, routes, claim, phase)
         rounds += result.play_rounds
@@ -149,11 +150,14 @@ def run_network_market_agent(
         # Those that did send 0, or minus what their amount lacks to be worth the tolerance.
         vote = min(0.0, amount - phase.small_trade) if result.satisfied else 1.0
         (vote,) = yield from maximum((vote,), routes.diameter)
+        if vote > 0.0 and converged is not None:  # that result has met the promised tolerance
+            return replace(converged, play_rounds=rounds)
         if vote > 0.0:
             return replace(result, satisfied=False, stalled=_explain_stall(rounds, limit))
         traded = vote + phase.small_trade
         if vote == 0.0 or traded <= rounding or rounds == limit:
             return result
+        converged = result
         rounds_left = None if limit is None else limit - rounds
         phase = _Phase(max(tolerance * traded, rounding), rounds_left, traded / MAX_SCALE_PER_TRADE, traded)
 
