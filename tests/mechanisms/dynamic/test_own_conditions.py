@@ -117,3 +117,11 @@ def test_a_player_whose_stake_is_hidden_gets_a_notice_with_a_cure(unit, constant
     else:
         cured = play(np.array([(r - r.min()) / np.ptp(r) for r in rewards]), stages=1)
     assert measure_gains(usual, cured).max() < 1e-6
+
+
+def test_a_gain_that_the_direct_sums_confirm_keeps_its_bits():
+    game = {"costs": [1.2, 0.2], "prior": [0.13, 0.87], "stages": 2, "delta": 0.5}
+    game["types"] = {"a": 1.2, "b": 0.2}
+    mechanism = {"name": "dynamic-game", "grid": 3}
+    result = vicinal.run([("a", "b")], mechanism, environment=game, lockstep=True, out=False, plot=False)
+    assert result.gain == 0.0  # as in version 0.15; the direct sums give 2e-16
