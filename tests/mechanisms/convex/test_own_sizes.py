@@ -9,8 +9,10 @@ import pytest
 
 import vicinal
 from tests.mechanisms.convex import instances
+from vicinal.mechanisms.convex._evaluation.nearest_optimum import AgentOptimum
 from vicinal.mechanisms.convex._protocol import agent
 from vicinal.mechanisms.convex._protocol.convex_program import ConvexProgram
+from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS
 
 
 def market(name, power=1.0, money=1.0):
@@ -99,3 +101,76 @@ def test_a_wrong_use_that_agents_and_judge_share_fails(monkeypatch):
     use = ConvexProgram.use
     monkeypatch.setattr(ConvexProgram, "use", lambda program, z: use(program, 1.02 * z))
     assert not clear(market("x")).passed
+
+
+def balance(**agents):
+    return {"agents": agents, "limits": {"balance": {"equal": 0.0}}}
+
+
+def follow_advice(environment, sentence):
+    cured = clear(environment, stopping={"tolerance": float(sentence.rpartition("= ")[2])})
+    assert cured.passed
+    return cured
+
+
+def small_beside_large(cost):
+    """Return a market whose price is 0.08, because the large generator is at neither of its bounds."""
+    return balance(
+        small={"device": "generator", "high": 4.0, "linear": cost},
+        large={"device": "generator", "high": 2e6, "linear": 0.08},
+        town={"device": "load", "power": 1e6},
+    )
+
+
+@pytest.mark.extended(but=["0.06-4.0"])
+@pytest.mark.parametrize(("cost", "output"), [(0.06, 4.0), (0.081, 0.0), (0.1, 0.0)])
+def test_a_small_agent_beside_a_large_one_gets_a_notice_with_a_cure(cost, output):
+    result = clear(small_beside_large(cost))
+    (sentence,) = result.coarse_answers
+    error = abs(result.allocation["small"][0] + output)
+    assert result.passed
+    assert sentence.startswith(f"small's use of the limit balance is off by {error:.3g},")
+    cured = follow_advice(small_beside_large(cost), sentence)
+    assert cured.allocation["small"][0] == pytest.approx(-output, abs=4e-3)
+
+
+def test_a_small_agent_that_ties_with_a_large_one_stays_quiet():
+    result = clear(small_beside_large(0.08))
+    assert (result.passed, result.numbers.get("coarse_answers")) == (True, None)
+
+
+@pytest.mark.extended("compiles a model, and clears twice")
+def test_the_price_of_an_exponential_cost_gets_a_notice_with_a_cure():
+    cvxpy = pytest.importorskip("cvxpy")
+    output = cvxpy.Variable(1)
+    plant = vicinal.program(-output, cvxpy.sum(cvxpy.exp(output)), [output >= 0, output <= 3])
+    environment = balance(plant=plant, town={"device": "load", "power": 2.0})
+    result = clear(environment)
+    (sentence,) = result.coarse_answers
+    price = np.exp(2)  # the marginal cost of the load
+    assert result.passed
+    assert sentence.startswith("a price of the limit balance is off by ")
+    error = float(sentence.split("off by ")[1].split(",")[0])
+    assert error == pytest.approx(abs(result.limit_prices["balance"][0] - price), rel=0.05)
+    assert follow_advice(environment, sentence).limit_prices["balance"][0] == pytest.approx(price, rel=1e-3)
+
+
+@pytest.mark.parametrize("rule", ["newton", "admm"])
+def test_a_tie_between_prices_stays_quiet(rule):
+    # The cheap generator just covers the load, so every price from 1 to 3 supports the optimum.
+    generator = {"device": "generator", "high": 4.0}
+    environment = balance(
+        cheap=generator | {"linear": 1.0},
+        dear=generator | {"linear": 3.0},
+        town={"device": "load", "power": 4.0},
+    )
+    result = clear(environment, mechanism={"name": "clearing", "prices": rule})
+    assert (result.passed, result.numbers.get("coarse_answers")) == (True, None)
+
+
+def test_a_vehicle_shows_the_error_of_a_price_but_not_a_common_shift():
+    # It charges 1 in each of two periods, and could move either way. So both must have the same price.
+    program = DEVICE_BUILDERS["vehicle"](2, 1.0, energy=2.0, power=2.0)
+    optimum = AgentOptimum(program, np.ones(2), np.array([3.0, 3.0]), np.zeros(4), 1.0)
+    assert optimum.measure_price_error(np.array([4.0, 6.0]), negligible=0.0) == pytest.approx([-1, 1])
+    assert optimum.measure_price_error(np.array([5.0, 5.0]), negligible=0.0) == pytest.approx([0, 0])

@@ -155,11 +155,11 @@ def test_one_battery_that_wastes_energy_overfills():
 @pytest.mark.parametrize("failing", range(3))
 def test_efficiency_is_not_checked_if_any_central_solve_fails(failing, monkeypatch):
     run = play_household()
-    solve = ConvexPlanner.solve_optimal_schedules
+    solve = ConvexPlanner.solve_optimum
     calls = itertools.count()
     monkeypatch.setattr(
         ConvexPlanner,
-        "solve_optimal_schedules",
+        "solve_optimum",
         lambda *problem: None if next(calls) == failing else solve(*problem),
     )
     result = run.judge()

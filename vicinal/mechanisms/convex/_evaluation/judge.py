@@ -18,8 +18,9 @@ from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms._money_tolerance import stated_tolerance
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, tabulate_bills_and_periods
+from vicinal.mechanisms.convex._evaluation.nearest_optimum import AgentOptimum
 from vicinal.mechanisms.convex._evaluation.own_sizes import Schedule, describe_coarse_limits
-from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
+from vicinal.mechanisms.convex._evaluation.planner import CentralOptimum, ConvexPlanner
 from vicinal.mechanisms.convex._protocol.agent import single_threaded_blas
 from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
@@ -29,7 +30,7 @@ from vicinal.mechanisms.convex._protocol.min_power import (
     is_priced_before_rounding,
     measure_power_gap,
 )
-from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE
+from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE, MIN_TURNOVER_FRACTION
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
 from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO, UNDECIDED
 
@@ -111,11 +112,12 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     if not all(result["satisfied"] for result in results.values()):
         status = "stalled"
     private = typed_inputs(run.game.private)
+    rule = next(iter(private.values()))["rule"]
     premiums = {i: compute_export_premium(private[i], use) for i, use in outcome.uses.items()}
     costs = {i: cost - premiums[i] for i, cost in outcome.costs.items()}
     numbers: dict[str, object] = {
         "status": status,
-        "price_rule": next(iter(private.values()))["rule"],
+        "price_rule": rule,
         "steps": outcome.first["steps"],
         "tolerance": tolerance,
         "allocation": {i: list(result["allocation"]) for i, result in results.items()},
@@ -144,7 +146,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     }
     if status == "optimal":
         numbers |= tabulate_bills_and_periods(run.game, results, outcome.by_limit(outcome.load), prices)
-        numbers |= as_numbers(_list_coarse_limits(outcome, benchmark, gains, tolerance))
+        numbers |= as_numbers(_list_coarse_limits(outcome, benchmark, gains, rule, tolerance))
     return numbers | {
         "optimal_cost": benchmark.least_cost,
         **extra_costs,
@@ -162,7 +164,7 @@ class _Benchmark:
 
     Attributes:
         planner: the problem within which the agents' best responses are sought.
-        schedules: the normalised optimum of the agents' final problem, or None if that solve failed.
+        optimum: that of the agents' final problem, or None if that solve failed.
         least_cost: the optimum without rounding and repair, or None if a solve failed.
         rounding_cost: what it costs never to charge below ``min_power``.
         repair_cost: what it costs never to charge and discharge at once.
@@ -170,7 +172,7 @@ class _Benchmark:
     """
 
     planner: ConvexPlanner
-    schedules: dict[str, Array] | None
+    optimum: CentralOptimum | None
     least_cost: float | None
     rounding_cost: float = 0.0
     repair_cost: float = 0.0
@@ -183,13 +185,13 @@ def _solve_benchmark(run: FinishedRun, outcome: _ReportedOutcome) -> _Benchmark:
     """
     game = run.game.among(run.results)
     results = run.results
-    schedules = outcome.planner.solve_optimal_schedules(outcome.turnover)
-    benchmark = _Benchmark(outcome.planner, schedules, _sum_costs(outcome.planner, schedules))
+    optimum = outcome.planner.solve_optimum(outcome.turnover)
+    benchmark = _Benchmark(outcome.planner, optimum, _sum_costs(outcome.planner, optimum))
 
     def solve_again(planner: ConvexPlanner) -> float:
         """Replace the least cost by that of a wider problem, and return the saving."""
         before = benchmark.least_cost
-        after = benchmark.least_cost = _sum_costs(planner, planner.solve_optimal_schedules(outcome.turnover))
+        after = benchmark.least_cost = _sum_costs(planner, planner.solve_optimum(outcome.turnover))
         return 0.0 if before is None or after is None else max(before - after, 0.0)
 
     if benchmark.least_cost is not None and any(result.get("running") for result in results.values()):
@@ -213,31 +215,38 @@ def _sum_regrets(gains: list[float], benchmark: _Benchmark) -> float | None:
 
 
 def _list_coarse_limits(
-    outcome: _ReportedOutcome, benchmark: _Benchmark, gains: Mapping[str, float], tolerance: float
+    outcome: _ReportedOutcome, benchmark: _Benchmark, gains: Mapping[str, float], rule: str, tolerance: float
 ) -> Iterator[str | None]:
     """Yield what a large turnover has left coarse. The prices of a rounded plan promise no best responses."""
-    planner, price = outcome.planner, outcome.price
-    if benchmark.schedules is None or benchmark.planner is not planner or stated_tolerance(tolerance):
+    planner, price, optimum = outcome.planner, outcome.price, benchmark.optimum
+    if optimum is None or benchmark.planner is not planner or stated_tolerance(tolerance):
         return
     # A gain includes the agent's share of what is left unused at a price, which belongs to that limit.
     unused_value = planner.limits.monetary_value(price) - price * outcome.load
+    # An agent without costs or prices has only noise for multipliers, which is no scale of money.
+    least_price = MIN_TURNOVER_FRACTION * outcome.turnover / largest_entry(planner.units.size)
     schedules = {
         i: Schedule(
-            task.program,
+            AgentOptimum(
+                task.program,
+                optimum.schedules[i],
+                task.coefficients @ optimum.price,
+                optimum.multipliers[i],
+                least_price * task.program.use_scale,
+            ),
             outcome.schedules[i],
-            benchmark.schedules[i],
             task.coefficients @ price,
             max(0.0, gains[i] - planner.equal_share(i, unused_value)),
         )
         for i, task in planner.tasks.items()
     }
-    yield from describe_coarse_limits(planner, schedules, price, outcome.turnover, tolerance)
+    yield from describe_coarse_limits(planner, schedules, price, rule, tolerance)
 
 
-def _sum_costs(planner: ConvexPlanner, schedules: Mapping[str, Array] | None) -> float | None:
-    if schedules is None:
+def _sum_costs(planner: ConvexPlanner, optimum: CentralOptimum | None) -> float | None:
+    if optimum is None:
         return None
-    return math.fsum(planner.tasks[i].program.cost(z) for i, z in schedules.items())
+    return math.fsum(planner.tasks[i].program.cost(z) for i, z in optimum.schedules.items())
 
 
 def _explain_overload(outcome: _ReportedOutcome, tolerance: float, times: list[str]) -> dict[str, object]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import clarabel
 import numpy as np
@@ -33,6 +33,20 @@ from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.mechanisms.convex._protocol.schema import ClearingResultData
+
+
+class CentralOptimum(NamedTuple):
+    """The schedules with the least total cost, and the multipliers that prove it.
+
+    Attributes:
+        schedules: each agent's normalised variables.
+        price: by limit and period.
+        multipliers: for each agent, those of the rows of its ``G``, in money.
+    """
+
+    schedules: dict[str, Array]
+    price: Array
+    multipliers: dict[str, Array]
 
 
 class ConvexPlanner:
@@ -120,7 +134,12 @@ class ConvexPlanner:
         )
 
     def solve_optimal_schedules(self, turnover: float = math.inf) -> dict[str, Array] | None:
-        """Return the normalised schedules with the least total cost, or None if the solver finds none.
+        """Return the normalised schedules with the least total cost, or None if the solver finds none."""
+        optimum = self.solve_optimum(turnover)
+        return None if optimum is None else optimum.schedules
+
+    def solve_optimum(self, turnover: float = math.inf) -> CentralOptimum | None:
+        """Return the schedules with the least total cost and their prices, or None if the solver finds none.
 
         The solver's tolerance is absolute, so ``turnover`` caps the unit of money. Otherwise a prohibitive
         cost that nobody pays would hide all other costs.
@@ -150,8 +169,19 @@ class ConvexPlanner:
             np.concatenate([shrink * bounds, *(side for p in programs for side in (p.b, p.h))]),
             cones + [cone for p in programs for cone in list_cones(p)],
         )(np.concatenate([p.q for p in programs]) / money)
+        if not minimum.solved:
+            return None
         schedules = np.split(minimum.z, np.cumsum([len(p.q) for p in programs])[:-1])
-        return dict(zip(self.tasks, schedules, strict=True)) if minimum.solved else None
+        lengths = [len(bounds), *(len(side) for p in programs for side in (p.b, p.h))]
+        of_limits, *of_agents = np.split(money * minimum.multipliers, np.cumsum(lengths)[:-1])
+        rows = np.concatenate([np.flatnonzero(side) for side in (exact, above, below)])
+        signs = np.repeat([1.0, -1.0], [len(rows) - below.sum(), below.sum()])
+        price = np.bincount(rows, signs * shrink * of_limits, len(lower)).reshape(fixed.shape) / unit
+        return CentralOptimum(
+            dict(zip(self.tasks, schedules, strict=True)),
+            price,
+            dict(zip(self.tasks, of_agents[1::2], strict=True)),
+        )
 
 
 def least_cost_of_use(program: ConvexProgram, use: Array) -> float:

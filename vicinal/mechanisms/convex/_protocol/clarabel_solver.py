@@ -15,10 +15,11 @@ from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProg
 
 
 class ClarabelResult(NamedTuple):
-    """The result of one solver call: the last iterate and the solver's status."""
+    """The result of one solver call: the last iterate, the solver's status, and each row's multiplier."""
 
     z: Array
     status: str
+    multipliers: Array
 
     @property
     def solved(self) -> bool:
@@ -42,7 +43,7 @@ def prepare_conic_solver(
     ``square`` is the upper triangle of the quadratic cost matrix.
     """
     if not square.shape[0]:
-        return lambda linear: ClarabelResult(linear, "Solved")
+        return lambda linear: ClarabelResult(linear, "Solved", np.zeros(len(right)))
     settings = clarabel.DefaultSettings()
     settings.verbose = settings.presolve_enable = False
     settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
@@ -54,7 +55,7 @@ def prepare_conic_solver(
     def solve(linear: Array) -> ClarabelResult:
         solver.update(q=linear)
         solution = solver.solve()
-        return ClarabelResult(np.array(solution.x), str(solution.status))
+        return ClarabelResult(np.array(solution.x), str(solution.status), np.array(solution.z))
 
     return solve
 

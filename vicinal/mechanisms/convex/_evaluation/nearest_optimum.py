@@ -1,0 +1,118 @@
+"""Measure how far an agent's use and price are from the nearest ones that are optimal.
+
+Neither need be unique, so a difference from the central solver's answer is not yet an error. But that solver
+ends in the middle of all ties. A constraint that has a multiplier there therefore binds in every optimum, and
+the price must match the marginal cost in each direction that no constraint blocks there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+
+# The solver stays slightly inside the constraints that bind, so one with less slack may bind.
+_LEAST_SLACK = 1e-3
+# Singular values below this are noise, in matrices whose entries have the order 1.
+_RANK_TOLERANCE = 1e-6
+
+
+@dataclass(frozen=True)
+class AgentOptimum:
+    """An agent's part of a central optimum, for its normalised ``program``.
+
+    Attributes:
+        z: its variables.
+        price: what it pays for a unit in each period, over all its limits.
+        multipliers: those of the rows of ``program.G``, in money.
+        least_money: the scale of its multipliers if its costs and its price are smaller.
+    """
+
+    program: ConvexProgram
+    z: Array
+    price: Array
+    multipliers: Array
+    least_money: float
+
+    def measure_use_error(self, found: Array, *, negligible: float) -> Array:
+        """Return by how much the use of the variables ``found`` exceeds that of the nearest schedule which is
+        as good as the optimal one. It is zero if no entry of the plain difference is beyond ``negligible``.
+        """
+        program = self.program
+        binding = np.flatnonzero(self._is_binding[: program.linear_row_count])
+        # A variable whose bound binds is known exactly, however small the agent is.
+        bounds = binding[np.count_nonzero(program.G[binding], axis=1) == 1]
+        row, variable = np.nonzero(program.G[bounds])
+        optimal = self.z.copy()
+        optimal[variable] = program.h[bounds[row]] / program.G[bounds[row], variable]
+        difference = found - optimal
+        if largest_entry(np.abs(program.U @ difference)) <= negligible:
+            return np.zeros(len(program.u))
+        # All optima have the same gradient of the quadratic cost, and lie on one ray of a cone that binds.
+        rows = [program.A, program.G[binding], program.P]
+        for cone in self._list_cones():
+            if self._is_binding[cone].any():
+                ray = self._slack[cone] / max(float(np.linalg.norm(self._slack[cone])), _LEAST_SLACK)
+                rows.append(program.G[cone] - np.outer(ray, ray @ program.G[cone]))
+        ties = _find_null_space(np.vstack(rows))
+        return np.asarray(program.U @ (difference - ties @ (difference @ ties)))
+
+    def measure_price_error(self, found: Array, *, negligible: float) -> Array:
+        """Return by how much the price ``found`` exceeds the nearest one at which the agent would not shift
+        its optimal use. It is zero if no entry of the plain difference is beyond ``negligible``.
+        """
+        program, difference = self.program, found - self.price
+        if largest_entry(np.abs(difference)) <= negligible or not program.U.any():
+            return np.zeros(len(program.u))
+        is_tight = self._is_binding | (self._slack < _LEAST_SLACK)
+        rows = [program.A, program.G[np.flatnonzero(is_tight[: program.linear_row_count])]]
+        for cone in self._list_cones():
+            if largest_entry(np.abs(self._slack[cone])) < _LEAST_SLACK:  # the tip blocks all directions
+                rows.append(program.G[cone])
+            else:  # the agent can move along the surface, whose normal is the multiplier
+                rows.append(self.multipliers[cone] @ program.G[cone])
+        shifts = program.U @ _find_null_space(np.vstack(rows)) / largest_entry(np.abs(program.U))
+        basis, values, _ = np.linalg.svd(shifts, full_matrices=False)
+        basis = basis[:, values > _RANK_TOLERANCE]
+        return np.asarray(basis @ (difference @ basis))
+
+    @cached_property
+    def _slack(self) -> Array:
+        return np.asarray(self.program.h - self.program.G @ self.z)
+
+    @cached_property
+    def _is_binding(self) -> Array:
+        """Whether each row has a multiplier. The solver leaves either that or the slack near zero, so the
+        larger one counts, in the agent's own scale of money. The rows of a cone bind together.
+        """
+        program = self.program
+        money = largest_entry(
+            np.abs(program.q), np.abs(program.P), np.abs(self.price @ program.U), self.least_money
+        )
+        is_binding = self.multipliers > money * np.abs(self._slack)
+        for cone in self._list_cones():
+            is_binding[cone] = largest_entry(np.abs(self.multipliers[cone])) > money * _LEAST_SLACK
+        return np.asarray(is_binding)
+
+    def _list_cones(self) -> Iterator[slice]:
+        start = self.program.linear_row_count
+        for _, size in self.program.cones:
+            yield slice(start, start + size)
+            start += size
+
+
+def _find_null_space(rows: Array) -> Array:
+    """Return orthonormal columns that span the changes of the variables which no row notices."""
+    counts = np.count_nonzero(rows, axis=1)
+    is_free = ~rows[counts == 1].any(axis=0)  # most rows fix one variable, and need no decomposition
+    rows = rows[counts > 1]
+    rows = rows[:, is_free] / np.abs(rows).max(axis=1, keepdims=True, initial=0.0)
+    _, values, basis = np.linalg.svd(rows[rows.any(axis=1)])
+    basis = basis[np.count_nonzero(values > _RANK_TOLERANCE) :]
+    space = np.zeros((len(is_free), len(basis)))
+    space[is_free] = basis.T
+    return space
