@@ -218,7 +218,8 @@ def _list_coarse_limits(
     outcome: _ReportedOutcome, benchmark: _Benchmark, gains: Mapping[str, float], rule: str, tolerance: float
 ) -> Iterator[str | None]:
     """Yield what a large turnover has left coarse. The prices of a rounded plan promise no best responses."""
-    planner, price, optimum = outcome.planner, outcome.price, benchmark.optimum
+    planner, price = outcome.planner, outcome.price
+    optimum = benchmark.optimum
     if optimum is None or benchmark.planner is not planner or stated_tolerance(tolerance):
         return
     # A gain includes the agent's share of what is left unused at a price, which belongs to that limit.
