@@ -145,7 +145,8 @@ def test_flows(balance, sign):
     checks = run.verify()
     assert_checks(checks, expected)
     assert checks["individual-rationality"].verdict == "fail"
-    assert (checks["efficiency"].flaw is None) == (sign > 0)  # smaller flows lose more than the proved gap
+    # Smaller flows lose more than the proved gap, which is named before the conditions for an optimum.
+    assert checks["efficiency"].flaw.startswith("by the values of its utility") == (sign > 0)
     assert_close(run.judge().imbalance, imbalance)
 
 

@@ -54,6 +54,8 @@ def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
 
 def _has_former_search(run: RecordedRun) -> bool:
     """Return whether a run is of version 0.15 or earlier, whose search could miss the clearing price."""
+    if not run.directory.is_dir():  # it was not stored, so this version has made it
+        return False
     version = re.match(r"0\.(\d+)\.", str(read_meta(run.directory).get("versions", {}).get("vicinal")))
     return version is not None and int(version[1]) <= 15
 

@@ -153,7 +153,7 @@ class OptimalityConditions:
     def _bound_price_response(self) -> Matrix:
         """Return by how much a price may move if every demand is off by one unit."""
         deltas = np.array([x for name, x in self._parameters.items() if name.startswith("delta")])
-        if not deltas.size:  # masked sums have no demands
+        if not deltas.size or not deltas.all():  # masked sums have no demands, and only a false report has 0
             return self._typical_curvature
         agents = len(self._agents)
         if not self._is_public:
