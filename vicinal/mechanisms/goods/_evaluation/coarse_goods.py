@@ -32,7 +32,7 @@ def list_coarse_goods(
     errors, sizes = np.abs(found - best).max(axis=0), np.abs(best).max(axis=0)
     name = "the level of feature" if "features" in rules else "a share of good"
     sentences = []
-    for k in np.flatnonzero(errors > OWN_SIZE_TOLERANCE * sizes):
+    for k in np.flatnonzero(errors > OWN_SIZE_TOLERANCE * sizes).tolist():
         cure = f"stopping.scale = {sizes[k]:.3g}"
         if OWN_SIZE_TOLERANCE * sizes[k] < FINEST_ACCURACY * sizes.max():  # no scale gets below rounding
             cure = 'mechanism.solver = "price-search", or choose units in which the amounts are alike'
