@@ -62,19 +62,29 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
     running = [frame.lineno for frame in traceback.extract_stack() if frame.filename == code.co_filename]
     certain: set[str] = set()
     possible: set[str] = set()
-    for loop in (node for node in ast.walk(tree) if isinstance(node, _LOOPS)):  # the outermost come first
+    for loop in _list_loops(tree):
         lines = range(loop.lineno, (loop.end_lineno or loop.lineno) + 1)
         is_statement = isinstance(loop, ast.stmt)
         if is_statement and any(line in lines for line in running):
             continue  # this loop starts a run in each turn
-        functions = (node for node in ast.walk(loop) if isinstance(node, ast.Lambda | ast.FunctionDef))
-        encloses = any(node.lineno == code.co_firstlineno for node in functions)
+        encloses = _defines_function(loop, code)
         bound = {step.argval for step in stores if step.positions and step.positions.lineno in lines}
         if encloses:
             certain = bound & _list_changing_names(loop)
         if encloses or is_statement:
             possible |= bound & _list_names(loop, ast.Store)
     return names & certain, names & possible
+
+
+def _list_loops(tree: ast.AST) -> list[ast.stmt | ast.expr]:
+    """Return the loops and comprehensions of a source file, the outermost first."""
+    return [node for node in ast.walk(tree) if isinstance(node, _LOOPS)]
+
+
+def _defines_function(loop: ast.AST, code: CodeType) -> bool:
+    """Return whether the source of a function lies within a loop."""
+    functions = (node for node in ast.walk(loop) if isinstance(node, ast.Lambda | ast.FunctionDef))
+    return any(node.lineno == code.co_firstlineno for node in functions)
 
 
 def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:

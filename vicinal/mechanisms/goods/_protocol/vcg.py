@@ -105,7 +105,7 @@ def compute_vcg_payment(
     """
     public, goods = "features" in rules, utility.goods
     centre = (allocation if public else price) if solved else np.zeros(goods)
-    state = _UNSOLVED if not solved else _MAY_REFINE if may_refine else _SOLVED
+    state = _describe_market(solved=solved, may_refine=may_refine)
     tree = yield from convergecast(agent, maxima=[state, *centre, *local_scale_inputs(utility, rules)])
     if tree.maxima[0] == _UNSOLVED:
         return VcgPayment(failure="no VCG payments, because the market did not converge")
@@ -139,6 +139,13 @@ def compute_vcg_payment(
         least = NoTax(f"{NOT_FINITE.reason} ({claims.error})")
     tax = -least if public and not isinstance(least, NoTax) else least
     return (yield from settle_taxes(tree, agent, tax, rules["payments"]))
+
+
+def _describe_market(*, solved: bool, may_refine: bool) -> float:
+    """Return the number with which an agent tells the others how its market has ended."""
+    if not solved:
+        return _UNSOLVED
+    return _MAY_REFINE if may_refine else _SOLVED
 
 
 def measure_stake(utility: Utility, allocation: Vector, price: Vector) -> float:

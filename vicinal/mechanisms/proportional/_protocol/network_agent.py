@@ -195,16 +195,11 @@ def _run_player(
     config: AgentConfig, routes: Routes, misreport: CurveMisreport | None, phase: _Phase
 ) -> Generator[Say, Heard, tuple[NetworkMarketResult, float]]:
     private_input = market_input(config)
-    parameters = private_input["valuation"] if private_input["role"] == CONSUMER else private_input["cost"]
-    true_curve = resolve_small_amounts(build_curve(parameters), phase.scale)
+    true_curve = resolve_small_amounts(_build_own_curve(private_input), phase.scale)
     reported_curve = true_curve if misreport is None else misreport(true_curve)
-    announced = (
-        reported_curve.slope(0.0) if private_input["role"] == CONSUMER else private_input.get("capacity", 0.0)
-    )
-    edge = private_input.get("edge")
-    missing_replies = {} if edge is None or edge in config.in_neighbours else {edge: NO_TRADE_REPLY}
+    missing_replies = _list_missing_replies(config, private_input)
     yield Say(
-        to=dict.fromkeys(config.in_neighbours, (private_input["role"], announced)),
+        to=dict.fromkeys(config.in_neighbours, _announce_player(private_input, reported_curve)),
         kind="bids",
         accepts=is_empty_body,
     )
@@ -257,9 +252,34 @@ def _run_player(
         satisfied=has_converged,
     )
     size = max([abs(allocation), *request.wanted.values()])
-    # A tiny amount is only the error of a market without trade, unless the curve itself bends at that size.
-    bends = abs(reported_curve.slope(phase.small_trade) - reported_curve.slope(0.0)) > opening_price
-    return result, size if bends or size >= phase.small_trade else 0.0
+    return result, _discard_tiny_trade(size, reported_curve, phase.small_trade, opening_price)
+
+
+def _discard_tiny_trade(size: float, curve: ValueCurve, small_trade: float, opening_price: float) -> float:
+    """Return the size of a player's trade, or 0 if it is only the error of a market without trade.
+
+    A tiny amount counts if the curve itself bends at that size.
+    """
+    bends = abs(curve.slope(small_trade) - curve.slope(0.0)) > opening_price
+    return size if bends or size >= small_trade else 0.0
+
+
+def _build_own_curve(private_input: MarketInput) -> ValueCurve:
+    """Return a consumer's valuation, or a supplier's cost."""
+    is_consumer = private_input["role"] == CONSUMER
+    return build_curve(private_input["valuation"] if is_consumer else private_input["cost"])
+
+
+def _announce_player(private_input: MarketInput, curve: ValueCurve) -> tuple[str, float]:
+    """Return a player's role, with a consumer's largest marginal value or a supplier's capacity."""
+    role = private_input["role"]
+    return role, curve.slope(0.0) if role == CONSUMER else private_input.get("capacity", 0.0)
+
+
+def _list_missing_replies(config: AgentConfig, private_input: MarketInput) -> dict[str, MarketReply]:
+    """Return the reply that stands in for a supplier's edge if that has left the network."""
+    edge = private_input.get("edge")
+    return {} if edge is None or edge in config.in_neighbours else {edge: NO_TRADE_REPLY}
 
 
 def restrict_routes_to_edges(own: MarketInput, edges: Collection[str]) -> MarketInput:
