@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 
-from vicinal.topologies.model import StoppingSection
-
 # Central solves are trusted to this accuracy, so a run with a smaller tolerance may fail its checks.
 CENTRAL_ACCURACY = 1e-10
 
 
 def stated_tolerance(tolerance: float) -> float:
     """Return a tolerance that the user has chosen, and 0 for the default."""
+    from vicinal.topologies.model import StoppingSection  # no module of this folder loads pydantic at import
+
     return 0.0 if tolerance == StoppingSection.model_fields["tolerance"].default else tolerance
 
 
