@@ -1,5 +1,6 @@
 """Only the variables that a loop can change are suspects, with source text or without, as at a prompt."""
 
+import linecache
 from math import log
 
 import pytest
@@ -89,3 +90,15 @@ def test_nested_code_that_reads_a_loop_variable_is_refused(source, tmp_path):
     script.write_text(source)
     with pytest.raises(Invalid, match="last value of k"):
         list_suspects(define(source, str(script))["utilities"])
+
+
+@pytest.mark.parametrize("line", ["from __future__ import annotations", "global w"])
+def test_a_cell_need_not_compile_as_a_whole(line, tmp_path):
+    """A notebook compiles one statement at a time, and so allows these lines in the middle of a cell."""
+    cell = tmp_path / "cell.py"
+    cell.write_text(f"{READ_GLOBAL}{line}\n")
+    assert list_suspects(define(READ_GLOBAL, str(cell))["utilities"]) == []
+    cell.write_text(f"{LOOP}{line}\n")
+    linecache.checkcache(str(cell))
+    with pytest.raises(Invalid, match="last value of w"):
+        list_suspects(define(LOOP, str(cell))["utilities"])

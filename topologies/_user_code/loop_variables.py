@@ -57,8 +57,8 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
         return set(), _find_without_source(function, names)
     if names.isdisjoint(_list_names(tree, ast.Store)):
         return set(), set()
-    module = compile(tree, code.co_filename, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-    stores = [step for scope in list_nested_code(module) for step in _list_stores_seen_by(code, scope)]
+    scopes = _compile_scopes(tree, code.co_filename)
+    stores = [step for scope in scopes for step in _list_stores_seen_by(code, scope)]
     running = [frame.lineno for frame in traceback.extract_stack() if frame.filename == code.co_filename]
     certain: set[str] = set()
     possible: set[str] = set()
@@ -74,6 +74,14 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
         if encloses or is_statement:
             possible |= bound & _list_names(loop, ast.Store)
     return names & certain, names & possible
+
+
+def _compile_scopes(tree: ast.Module, filename: str) -> Iterator[CodeType]:
+    """Yield all code of a source, one statement at a time. A notebook's cell need not compile as a whole."""
+    for statement in tree.body:
+        module = ast.Module([statement], type_ignores=[])
+        code = compile(module, filename, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
+        yield from list_nested_code(code)
 
 
 def _list_loops(tree: ast.AST) -> list[ast.stmt | ast.expr]:
