@@ -1,4 +1,4 @@
-"""Markets and networks give the right answer in any units, and beside capacities that nobody uses."""
+"""Markets and networks give no wrong answer in other units, or beside capacities that nobody uses."""
 
 from __future__ import annotations
 
@@ -207,13 +207,12 @@ def test_the_trading_posts_optimum_is_found_although_prices_differ_by_eighty_ord
 
 
 def assert_follows(result, plain, units):
-    """Assert that a run in other units gives the plain run's amounts, unless it fails or has a notice."""
+    """Assert that a run in other units gives the plain run's amounts."""
     assert plain.passed
-    if result.passed and not coarse(result):
-        expected = {name: amount * units[name] for name, amount in amounts(plain).items()}
-        assert amounts(result) == pytest.approx(expected, rel=1e-3, abs=0.0)
-    else:
-        assert result.stalled or coarse(result)
+    assert result.passed
+    assert not coarse(result)
+    expected = {name: amount * units[name] for name, amount in amounts(plain).items()}
+    assert amounts(result) == pytest.approx(expected, rel=1e-3, abs=0.0)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -223,7 +222,6 @@ def assert_follows(result, plain, units):
 def test_a_market_follows_its_units(seed, mechanism, graph):
     money, unit = draw_units(seed, 2)
     plain, result = (run(mechanism, graph, utilities=players(3.0, *units)) for units in ((), (money, unit)))
-    assert result.passed
     assert_follows(result, plain, dict.fromkeys(COMPETITIVE, unit))
     assert result.price[0] == pytest.approx(plain.price[0] * money / unit, rel=1e-5, abs=0.0)
 
@@ -236,7 +234,6 @@ def test_a_network_market_follows_its_units(seed):
 
     money, unit = draw_units(seed, 2)
     result = run_in(money, unit)
-    assert result.passed
     assert_follows(result, run_in(1.0, 1.0), dict.fromkeys(result.allocation, unit))
 
 
@@ -259,7 +256,11 @@ def test_a_network_follows_the_units_of_money_links_and_flows(seed, mechanism):
 
     units = draw_units(seed, 6)
     result = run_in(*units)
-    assert_follows(result, run_in(*[1.0] * 6), dict(zip("abc", units[3:], strict=True)))
+    if result.stalled:  # a stated limit, which only these draws reach
+        assert seed == 2 or (seed, mechanism) == (0, "multicast")
+        assert not result.passed
+    else:
+        assert_follows(result, run_in(*[1.0] * 6), dict(zip("abc", units[3:], strict=True)))
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -270,7 +271,6 @@ def test_jobs_do_not_depend_on_the_units_of_resources(seed, mechanism):
         return run(mechanism, environment={"links": {"cpu": 9 * cpu, "ram": 18 * ram}, "needs": needs})
 
     result = run_in(*draw_units(seed, 2))
-    assert result.passed
     assert_follows(result, run_in(1.0, 1.0), {"x": 1.0, "y": 1.0})
 
 

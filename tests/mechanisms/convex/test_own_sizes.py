@@ -72,9 +72,10 @@ def test_each_market_follows_its_units_or_the_run_says_why_not(seed):
     # Both markets have one unit of money, but one of them may be worth much less.
     units = {name: (10.0 ** rng.integers(-3, 4), money * 10.0 ** rng.integers(-3, 4)) for name in "xy"}
     result = clear(*(market(name, *unit) for name, unit in units.items()))
+    assert result.passed
     for name, unit in units.items():
         is_named = any(f"limit {name} " in text for text in result.numbers.get("coarse_answers", ()))
-        assert not result.passed or is_named == (measure_error(result, name, *unit) > 1e-3)
+        assert is_named == (measure_error(result, name, *unit) > 1e-3)
 
 
 def test_a_market_without_trade_or_prices_stays_quiet():

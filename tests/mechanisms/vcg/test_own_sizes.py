@@ -61,7 +61,7 @@ def test_the_zero_of_a_private_goods_scale_changes_no_tax():
 
 @pytest.mark.extended("takes over a quarter of a second")
 def test_a_guess_of_the_level_that_is_far_too_high_changes_no_tax():
-    # Alone, a wants 4e10 units. That is the agents' first guess, but together they want 1.3.
+    # Alone, a wants 1e21 units, which misleads the agents' first guess. Together they want 1.3.
     utilities = {"a": lambda x: 6 * x**0.95 - 0.5 * x} | dict.fromkeys("bc", lambda x: x**0.5 - 3 * x)
 
     def maximise(agents):
@@ -154,12 +154,13 @@ def test_taxes_of_zero_stay_quiet(scenario):
 
 @pytest.mark.extended("solves each market again with cvxpy")
 @pytest.mark.parametrize("seed", range(10))
-def test_the_payoffs_follow_the_units_or_the_run_says_why_not(seed):
+def test_the_payoffs_follow_the_units(seed):
     scenario, _, _ = problems.sample(seed)
     amount, money = (10.0 ** np.random.default_rng(seed).integers(-6, 7, 2)).tolist()
     result, expected = run(problems.in_units(scenario, amount, money)), reference.solve_payoffs(scenario)
     assert result.passed == (expected is not None)
-    if result.passed and "coarse_answers" not in result.numbers:
+    assert "coarse_answers" not in result.numbers
+    if result.passed:
         payoffs = next(column for column in result.outcome_table.named if column.name == "payoff").entries[""]
         size = max(map(abs, result.taxes.values())) / money
         assert {i: x / money for i, x in payoffs.items()} == pytest.approx(expected, abs=1e-3 * size + 1e-6)

@@ -178,6 +178,7 @@ def test_cancelled_readers_do_not_pile_up():
     assert vicinal.Simulation([(0, 1)], wait_in_vain).run().states[0]["most"] <= 4
 
 
+@pytest.mark.processes
 @pytest.mark.extended("a process")
 @pytest.mark.skipif(sys.platform == "win32", reason="it has no SIGINT for another process")
 def test_ctrl_c_stops_a_quiet_run_whose_record_would_take_days(tmp_path):

@@ -54,6 +54,8 @@ def test_assert(tmp_path):
 """
 
 
+@pytest.mark.broker
+@pytest.mark.processes
 @pytest.mark.extended("starts pytest, and many processes")
 @pytest.mark.parametrize("folder", ["tests", "checks"])  # only the first has an installed namesake
 def test_agents_of_a_folder_without_init_run_everywhere(tmp_path, folder):

@@ -15,6 +15,8 @@ from vicinal.runner._sweep import finished_cells
 
 pytestmark = pytest.mark.vicinal_unchecked
 RELEASED = Path(__file__).parents[2] / "released" / "d78886f1"
+IS_STORING_PYTHON = sys.version_info[:2] == (3, 11)
+needs_storing_python = pytest.mark.skipif(not IS_STORING_PYTHON, reason="the digests hold bytecode of 3.11")
 sweep = partial(vicinal.sweep, lockstep=True, library="pyarrow")
 
 
@@ -43,12 +45,15 @@ def list_times(table):
     return set(table["cpu_seconds"].to_pylist())
 
 
+@pytest.mark.skipif(IS_STORING_PYTHON, reason="needs another Python than the one that stored the sweep")
+def test_a_drawn_sweep_is_refused_by_another_python(study):
+    with pytest.raises(vicinal.UserError, match="same minor version of Python"):
+        go_on(study)
+
+
+@needs_storing_python
 def test_a_drawn_sweep_goes_on_with_the_python_that_stored_it(study, caplog):
     before = list_times(pq.read_table("sweep/sweep.parquet"))
-    if sys.version_info[:2] != (3, 11):
-        with pytest.raises(vicinal.UserError, match="same minor version of Python"):
-            go_on(study)
-        return
     for seeds in (2, 3):
         caplog.clear()
         table = go_on(study, seeds=seeds)
@@ -59,6 +64,7 @@ def test_a_drawn_sweep_goes_on_with_the_python_that_stored_it(study, caplog):
     assert table["first"].to_pylist() == [12, 24, 36, 10, 20, 30]
 
 
+@needs_storing_python
 @pytest.mark.parametrize(
     "change", [{"rules": lambda n: {"rounds": n}}, {"overrides": {"stopping.tolerance": 0.5}}]
 )
