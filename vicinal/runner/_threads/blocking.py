@@ -37,10 +37,10 @@ def run_blocking(coroutine: Coroutine[object, None, T]) -> T:
         else:
             _run_in_new_loop(collect())
     except BaseException as error:
-        for notice in deadline.notices:
-            error.add_note(notice)
         if isinstance(error, KeyboardInterrupt) and deadline.run_folder is not None:
             error.add_note(f"the interrupted run is stored in {deadline.run_folder}")
+        for notice in deadline.notices:
+            error.add_note(notice)
         raise
     return results[0]
 
