@@ -12,7 +12,7 @@ from tests.docs.sandbox import Sandbox
 
 ALL_PAGES = sorted((DOCS / "mechanisms").glob("*.md"))
 # These pages cover several mechanisms, and have no example of their own.
-OVERVIEWS = {"papers.md", "which.md"}
+OVERVIEWS = {"accuracy.md", "papers.md", "which.md"}
 # A link such as [`Class.method`](file.py).
 CODE_LINK = re.compile(r"\[`(\w+(?:\.\w+)?)`\]\(([^)]+\.py)\)")
 
