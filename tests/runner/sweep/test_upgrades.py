@@ -104,7 +104,8 @@ def test_a_killed_sweep_is_drawn_from_its_finished_runs(study, has_old_table, ca
 
 
 def test_a_key_named_like_an_axis_leaves_it_to_the_curves_if_there_are_any(study):
-    table = pq.read_table("sweep/sweep.parquet").drop_columns("rounds").rename_columns({"n": "rounds"})
+    table = pq.read_table("sweep/sweep.parquet").drop_columns("rounds")
+    table = table.rename_columns(["rounds" if name == "n" else name for name in table.column_names])
     assert vicinal.plot_sweep(table, x="rounds").axes[0].get_xlabel() == "round"
     assert vicinal.plot_sweep(table, "estimate", x="rounds").axes[0].get_xlabel() == "round"
     assert list(vicinal.plot_sweep(table, "first", x="rounds").axes[0].lines[0].get_xdata()) == [2, 3]
