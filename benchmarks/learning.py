@@ -60,9 +60,12 @@ class PlainGame:
         distance = shortest_path(nx.to_scipy_sparse_array(tree, range(self.n)), unweighted=True)
         # The neighbour through which each agent hears of each other one. A tie goes to the first id.
         neighbours = [np.array(sorted(tree[i], key=str)) for i in range(self.n)]
-        self.hop = np.array([own[distance[own].argmin(axis=0)] for own in neighbours])
+        hop = np.array([own[distance[own].argmin(axis=0)] for own in neighbours])
         self.weight = xi ** -np.maximum(1, distance - 1)
-        self.column = np.where(distance == 1, 0, 1 + self.me)  # a neighbour's demand is relayed as it is
+        column = np.where(distance == 1, 0, 1 + self.me)  # a neighbour's demand is relayed as it is
+        # Places in the flattened messages, since one index is much faster than a pair.
+        self.proxy_places = hop * (self.n + 1) + 1 + self.me
+        self.target_places = hop * (self.n + 1) + column
 
     def decode(self, proxies: Any) -> tuple[Any, Any, Any]:
         """Return each agent's view of its own demand, the others' total, and its price."""
@@ -75,8 +78,8 @@ class PlainGame:
     def settle(self, messages: Any) -> tuple[Any, Any]:
         """Return the allocations and the taxes."""
         demand = messages[:, 0]
-        own, others, price = self.decode(messages[self.hop, 1 + self.me])
-        errors = messages[:, 1:] - self.xi * messages[self.hop, self.column]
+        own, others, price = self.decode(messages.take(self.proxy_places))
+        errors = messages[:, 1:] - self.xi * messages.take(self.target_places)
         errors[self.me, self.me] = messages[self.me, 1 + self.me] - self.xi * demand
         if self.is_public:
             amount = (demand + others) / self.n
@@ -101,16 +104,18 @@ class PlainGame:
 
     def play(self, rules: Sequence[str], rounds: int) -> list[tuple[Any, Any]]:
         """Return the allocations and the taxes of each round."""
-        followers = {Beliefs(rule): np.equal(rules, rule)[:, None] for rule in dict.fromkeys(rules)}
+        groups = []
+        for rule in dict.fromkeys(rules):
+            rows = np.flatnonzero(np.equal(rules, rule))
+            groups.append((Beliefs(rule), rows, self.proxy_places[rows], self.target_places[rows]))
+        proxies, targets = np.empty((2, self.n, self.n))
         messages, outcomes = np.zeros((self.n, self.n + 1)), []
         for round_ in range(rounds):
             outcomes.append(self.settle(messages))
-            proxies = targets = None
-            for beliefs, rows in followers.items():
+            for beliefs, rows, proxy_places, target_places in groups:
                 expected = beliefs.update(messages, round_)
-                own_proxies, own_targets = expected[self.hop, 1 + self.me], expected[self.hop, self.column]
-                proxies = own_proxies if proxies is None else np.where(rows, own_proxies, proxies)
-                targets = own_targets if targets is None else np.where(rows, own_targets, targets)
+                proxies[rows] = expected.take(proxy_places)
+                targets[rows] = expected.take(target_places)
             messages = self.respond(proxies, targets)
         return outcomes
 
