@@ -65,7 +65,7 @@ class Program:
 
 
 class PushSumSweep:
-    """Twenty short runs. Each side returns the messages sent and the mean of each run."""
+    """Twenty short runs. Each side returns the messages sent and the largest error of each run."""
 
     def in_vicinal(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -82,25 +82,27 @@ class PushSumSweep:
                 library="pyarrow",
                 out=f"{folder}/sweep",
             )
-        return sum(table["messages"].to_pylist()), table["mean"].to_pylist(), None
+        errors = table["distance"].to_numpy() * table["error_scale"].to_numpy()
+        return sum(table["messages"].to_pylist()), errors, None
 
     def in_simpy(self):
         from benchmarks.peers import with_simpy
 
         messages = 0
-        means = []
+        errors = []
         for loss in SWEEP_LOSSES:
             for seed in range(SWEEP_SEEDS):
                 graph = draw_small_graph(seed)
-                inputs = draw_numbers(graph, seed), SWEEP_RULES, loss, seed
+                numbers = draw_numbers(graph, seed)
+                inputs = numbers, SWEEP_RULES, loss, seed
                 sent, values, _ = with_simpy.run(graph, with_simpy.push_sum, SWEEP_SECONDS, *inputs)
                 messages += sent
-                means.append(mean_of(values))
-        return messages, means, None
+                errors.append(max(abs(x - mean_of(numbers)) for x in values.values()))
+        return messages, errors, None
 
-    def is_right(self, means, states):
-        truths = [mean_of(draw_numbers(draw_small_graph(seed), seed)) for seed in range(SWEEP_SEEDS)]
-        return np.allclose(sorted(means), sorted(truths * len(SWEEP_LOSSES)), atol=0.3)
+    def is_right(self, errors, states):
+        # The inputs lie up to about 5 from their mean.
+        return len(errors) == SWEEP_SEEDS * len(SWEEP_LOSSES) and max(errors) < 0.3
 
 
 def draw_small_graph(seed):
