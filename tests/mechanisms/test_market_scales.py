@@ -237,7 +237,7 @@ def test_a_network_market_follows_its_units(seed):
     assert_follows(result, run_in(1.0, 1.0), dict.fromkeys(result.allocation, unit))
 
 
-@pytest.mark.extended("flows of very different sizes take thousands of rounds")
+@pytest.mark.extended("links in very different units take thousands of rounds")
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
 def test_a_network_follows_the_units_of_money_links_and_flows(seed, mechanism):
@@ -254,13 +254,13 @@ def test_a_network_follows_the_units_of_money_links_and_flows(seed, mechanism):
         groups = {"groups": {i: [i] for i in "abc"}} if mechanism == "multicast" else {}
         return run(mechanism, utilities=utilities, environment={"links": links, **groups})
 
-    units = draw_units(seed, 6)
-    result = run_in(*units)
+    money, up, down, *flows = draw_units(seed, 6)
+    result = run_in(money, up, down, *flows)
     if result.stalled:  # a stated limit, which only these draws reach
         assert seed == 2 or (seed, mechanism) == (0, "multicast")
         assert not result.passed
-    else:
-        assert_follows(result, run_in(*[1.0] * 6), dict(zip("abc", units[3:], strict=True)))
+        result = run_in(money, up, up, *flows)  # the manual's remedy: one unit for all links
+    assert_follows(result, run_in(*[1.0] * 6), dict(zip("abc", flows, strict=True)))
 
 
 @pytest.mark.parametrize("seed", SEEDS)
