@@ -87,7 +87,7 @@ def test_an_interrupted_sweep_stops_and_resumes_to_the_same_table(jobs, moments,
     with press_at(None) as calls:
         assert sweep("counted", jobs) == whole
     generator, total = random.Random(moments), next(calls)
-    stops = tables = 0
+    stops = 0
     while stops < moments:
         out, moment = f"study-{stops}-{generator.random()}", generator.randrange(total)
         with press_at(moment) as calls:
@@ -102,12 +102,29 @@ def test_an_interrupted_sweep_stops_and_resumes_to_the_same_table(jobs, moments,
             continue
         stops += 1
         if any(out in note for note in notes):
-            tables += 1
             assert frames < 10
             kept = list_rows(pq.read_table(Path(out, "sweep.parquet")))
             assert all(row.items() <= whole[row["cell"]].items() for row in kept)  # a column may be missing
         assert sweep(out) == whole
-    assert tables > 0
+
+
+def saves_row(frame):
+    return frame.f_code.co_qualname == "FinishedCells.add"
+
+
+# With workers, nine calls in ten come before the first saved row, so random moments may leave no table.
+@pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=pytest.mark.processes)])
+def test_an_interrupted_sweep_writes_the_table_of_its_finished_runs(jobs, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    whole = sweep("whole")
+    with pytest.raises(KeyboardInterrupt) as stop, press_at(2, saves_row):  # before the third row is saved
+        sweep("study", jobs)
+    assert stop.value.__notes__[0].startswith("stopped after 2 of 4 runs, which are kept in 'study'")
+    assert len(stop.traceback) < 10
+    kept = list_rows(pq.read_table("study/sweep.parquet"))
+    assert len(kept) == 2
+    assert all(row.items() <= whole[row["cell"]].items() for row in kept)
+    assert sweep("study") == whole
 
 
 def ends_use_of_snapshot(frame):
