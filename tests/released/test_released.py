@@ -25,7 +25,7 @@ from vicinal.topologies import load_scenario
 HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
-NEWEST = HERE / "d78886f1"
+NEWEST = HERE / "c2ad85c1"
 # The core checks the runs of the newest release, except one that needs cvxpy, which `make test` lacks.
 CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name != "learning"]
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
