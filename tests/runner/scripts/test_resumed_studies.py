@@ -223,6 +223,26 @@ def test_a_sweep_goes_on_whether_or_not_a_module_has_been_imported(late, first_l
     assert "stale" not in caplog.text
 
 
+@pytest.mark.processes
+@pytest.mark.extended("starts Python")
+@pytest.mark.parametrize(
+    "first_lines",
+    [
+        "class Report:\n    def __init__(self):\n        self.K = self.read = 7\n",
+        "def later():\n    import study_late\n    study_late.K = 7\n",
+    ],
+    ids=["attribute", "not reached"],
+)
+def test_a_sweep_goes_on_if_the_script_only_assigns_to_a_name_that_a_module_has(late, first_lines, capsys):
+    Path("study_late.py").write_text(LATE_MODULE + "print(read())")  # its import needs the working folder
+    main = late(first_lines)
+    assert main.study(1) == [6]
+    assert main.study(2) == [6, 6]
+    assert "1 of 2 runs are already done" in capsys.readouterr().err
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts Python")
 def test_changes_behind_a_module_that_only_agents_import_are_noticed(late, caplog):
     late().study(1)
     with pytest.raises(vicinal.UserError, match="differs in its code"):
@@ -282,6 +302,25 @@ def test_a_sparse_matrix_counts_by_its_entries(start, script):
     main.W[0, 0] = 0.75
     with pytest.raises(vicinal.UserError, match="differs in its code"):
         main.study()
+
+
+OPERATOR = """
+from scipy.sparse.linalg import LinearOperator
+TIMES = LinearOperator((3, 3), matvec=lambda v: 2 * v, dtype=float)
+def agent(config):
+    yield Say(1)
+    return float((TIMES @ np.ones(3)).sum())
+study = functools.partial(vicinal.sweep, [(0, 1)], agent, lockstep=True, out="study", library="pyarrow")
+"""
+
+
+def test_a_linear_operator_counts_by_its_function(start, script, capsys):
+    pytest.importorskip("scipy")
+    script(OPERATOR).study()
+    assert script(OPERATOR).study(seeds=2)["mean"].to_pylist() == [6, 6]
+    assert "1 of 2 runs are already done" in capsys.readouterr().err
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        script(OPERATOR.replace("2 * v", "3 * v")).study()
 
 
 def test_a_folder_of_version_0_14_is_refused(start):

@@ -15,8 +15,8 @@ from vicinal.broker._spelling import spell_option
 from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice
 from vicinal.node.protocol.imports import import_object
+from vicinal.runner._scripts.changed_variables import list_changed_variables
 from vicinal.runner._scripts.code_digest import DigestRules
-from vicinal.runner._scripts.sources import list_names_in_targets
 from vicinal.runner._sweep.finished_cells import BY_ROW, MANIFEST_FILE, read_manifest
 
 if TYPE_CHECKING:
@@ -46,10 +46,10 @@ class StoredDigests:
         self.rules_of_0_15 = DigestRules(is_of_0_15=True) if is_digest_of_0_15(began) else None
         # The stored rows had the values that an import gives. Others make the digests differ.
         since = [name for name in self.rules.unimported if name in sys.modules]
+        variables = [(module, name) for module in since for name in vars(sys.modules[module])]
+        for module, _ in list_changed_variables(variables):
+            self.rules.late_imports[module] = True
         script = vars(sys.modules["__main__"])
-        assigned = list_names_in_targets(script) if since else set()
-        for name in since:
-            self.rules.late_imports[name] = not assigned.isdisjoint(vars(sys.modules[name]))
         homes = {_find_home(value) for value in script.values()} if since else set()
         self._uncompared = [name for name in self.rules.unimported if name in homes]
 
