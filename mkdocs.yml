@@ -170,6 +170,7 @@ nav:
           - Two-sided markets: mechanisms/two-sided-markets.md
           - Truthful payments: mechanisms/truthful-payments.md
           - Convex agents: mechanisms/convex.md
+          - Economic dispatch: mechanisms/dispatch.md
           - Trading post, maxmin: mechanisms/trading.md
           - Fair sharing: mechanisms/fair-sharing.md
           - Consensus and gossip: mechanisms/consensus.md

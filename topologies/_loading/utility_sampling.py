@@ -77,6 +77,8 @@ def build_utility_specs(
     agents: Sequence[str],
     seed: int,
     folder: Path = Path(),
+    *,
+    relay_advice: str = "",
 ) -> UtilitySpecs:
     """Return each agent's utility as plain data for ``vicinal.node.utilities.build``.
 
@@ -97,13 +99,16 @@ def build_utility_specs(
         agents: the ids, ascending.
         seed: the scenario's seed, used if the section has none.
         folder: the scenario's folder, which may contain a custom module.
+        relay_advice: how to describe an agent that only relays, for the error about a missing agent.
 
     Raises:
         Invalid: for missing or unknown agents, lists of the wrong length, curvatures outside (1/eta, eta), or
             a custom class that violates the interface.
     """
     if section.agents is not None and (
-        problems := find_agent_entry_problems("utilities.agents", section.agents, agents, "a table")
+        problems := find_agent_entry_problems(
+            "utilities.agents", section.agents, agents, "a table", relay_advice
+        )
     ):
         raise Invalid(*problems)
     if isinstance(section, MixedFamily):

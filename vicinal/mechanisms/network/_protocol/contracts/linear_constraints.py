@@ -118,7 +118,8 @@ class RowConstraint:
                 label = f"group {group_of[j].name}" if j in group_of else f"agent {j}"
                 raise ValueError(
                     f"row {self.name}, {label}: reduced coefficient {a}; expected >= 0, so that the radial "
-                    "allocation can end at this row"
+                    "allocation can end at this row; the mechanism clearing takes coefficients of both "
+                    "signs, as in docs/mechanisms/dispatch.md"
                 )
             reduced.append((a, members))
         if sum(a > 0.0 for a, _ in reduced) < (1 if self.corners else 2):
