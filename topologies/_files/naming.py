@@ -80,7 +80,12 @@ def replace_control_characters(text: str) -> str:
 
 
 def group_edges_by_pair(
-    sheet: GraphData, directed: bool | None, *, native: bool = False, has_rules: bool = False
+    sheet: GraphData,
+    directed: bool | None,
+    *,
+    native: bool = False,
+    has_rules: bool = False,
+    adds_capacities: bool = False,
 ) -> tuple[Pairs, bool, list[str]]:
     """Group a file's edges by pair of nodes, dropping self-loops.
 
@@ -89,6 +94,7 @@ def group_edges_by_pair(
         directed: the scenario's setting; None follows the file.
         native: whether agents see their self-loops and attributes, which changes only the notices.
         has_rules: whether ``topology.parallel`` says how to merge parallel edges, so they need no notice.
+        adds_capacities: whether the caller adds the capacities of parallel edges, as the notices then say.
 
     Returns:
         The edges of each pair in file order, whether the graph is directed, and notices about merged or
@@ -117,11 +123,17 @@ def group_edges_by_pair(
         # Add the reverse edge only if the file explicitly declares this edge undirected.
         if not _is_directed_edge(sheet, link) and (sheet.directed is not None or link.one_way is not None):
             pairs.setdefault((b, a), []).append(link)
+    # If all edges are given in both directions, the graph is the same whether it is directed or not.
+    if bidirectional and (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
+        bidirectional = 0
+    if adds_capacities and sheet.directed is False:  # such a file's edges have no direction
+        parallel += bidirectional
+        bidirectional = 0
     notes = []
     if parallel and not has_rules:
-        notes.append(_describe_parallel_edges(parallel, native=native))
-    # If all edges are given in both directions, the graph is the same whether it is directed or not.
-    if bidirectional and not (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
+        added = ", and their capacities added" if adds_capacities else ""
+        notes.append(_describe_parallel_edges(parallel, native=native) + added)
+    if bidirectional:
         notes.append(_describe_opposite_edges(bidirectional, may_be_directed=native and directed is None))
     if loops:
         notes.append(describe_self_loops(loops, native=native))

@@ -79,7 +79,8 @@ def _read_backbone_file(section: BackboneSection, folder: Path) -> tuple[Backbon
     )
     if section.directed and not graph_data.directed:
         graph_data.directed = None  # treat each edge as directed, in the order in which its ends are written
-    pairs, _, notes = group_edges_by_pair(graph_data, section.directed)
+    has_capacities = any(link.capacity is not None for link in graph_data.links)
+    pairs, _, notes = group_edges_by_pair(graph_data, section.directed, adds_capacities=has_capacities)
     names = unique_node_names(graph_data, section.names)
     decimal_mark = section.decimal or _detect_decimal_mark(graph_data, section.file)
     unstated = sum(link.capacity is None for link in graph_data.links)
