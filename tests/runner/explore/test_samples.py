@@ -154,5 +154,6 @@ def test_a_long_record_gets_one_notice_before_the_run_ends(every, count, tmp_pat
     record_virtually(load(tmp_path, "constant", 100, every=every), tmp_path, notices.append)
     assert closed == [len(notices)] == [count]
     for notice in notices:
-        assert "set record.every = 100 for a row every 25 s" in notice
+        assert "if the run lasts 100 s" in notice
+        assert 'overrides={"record.every": 100} for a row every 25 s' in notice
         assert (name_of(notice), is_advisory(notice)) == ("slow", True)

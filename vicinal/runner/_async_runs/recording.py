@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.runner._explore.seeded_run import World
     from vicinal.runner._record.temporary_record import TemporaryRecord
 
-# A record of more rows gets a notice. So many take several seconds to write and to judge.
+# A record that heads for more rows gets a notice. So many take several seconds to write and to judge.
 LONG_RECORD_ROWS = 5_000_000
 # Each flush visits all agents, so even a large network waits for so many samples. It is a plain choice.
 _MIN_SAMPLES_PER_FLUSH = 50
@@ -69,6 +69,7 @@ class Recording:
         self._output = output
         self._on_progress = on_progress
         self._tick = first.rules["tick"]
+        self._duration = first.rules["duration"]
         self._every = max(config.record_every for config in configs.values()) or 1
         self._recorder = DirectRecorder(directory, first.run, (), output.warn, output.temporary)
         self._began = time.time()
@@ -97,7 +98,7 @@ class Recording:
         self._sampled = number
         if self._waiting_rows >= CHUNK_ROWS and number >= self._flushed + _MIN_SAMPLES_PER_FLUSH:
             self._flush()
-            self._warn_if_long()
+            self._warn_if_long(samples_left=self._duration / self._tick - number)
         if time.monotonic() - self._watched_at > WATCH_EVERY:
             self._watched_at = time.monotonic()
             self._write_trace()
@@ -131,17 +132,25 @@ class Recording:
         self._flushed = self._sampled
         self._waiting_rows = 0.0
 
-    def _warn_if_long(self) -> None:
-        if self._recorder.appended_rows > LONG_RECORD_ROWS and not self._has_warned_of_length:
-            self._has_warned_of_length = True
-            text = (
-                f"the record has passed {LONG_RECORD_ROWS:,} rows, because each recorded number gets a row "
-                f"every {self._every * self._tick:g} s, even if it has not changed. To save time and memory, "
-                f"set record.every = {self._every * 100} for a row every "
-                f"{self._every * 100 * self._tick:g} s, or 0 for none"
-            )
-            warn = WARN_AT_ONCE.get() or self._output.warn
-            warn(Notice("slow", text, advisory=True))
+    def _warn_if_long(self, samples_left: float) -> None:
+        """Warn once if the record heads for too many rows, and advise a fifth of that limit or less."""
+        rows = self._recorder.appended_rows + samples_left * self._repeated_values / self._every
+        if rows <= LONG_RECORD_ROWS or self._has_warned_of_length:
+            return
+        self._has_warned_of_length = True
+        every = self._every * 10 ** math.ceil(math.log10(5 * rows / LONG_RECORD_ROWS))
+        extent = (
+            f"if the run lasts {self._duration:,.10g} s, its record gets"
+            if samples_left
+            else "the record has"
+        )
+        text = (
+            f"{extent} about {float(f'{rows:.2g}'):,.0f} rows, because each recorded number gets a row every "
+            f"{self._every * self._tick:g} s, even if it has not changed. To save time and memory, pass "
+            f'overrides={{"record.every": {every}}} for a row every {every * self._tick:g} s, or 0 for none'
+        )
+        warn = WARN_AT_ONCE.get() or self._output.warn
+        warn(Notice("slow", text, advisory=True))
 
     def _report_progress(self) -> None:
         for name, member in self._world.members.items():
@@ -186,7 +195,7 @@ class Recording:
                 samples.repeat_until(self._sampled)
                 samples.add(number, measurements)
         self._flush()
-        self._warn_if_long()
+        self._warn_if_long(samples_left=0)
         self._recorder.close()
         self._write_trace()
         log = RunEventLog(self._output.directory, self._output.warn)
