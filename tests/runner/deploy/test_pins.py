@@ -5,7 +5,7 @@ import json
 import pytest
 
 from vicinal.runner._deploy.compose import missing_packages
-from vicinal.runner._deploy.compose.pins import describe_pins, pin_packages
+from vicinal.runner._deploy.compose.pins import describe_pins, describe_replaced_forks, pin_packages
 from vicinal.runner.errors import UserError
 
 GIT = {"url": "https://anna:s3cret@git.example.org/lab.git", "vcs_info": {"vcs": "git", "commit_id": "0a1b"}}
@@ -88,3 +88,54 @@ def test_an_origin_that_a_build_cannot_fetch_is_refused_until_a_requirement_name
 def test_the_folder_in_which_conda_built_a_package_is_no_origin(install):
     install("lab", "lab.py", {"url": "file:///home/conda/feedstock_root/lab"}, installer="conda")
     assert pin_packages(["lab"], []) == ["lab==1.0"]
+
+
+def test_an_imported_package_keeps_the_url_that_its_dependent_gives(install):
+    install(
+        "tools", "tools.py", {"url": "https://example.org/t.whl"}, needs=["lab @ git+https://example.org/lab"]
+    )
+    install("lab", "lab.py", GIT)
+    assert pin_packages(["lab", "tools"], []) == ["tools @ https://example.org/t.whl"]
+    # The user's own version of the dependent may give no URL.
+    lab = "lab @ git+https://git.example.org/lab.git@0a1b"
+    assert pin_packages(["lab", "tools"], ["tools==2"]) == [lab, "tools==2"]
+
+
+@pytest.mark.parametrize(
+    ("line", "replaces"),
+    [
+        ("git+https://git.example.org/lab.git@v2", True),
+        ("git+ssh://git@git.example.org/lab", True),
+        ("git+https://example.org/fork.git#egg=Lab", True),
+        ("git+https://git.example.org/lab.git#subdirectory=other", False),
+        ("git+https://git.example.org/other.git", False),
+    ],
+)
+def test_a_bare_url_replaces_the_pin_of_its_own_package(install, line, replaces):
+    install("lab", "lab.py", GIT)
+    pins = pin_packages(["lab"], [line])
+    assert pins == ([line] if replaces else ["lab @ git+https://git.example.org/lab.git@0a1b", line])
+    assert "install git" not in " ".join(describe_pins(pins))
+
+
+def test_a_fork_of_a_package_of_the_image_is_named_until_a_requirement_gives_it(install):
+    install("acme_base", "base.py", GIT)
+    (sentence,) = describe_replaced_forks(pin_packages(["base"], []))
+    assert sentence.startswith("acme-base was installed from a URL")
+    assert not list(
+        describe_replaced_forks(pin_packages(["base"], ["acme-base @ https://example.org/b.zip"]))
+    )
+
+
+@pytest.mark.parametrize("platform", ["macosx_11_0_arm64", "win_amd64"])
+def test_a_wheel_for_another_system_is_refused(install, platform):
+    install("lab", "lab.py", {"url": f"https://example.org/lab-1.0-cp311-cp311-{platform}.whl"})
+    with pytest.raises(UserError, match=f"{platform}, but the images run Linux"):
+        pin_packages(["lab"], [])
+
+
+@pytest.mark.parametrize("platform", ["any", "manylinux_2_17_x86_64"])
+def test_a_wheel_for_linux_is_pinned(install, platform):
+    url = f"https://example.org/lab-1.0-py3-none-{platform}.whl"
+    install("lab", "lab.py", {"url": url})
+    assert pin_packages(["lab"], []) == [f"lab @ {url}"]

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from importlib import metadata
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import parse_qs, urlsplit
 
 from vicinal.runner._deploy.compose.missing_packages import (
     list_image_packages,
@@ -26,32 +26,58 @@ def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
     That also holds for one that such a package depends on. What a package of an index needs is on that index.
 
     Raises:
-        UserError: if a build could not fetch such a package.
+        UserError: if a build could not fetch or install such a package.
     """
     imported = [package for _, package in list_missing_packages(imports, "")]
-    settled = {*list_image_packages(), *map(read_package_name, stated)}
+    from_urls = list(filter(_read_origin, imported))
+    replaced = [package for package in from_urls if _is_stated(package, stated)]
+    # pip refuses a second URL for a package, so one that a dependent gives stands alone.
+    _, with_url = _find_dependencies([package for package in from_urls if package not in replaced])
+    settled = list_image_packages() | with_url
     pins = []
     for package in imported:
-        if normalise_name(package) not in settled:
+        if normalise_name(package) not in settled and not _is_stated(package, stated):
             settled.add(normalise_name(package))
             # PyPI has no local versions such as 2.5.0+cpu.
             pins.append(_pin_origin(package) or f"{package}=={metadata.version(package).partition('+')[0]}")
-    from_urls = list(filter(_read_origin, imported))
-    needed = [package for package in _list_dependencies_by_name(from_urls) if package not in settled]
-    return [*pins, *filter(None, map(_pin_origin, needed)), *stated]
+    needed, with_url = _find_dependencies(from_urls)
+    unsettled = [package for package in needed if package not in settled | with_url]
+    further = [_pin_origin(package) for package in unsettled if not _is_stated(package, stated)]
+    return [*pins, *filter(None, further), *stated]
 
 
-def _list_dependencies_by_name(packages: Sequence[str]) -> list[str]:
-    """Return what some packages depend on, also indirectly, except those for which one gives a URL."""
+def _is_stated(package: str, stated: Sequence[str]) -> bool:
+    """Return whether a requirement of the user's names a package, or is a revision of its repository."""
+    if normalise_name(package) in map(read_package_name, stated):
+        return True
+    if (origin := _read_origin(package)) is None:
+        return False
+    source = f"{origin['url']}#subdirectory={origin.get('subdirectory', '')}"
+    return any(
+        _locate_source(line) == _locate_source(source) for line in stated if not read_package_name(line)
+    )
+
+
+def _locate_source(url: str) -> tuple[str | None, str, list[str] | None]:
+    """Return the host, the path and the subdirectory in a URL, without its login and its revision."""
+    parts = urlsplit(url)
+    path = parts.path.partition("@")[0].removesuffix(".git")
+    return parts.hostname, path, parse_qs(parts.fragment).get("subdirectory")
+
+
+def _find_dependencies(packages: Sequence[str]) -> tuple[list[str], set[str]]:
+    """Return some packages with all that they depend on, and those for which a dependent gives a URL."""
     found = list(map(normalise_name, packages))
     with_url = set()
     for package in found:
         for line in list_installed_dependencies(package):
-            if (name := read_package_name(line)) and name not in found:
+            if (name := read_package_name(line)) is None:
+                continue
+            if name not in found:
                 found.append(name)
             if "@" in line:
                 with_url.add(name)
-    return [package for package in found if package not in with_url]
+    return found, with_url
 
 
 def _read_origin(package: str) -> dict[str, Any] | None:
@@ -77,6 +103,12 @@ def _pin_origin(package: str) -> str | None:
             f'["{package}"] if the package on PyPI is the right one, or put its modules beside your script. '
             "The command takes such lines in a file, with --requirements"
         )
+    platform = parts.path.removesuffix(".whl").rpartition("-")[2]
+    if parts.path.endswith(".whl") and platform.startswith(("macosx", "win")):
+        raise UserError(
+            f"{package} was installed from a wheel for the platform {platform}, but the images run Linux; "
+            f'pass requirements=["{package} @ https://..."] with the address of a wheel for Linux'
+        )
     if repository := origin.get("vcs_info"):
         url = f"{repository['vcs']}+{url}@{repository['commit_id']}"
     if subdirectory := origin.get("subdirectory"):
@@ -90,7 +122,19 @@ def describe_pins(pins: Sequence[str]) -> Iterator[str]:
         yield f"the images install {', '.join(by_name)} from PyPI"
     if by_url := [name for pin in pins if "://" in pin and (name := read_package_name(pin))]:
         yield f"the images install {', '.join(by_url)} from the address in requirements.txt"
+    if any("://" in pin and not read_package_name(pin) and not pin.startswith("-") for pin in pins):
+        yield "the images install what requirements.txt gives by its address alone"
     yield from describe_git_need(pins)
+
+
+def describe_replaced_forks(pins: Sequence[str]) -> Iterator[str]:
+    """Name each package that was installed from a URL here, while the images have the one from PyPI."""
+    for package in sorted(list_image_packages() - {"vicinal"}):
+        if _read_origin(package) and not _is_stated(package, pins):
+            yield (
+                f"{package} was installed from a URL or a file here, but the images get it from PyPI; to "
+                f'give them yours, pass requirements=["{package} @ https://..."]'
+            )
 
 
 def describe_git_need(pins: Sequence[str]) -> Iterator[str]:
