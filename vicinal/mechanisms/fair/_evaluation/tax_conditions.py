@@ -108,7 +108,8 @@ def _find_others_losses(rules: FairSharingRules, counts: Counts) -> Vector:
     (shares,) = _tabulate_verified_shares(rules, np.array([counts]))
     losses = np.zeros(len(counts))
     for k in np.flatnonzero(counts):
-        others = counts - np.eye(len(counts), dtype=np.int64)[k]
+        others = np.array(counts)
+        others[k] -= 1
         without = _tabulate_verified_shares(rules, others[None])[0] if others.any() else shares
         lost_value = others @ (compute_values(form, without, types) - compute_values(form, shares, types))
         losses[k] = lost_value + cost * ((counts @ shares) ** 2 - (others @ without) ** 2)
