@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Say
 
 _CURVE_KEYS = ("valuation", "cost")
+_LATER_RULES = ("own_scales", "by_newton")
 
 
 class MarketAdapter(StandingAdapter):
@@ -49,7 +50,7 @@ class MarketAdapter(StandingAdapter):
     @cached_property
     def rules(self) -> Rules:
         """The rules of version 0.15, because members with different rules refuse to run together."""
-        return {key: value for key, value in super().rules.items() if key != "own_scales"}
+        return {key: value for key, value in super().rules.items() if key not in _LATER_RULES}
 
     @classmethod
     def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
