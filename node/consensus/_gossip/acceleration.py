@@ -9,7 +9,8 @@ restart the recursion in the same round. A wrong estimate costs only speed.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus.metropolis import next_chebyshev_weight
 
@@ -75,3 +76,9 @@ class ChebyshevAccelerator:
         eigenvalue = self._rho * math.cosh((decay - achieved) / steps)
         self._rho = 1.0 - max(GAP_SAFETY_FACTOR * (1.0 - eigenvalue), (1.0 - self._rho) / MAX_ESTIMATE_STEP)
         self._omega, self._steps = 1.0, 0
+
+
+def create_accelerator(rules: Mapping[str, Any], mass: Vector) -> ChebyshevAccelerator | None:
+    """Return the recursion that starts from ``mass``, or None if the rules ask for no acceleration."""
+    is_accelerated = "accelerate" in rules or rules.get("rho") is not None
+    return ChebyshevAccelerator(rules.get("rho"), mass) if is_accelerated else None

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node.consensus._gossip.acceleration import ChebyshevAccelerator
+from vicinal.node.consensus._gossip.acceleration import create_accelerator
 from vicinal.node.consensus._gossip.accuracy import (
     COORDINATES_PER_BLOCK,
     InputScaling,
@@ -29,7 +29,7 @@ from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES, SCALAR
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol import AgentConfig, Heard
+    from vicinal.node.protocol import AgentConfig, AgentId, Heard
     from vicinal.node.protocol.numbers import Vector
 
 
@@ -44,6 +44,16 @@ def needs_array_averaging(rules: Mapping[str, Any], private: Mapping[str, Any]) 
         or any(key in private for key in ("weight", "directed"))
         or any(key in rules for key in ("accelerate", *SCHEDULE_KEYS))
     )
+
+
+def initial_mass(agent: AgentId, scaling: InputScaling) -> Vector:
+    """Return an agent's weighted values, its weight, and the probe by which acceleration adapts."""
+    return np.append(scaling.mass, uniform_from_key("probe", agent) - 0.5)
+
+
+def message_validator(accepts_mass: shapes.Shape, size: int) -> shapes.Shape:
+    """Return the validator for a broadcast: a mass, the range of the estimates and that of the probes."""
+    return shapes.row(accepts_mass, shapes.optional(array_validator(2, size)), shapes.reals(2))
 
 
 class ArrayAverage:
@@ -89,17 +99,10 @@ class ArrayAverage:
         rules = self._config.rules
         schedule = EdgeSchedule(self._config)
         length = max(1, self._diameter)
-        mixer = GOSSIP_AVERAGES[rules["primitive"]].mixer(
-            np.append(scaling.mass, uniform_from_key("probe", self._config.agent) - 0.5)
-        )
-        accelerated = "accelerate" in rules or rules.get("rho") is not None
-        chebyshev = ChebyshevAccelerator(rules.get("rho"), mixer.mass) if accelerated else None
+        mixer = GOSSIP_AVERAGES[rules["primitive"]].mixer(initial_mass(self._config.agent, scaling))
+        chebyshev = create_accelerator(rules, mixer.mass)
         broadcasts = mixer.broadcasts and not schedule.varies
-        accepts = shapes.row(
-            mixer.accepts if broadcasts else shapes.exactly(type(None)),
-            shapes.optional(array_validator(2, len(block))),
-            shapes.reals(2),
-        )
+        accepts = message_validator(mixer.accepts if broadcasts else shapes.exactly(type(None)), len(block))
         step = 0
         estimate = scaling.scaled_estimate(mixer.mass)
         extra = self._initial_measurements if not self.rounds else {}

@@ -171,8 +171,9 @@ class _RatioResiduals:
     def __call__(self) -> Vector:
         if self.values is None:
             with np.errstate(all="ignore"):
-                ratios = self.numerators / self.denominators
-                self.values = self.edges.max(np.abs(ratios - self.estimate[self.edges.owner]))
+                errors = self.numerators / self.denominators
+                errors -= self.estimate.take(self.edges.owner)
+                self.values = self.edges.max(np.abs(errors, out=errors))
         return self.values
 
 

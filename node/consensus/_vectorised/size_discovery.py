@@ -55,19 +55,28 @@ def discover_size_and_diameter(
             ids, (bits, eccentricity) = outside[j].body
             announced.append(numbering.translate_bitmask(j, ids, bits))
             eccentricities.append(eccentricity)
-        fresh = []
-        for k, sender_indices in enumerate(in_neighbours):
-            before = after = known[k]
-            for sender in sender_indices:
-                if announced[sender]:
-                    after |= announced[sender]
-            known[k] = after
-            fresh.append(0 if after is before else after ^ before)
         largest = edges.max(edges.gather_sender_values(largest, eccentricities), largest)
+        if any(announced):  # the second half of the rounds only floods the largest distance
+            fresh = _learn_announced_agents(known, announced, in_neighbours)
         completed = np.array([not new_agents for new_agents in fresh]) & ~complete
         largest[completed] = np.maximum(largest[completed], round_ - 1)
         complete |= completed
     return known[0].bit_count(), int(largest[0])
+
+
+def _learn_announced_agents(
+    known: list[int], announced: Sequence[int], in_neighbours: Sequence[Sequence[int]]
+) -> list[int]:
+    """Add to each member's bitmask in ``known`` what its neighbours have announced. Return what is new."""
+    fresh = []
+    for k, sender_indices in enumerate(in_neighbours):
+        before = after = known[k]
+        for sender in sender_indices:
+            if announced[sender]:
+                after |= announced[sender]
+        known[k] = after
+        fresh.append(0 if after is before else after ^ before)
+    return fresh
 
 
 def decode_agent_bitmask(ids: Sequence[AgentId], bits: bytes) -> list[AgentId]:
