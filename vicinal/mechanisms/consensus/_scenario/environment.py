@@ -24,6 +24,7 @@ from vicinal.mechanisms.consensus._protocol.schema import typed_input, typed_inp
 from vicinal.mechanisms.consensus._scenario import environment
 from vicinal.mechanisms.consensus._scenario.mixing import check_graph_sequence
 from vicinal.mechanisms.consensus._scenario.sections import ConsensusEnvironment
+from vicinal.mechanisms.consensus._scenario.slow_mixing import describe_round_limit, describe_slow_mixing
 from vicinal.node._notice import Notice
 from vicinal.node.consensus._analysis.robustness import find_non_robust_cut
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS
@@ -49,6 +50,8 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.interface.section import Section
     from vicinal.node.consensus._analysis.robustness import Cut
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 # These consensus algorithms need edges in both directions and give wrong results on directed graphs.
@@ -336,6 +339,12 @@ class PrivateValues(Environment):
             if _is_tolerance_lost_in_offset(spec, inputs):
                 return {agent: {**private_input, "centred": True} for agent, private_input in inputs.items()}
         return inputs
+
+    def _list_notices(self, loaded: LoadedScenario) -> Iterator[str]:
+        return describe_slow_mixing(loaded)
+
+    def _list_result_notices(self, loaded: LoadedScenario, result: Result) -> Iterator[str]:
+        return describe_round_limit(loaded, result)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, dict[str, object]]:
         """Return scenario sections that list every agent's values explicitly."""
