@@ -98,6 +98,11 @@ class AssignmentReplay:
         """Return an agent's utility for each partner or item, scaled to [0, 1], by matrix index."""
         return self.market.utilities(agent) / UNIT
 
+    def utilities_by_outcome(self, agent: str) -> dict[int, float]:
+        """Return an agent's utility for each open item or present partner, by its index in a lottery."""
+        utilities = enumerate(self.utilities(agent).tolist())
+        return {self.market.to_outcome_index(agent, k): utility for k, utility in utilities}
+
     def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean chance of each item or partner."""
         return self._history.mean_lottery(agent)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -18,15 +17,15 @@ from vicinal.mechanisms.apex._evaluation.judge import (
     describe_alarm,
     name_drawn_outcomes,
 )
+from vicinal.mechanisms.apex._evaluation.stated_scores import find_infeasible, list_stated_scores
 from vicinal.mechanisms.apex._evaluation.summary import summarise_decision
 from vicinal.mechanisms.apex._protocol.highest_total import (
     TIE_TOLERANCE,
     build_integer_market,
     create_participant,
-    list_scores,
 )
 from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
-from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
     from vicinal.interface.checks import Check
@@ -55,7 +54,9 @@ def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
     private = typed_inputs(run.game.private)
     results = run.results
     vote = rules["mechanism"] == "apex-voting"
-    scores = {i: dict(enumerate(list_scores(private[i]))).get(r["drawn"], 0.0) for i, r in results.items()}
+    scores = {
+        i: dict(enumerate(list_stated_scores(private[i]))).get(r["drawn"], 0.0) for i, r in results.items()
+    }
     alarms = sorted(tuple(r["alarm"]) for r in results.values() if r["alarm"] is not None)
     numbers: dict[str, Any] = {
         **summarise_decision(run),
@@ -84,7 +85,7 @@ def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
             expected = (
                 drawn,
                 tied,
-                tuple(float(k == drawn) for k in range(len(list_scores(private_inputs[i])))),
+                tuple(float(k == drawn) for k in range(len(list_stated_scores(private_inputs[i])))),
             )
             result = results[i]
             if (result["drawn"], tuple(result["tied"]), tuple(result["allocation"])) != expected:
@@ -94,7 +95,7 @@ def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
         )
         numbers["optimal_welfare"] += best
         numbers["resolution"] += resolution
-        numbers["infeasible"] += _find_infeasible(
+        numbers["infeasible"] += find_infeasible(
             private_inputs, {i: results[i]["drawn"] for i in private_inputs}, vote
         )
     return numbers
@@ -114,12 +115,15 @@ def _rounding_allowance(private_inputs: Mapping[str, ApexInput]) -> float:
     return (
         2
         * TIE_TOLERANCE
-        * math.fsum(max(map(abs, list_scores(private_input))) for private_input in private_inputs.values())
+        * math.fsum(
+            max(map(abs, list_stated_scores(private_input))) for private_input in private_inputs.values()
+        )
     )
 
 
 def _best_alternative_total(private_inputs: Mapping[str, ApexInput]) -> tuple[float, float]:
-    candidates = list_candidates(next(iter(private_inputs.values())))
+    first = next(iter(private_inputs.values()))
+    candidates = [k for k in range(len(first["scores"])) if k not in first.get("excluded", ())]
     best = max(
         math.fsum(private_input["scores"][k] for private_input in private_inputs.values()) for k in candidates
     )
@@ -135,7 +139,7 @@ def _best_assignment_total(private_inputs: Mapping[str, ApexInput], rows: Aggreg
     market, step = build_integer_market(rows, next(iter(private_inputs.values())))
     weights, offset = np.zeros(market.own.shape), 0.0
     for i, (side, k) in market.seats.items():
-        scores = np.array(list_scores(private_inputs[i]))
+        scores = np.array(list_stated_scores(private_inputs[i]))
         outcomes = [market.to_outcome_index(i, j) for j in range(len(market.places))]
         (weights.T if side else weights)[k] += scores[outcomes] - scores.min()
         offset += scores.min()
@@ -146,30 +150,6 @@ def _best_assignment_total(private_inputs: Mapping[str, ApexInput], rows: Aggreg
     bound = math.fsum([*(weights - prices).max(axis=1), *(prices * market.places)])
     error = len(private_inputs) * step + _rounding_allowance(private_inputs)
     return float(offset + (best if bound <= best + error else bound)), error
-
-
-def _find_infeasible(
-    private_inputs: Mapping[str, ApexInput], drawn: Mapping[str, int], vote: bool
-) -> Iterator[str]:
-    """Yield the agents with another winner than the first agent's, an overfull item, a partner that is not
-    mutual, or a forbidden pair.
-    """
-    taken = Counter(drawn.values())
-    for i, k in drawn.items():
-        private_input = private_inputs[i]
-        if not 0 <= k < len(list_scores(private_input)):
-            possible = False
-        elif vote:
-            possible = k == next(iter(drawn.values())) and k in list_candidates(private_input)
-        elif "sides" in private_input:
-            own_side, other_side = (
-                private_input["sides"] if i in private_input["sides"][0] else private_input["sides"][::-1]
-            )
-            possible = k == len(other_side) or drawn.get(other_side[k]) == own_side.index(i)
-        else:
-            possible = taken[k] <= (private_input["capacities"][k] if "capacities" in private_input else 1)
-        if not possible or k in private_input.get("forbidden", {}).get(i, ()):
-            yield i
 
 
 @needs_all_results(skipped=[EFFICIENCY, FEASIBILITY, REPORTS_CHECK])

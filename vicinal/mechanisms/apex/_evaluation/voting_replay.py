@@ -17,6 +17,7 @@ from vicinal.mechanisms.apex._protocol.fixed_point import (
     extend_running_hash,
     start_running_hash,
 )
+from vicinal.mechanisms.apex._protocol.schema import list_candidates
 from vicinal.mechanisms.apex._protocol.token_scaling import (
     budget_share,
     rescale_token_amounts,
@@ -67,6 +68,7 @@ class VotingReplay:
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
         self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
         excluded = own[self.agents[0]].get("excluded", ())
+        self._candidates = list_candidates(own[self.agents[0]])
         self._mean: Vector = np.array(include_excluded(self.lotteries.mean(axis=0).tolist(), excluded))
 
     @property
@@ -118,6 +120,10 @@ class VotingReplay:
         """Return an agent's utility for each alternative, scaled to lie between 0 and 1."""
         utilities: Vector = self._rows[self._index[agent]] / UNIT
         return utilities
+
+    def utilities_by_outcome(self, agent: str) -> dict[int, float]:
+        """Return an agent's utility for each alternative that can win, by its index in a lottery."""
+        return dict(zip(self._candidates, self.utilities(agent).tolist(), strict=True))
 
     def deviation_menu(self, agent: str) -> VotingMenu:
         """Return the lotteries that an agent could have obtained by bidding differently, while the other
