@@ -8,16 +8,21 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
-# The relative rounding error of a function's value: a few operations in float64.
-_VALUE_ROUNDING = 2.0**-48
+# The relative rounding error of a function's value, with room for terms that cancel.
+_VALUE_ROUNDING = 2.0**-47
+
+
+def bound_slope(value: Callable[[float], float], near: float, far: float) -> float:
+    """Return a bound on the slope at ``near``: a lower one if ``far`` is larger, and else an upper one."""
+    first, second = value(near), value(far)
+    return (second - first - _VALUE_ROUNDING * (abs(first) + abs(second))) / (far - near)
 
 
 def bound_slope_above(value: Callable[[float], float], x: float, allowance: float, most: float) -> float:
     """Return a lower bound on the slope at ``x + allowance``; minus infinity next to the end ``most``."""
     if x + 2.0 * allowance > most:
         return -math.inf
-    slope, rounding = _measure_chord(value, x + allowance, x + 2.0 * allowance)
-    return slope - rounding
+    return bound_slope(value, x + allowance, x + 2.0 * allowance)
 
 
 def bound_slope_below(
@@ -26,11 +31,4 @@ def bound_slope_below(
     """Return an upper bound on the slope at ``x - allowance``; infinity next to the end ``least``."""
     if x - 2.0 * allowance <= least:
         return math.inf
-    slope, rounding = _measure_chord(value, x - 2.0 * allowance, x - allowance)
-    return slope + rounding
-
-
-def _measure_chord(value: Callable[[float], float], low: float, high: float) -> tuple[float, float]:
-    """Return the mean slope between two amounts, and its rounding error."""
-    first, last = value(low), value(high)
-    return (last - first) / (high - low), _VALUE_ROUNDING * (abs(first) + abs(last)) / (high - low)
+    return bound_slope(value, x - allowance, x - 2.0 * allowance)

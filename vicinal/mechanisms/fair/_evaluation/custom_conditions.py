@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.mechanisms._chords import bound_slope
 from vicinal.mechanisms.fair._evaluation.share_conditions import Supply, describe_unfair_shares
 from vicinal.mechanisms.fair._protocol.heterogeneous.shares import MIN_EVALUATED_SHARE
 from vicinal.node.protocol.imports import import_object
@@ -20,9 +21,6 @@ from vicinal.node.protocol.imports import import_object
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair.custom_sharing import FairSharing
     from vicinal.node.protocol.numbers import Matrix, Vector
-
-# The relative rounding error of a value of f: a few operations in float64.
-_ROUNDING = 2.0**-50
 
 
 def describe_unfair_table(mechanism: FairSharing, agents: Sequence[str], shares: Vector) -> str | None:
@@ -57,8 +55,7 @@ def _bound_slope(f: Callable[[float], float], value: float, step: float) -> floa
     # A function such as v log v is undefined at 0 and below.
     value = value or MIN_EVALUATED_SHARE
     other = max(value + step, 0.5 * value) if value > 0.0 else min(value + step, 0.5 * value)
-    first, second = f(value), f(other)
-    return (second - first + _ROUNDING * (abs(first) + abs(second))) / (other - value)
+    return -bound_slope(lambda v: -f(v), value, other)
 
 
 def describe_unlisted_shares(shares: Vector, reported: Mapping[int, float]) -> str | None:

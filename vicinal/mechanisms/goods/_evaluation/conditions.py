@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.mechanisms._chords import bound_slope
 from vicinal.mechanisms.game.outcome import allocation_error_scale
 from vicinal.mechanisms.goods._protocol.scales import ProblemScales, fill_promised_scale
 from vicinal.node.utilities import build
@@ -26,7 +28,7 @@ if TYPE_CHECKING:
 
 # Testing one good takes four values of all goods, so utilities other than theta and sigma get a sample.
 MAX_TESTED_GOODS = 20
-# The relative rounding error of a value, with room for terms that cancel.
+# The relative rounding error of a quadratic utility's slope, with room for terms that cancel.
 _ROUNDING = 64 * sys.float_info.epsilon
 # The share of a price by which slopes may disagree. The check ``slopes`` allows as much.
 _SLOPE_NOISE = 1e-6
@@ -93,15 +95,19 @@ class OptimalityConditions:
         # An error in the other goods shifts a slope that depends on them.
         coupling = 0.0 if utility.separable else goods * float(utility.curvature[1].max()) * self._accuracy
         chords = np.array([np.full(goods, -np.inf), np.full(goods, np.inf)])
+        bundle = np.clip(amounts, low, high)
+
+        def value_with(good: int, amount: float) -> float:
+            changed = bundle.copy()
+            changed[good] = amount
+            return utility.value(changed)
+
         for k in np.linspace(0, goods - 1, min(goods, MAX_TESTED_GOODS), dtype=int):
             for row, (side, bound) in enumerate(((1.0, high[k]), (-1.0, low[k]))):
-                near, far = np.clip([amounts, amounts], low, high)
-                near[k] += side * self._allowance[k]
-                far[k] = near[k] + side * min(self._allowance[k], 0.5 * side * (bound - near[k]))
-                if (width := side * (far[k] - near[k])) > 0.0:
-                    first, second = utility.value(near), utility.value(far)
-                    rounding = _ROUNDING * max(abs(first), abs(second))
-                    chords[row, k] = side * ((second - first - rounding) / width - coupling)
+                near = bundle[k] + side * self._allowance[k]
+                far = near + side * min(self._allowance[k], 0.5 * side * (bound - near))
+                if side * (far - near) > 0.0:
+                    chords[row, k] = bound_slope(partial(value_with, k), near, far) - side * coupling
         return chords
 
     def find_allocation_flaw(self) -> str | None:
