@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from vicinal.node.protocol._utility_tables import MOST, without_range
 
@@ -106,6 +106,12 @@ class _ScaledValuation:
 class LogValuation(_ScaledValuation):
     """The logarithmic valuation v(x) = w log(1 + x/s); w, s > 0."""
 
+    formula: ClassVar[str] = "w log(1 + x/s), or w log x for s = 0"
+
+    @staticmethod
+    def without_shift(w: float) -> Valuation:
+        return IsoelasticValuation(w, 1.0)
+
     def value(self, x: float) -> float:
         """Return the value of the allocation ``x``."""
         return self.w * math.log1p(x / self.s)
@@ -127,6 +133,8 @@ class LogValuation(_ScaledValuation):
 class ExponentialValuation(_ScaledValuation):
     """The saturating valuation v(x) = w (1 - exp(-x/s)); w, s > 0."""
 
+    formula: ClassVar[str] = "w (1 - exp(-x/s))"
+
     def value(self, x: float) -> float:
         """Return the value of the allocation ``x``."""
         return -self.w * math.expm1(-x / self.s)
@@ -147,6 +155,13 @@ class ExponentialValuation(_ScaledValuation):
 @dataclass(frozen=True, slots=True)
 class SquareRootValuation(_ScaledValuation):
     """The square-root valuation v(x) = w (sqrt(x + s) - sqrt(s)); w, s > 0."""
+
+    formula: ClassVar[str] = "w (sqrt(x + s) - sqrt(s))"
+
+    @staticmethod
+    def without_shift(w: float) -> Valuation:
+        _require_positive(w=w)
+        return IsoelasticValuation(0.5 * w, 0.5)
 
     def value(self, x: float) -> float:
         """Return the value of the allocation ``x``, in a form that avoids subtracting nearly equal roots."""
@@ -176,9 +191,16 @@ class AlphaFairValuation:
     alpha: float
     s: float = 1.0
     increasing = True
+    formula: ClassVar[str] = (
+        "w ((x + s)^(1-alpha) - s^(1-alpha)) / (1 - alpha), without the constant for s = 0"
+    )
 
     def __post_init__(self) -> None:
         _require_positive(w=self.w, alpha=self.alpha, s=self.s)
+
+    @staticmethod
+    def without_shift(w: float, alpha: float) -> Valuation:
+        return IsoelasticValuation(w, alpha)
 
     def value(self, x: float) -> float:
         """Return the value of the allocation ``x``, in a form that stays accurate for ``alpha`` near 1."""
@@ -212,6 +234,7 @@ class QuadraticValuation:
     theta: float
     sigma: float
     increasing = False
+    formula: ClassVar[str] = "theta x^2 + sigma x"
 
     def __post_init__(self) -> None:
         if not -math.inf < self.theta < 0.0:
@@ -312,7 +335,9 @@ def value_gain(v: Valuation, start: float, end: float) -> tuple[float, float]:
     return math.copysign(gain, end - start), gain + v.slope(high) * high
 
 
-# The class and the parameter names of each valuation family.
+# The class and the parameter names of each valuation family. All lists of families derive from this table.
+# A class declares its ``formula``. If s = 0 has a meaning, its ``without_shift`` returns that valuation for
+# the other parameters; a family without that method refuses s = 0.
 VALUATION_FAMILIES: dict[str, tuple[type[Any], tuple[str, ...]]] = {
     "log": (LogValuation, ("w", "s")),
     "exponential": (ExponentialValuation, ("w", "s")),
@@ -351,10 +376,9 @@ def build_valuation(spec: Mapping[str, Any]) -> Valuation:
     if arguments.get("w") == 0.0:
         build_valuation({**spec, "w": 1.0})  # check the other parameters
         return ZeroValuation()
-    if arguments.get("s") == 0.0 and family != "exponential":
-        if family == "square-root":
-            _require_positive(w=arguments["w"])
-            return IsoelasticValuation(0.5 * arguments["w"], 0.5)
-        return IsoelasticValuation(float(arguments["w"]), float(arguments.get("alpha", 1.0)))
-    valuation: Valuation = kind(**{key: float(value) for key, value in arguments.items()})
+    build = kind
+    if arguments.get("s") == 0.0 and hasattr(kind, "without_shift"):
+        build = kind.without_shift
+        del arguments["s"]
+    valuation: Valuation = build(**{key: float(value) for key, value in arguments.items()})
     return valuation

@@ -6,9 +6,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from vicinal.node.utilities._valuations import VALUATION_FAMILIES
+
 FAMILY_PARAMETERS = {"quadratic": {"theta", "sigma"}, "log": {"w", "s"}}
 # The families that are defined only for one amount x >= 0.
-SCALAR_FAMILIES = ("log", "exponential", "square-root", "alpha-fair")
+SCALAR_FAMILIES = tuple(family for family in VALUATION_FAMILIES if family != "quadratic")
 
 
 def infer_utility_family(utility: Mapping[str, object]) -> object:
