@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from vicinal.interface.errors import Problem
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
@@ -18,7 +18,10 @@ from vicinal.mechanisms.network._evaluation.optimum import (
     solve_optimum,
 )
 from vicinal.mechanisms.network._evaluation.outcome_measures import allocation_error_scale
-from vicinal.mechanisms.network._evaluation.provable_accuracy import smallest_provable_error
+from vicinal.mechanisms.network._evaluation.provable_accuracy import (
+    floors_prevent_proof,
+    smallest_provable_error,
+)
 from vicinal.mechanisms.network._evaluation.weight_limits import find_excessive_weights
 from vicinal.mechanisms.network._protocol.schema import network_rules
 
@@ -26,6 +29,9 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._evaluation.weight_limits import ExcessiveWeights
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
+    from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+    from vicinal.node.protocol.agent_config import AgentId
 
 
 # The default stopping tolerance. A scenario is rejected if rounding error would keep the agents from proving
@@ -48,16 +54,8 @@ def find_precheck_problem(game: Game) -> Problem | None:
             "environment", str(error), "a problem whose optimum can be computed, so that runs can be verified"
         )
     largest = allocation_error_scale(contracts, optimum.allocation)
-    for i, contract in contracts.items():
-        if (
-            contract.corners
-            and contract.lowest - optimum.allocation[i]
-            > max(DEFAULT_TOLERANCE, network_rules(game)["stopping"]["tolerance"]) * largest
-        ):
-            description = (
-                f"is {contract.lowest:g}, above agent {i}'s optimal amount {optimum.allocation[i]:.6g}"
-            )
-            return Problem("environment.floor", description, "at most that, or no such key")
+    if problem := _find_floor_problem(game, contracts, optimum, largest):
+        return problem
     excessive = find_excessive_weights(contracts, optimum)
     if excessive is not None and "eta" in network_rules(game).get("relative", ()):
         return _suggest_weights(game, optimum, excessive)
@@ -80,6 +78,30 @@ def find_precheck_problem(game: Game) -> Problem | None:
     expected = f'at least {math.ceil(finest * 1e8) / 1e8:.3g}, or stopping.rule = "observed"'
     value = f"is {stopping['tolerance']}, which rounding error makes unprovable for agent {agent}'s share"
     return Problem("stopping.tolerance", value, expected)
+
+
+def _find_floor_problem(
+    game: Game, contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum, largest: float
+) -> Problem | None:
+    """Return an error for a floor that keeps the agents from meeting their tolerance, or from proving so."""
+    stopping = network_rules(game)["stopping"]
+    excesses = {
+        i: excess
+        for i, contract in contracts.items()
+        if contract.corners
+        and (excess := contract.lowest - optimum.allocation[i]) > DEFAULT_TOLERANCE * largest
+    }
+    refused = [i for i, excess in excesses.items() if excess > stopping["tolerance"] * largest]
+    if excesses and not refused and stopping["rule"] == "proof":
+        error = stopping["tolerance"] * (stopping.get("scale") or largest)
+        if floors_prevent_proof(cast("Mapping[AgentId, LinearContract]", contracts), optimum, error):
+            refused = list(excesses)
+    if not refused:
+        return None
+    agent = refused[0]
+    floor, amount = contracts[agent].lowest, optimum.allocation[agent]
+    description = f"is {floor:g}, above agent {agent}'s optimal amount {amount:.6g}"
+    return Problem("environment.floor", description, "at most that, or no such key")
 
 
 def _suggest_weights(game: Game, optimum: NetworkOptimum, excessive: ExcessiveWeights) -> Problem:

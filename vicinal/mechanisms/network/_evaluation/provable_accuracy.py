@@ -7,7 +7,10 @@ is nearly flat, very different shares can differ in value by less than that erro
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Mapping
+from dataclasses import replace
+from statistics import fmean
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.prices.price_taker import GapContribution
@@ -15,6 +18,7 @@ from vicinal.mechanisms.network._protocol.prices.price_taker import GapContribut
 if TYPE_CHECKING:
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
+    from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
     from vicinal.node.protocol.agent_config import AgentId
 
 # An allocation below this fraction of the largest allocation counts as 0. Agents with such allocations are
@@ -50,3 +54,25 @@ def smallest_provable_error(
             )
         hardest = max(hardest, (unprovable / largest, i))
     return hardest
+
+
+def floors_prevent_proof(
+    contracts: Mapping[AgentId, LinearContract], optimum: NetworkOptimum, error: float
+) -> bool:
+    """Return whether floors above optimal amounts keep the duality gap too wide to prove this error.
+
+    The agents take the largest lost surplus, times their number, as the gap. An agent at its floor keeps
+    losing surplus, however accurate the prices are.
+    """
+    losses: dict[object, list[float]] = defaultdict(list)
+    claims = []
+    for i, contract in contracts.items():
+        valuation, x = contract.valuation, optimum.allocation[i]
+        price = math.fsum(row.coefficients[i] * optimum.prices[name] for name, row in contract.rows.items())
+        claim = GapContribution(valuation, price, x, contract.highest, x, contract.corners)
+        members = i if contract.group is None else contract.group.members
+        losses[members].append(claim.lost_surplus(max(x, contract.lowest)))
+        # Prices within a group make each member want the group's amount. They cancel in its mean loss.
+        claims.append(claim if contract.group is None else replace(claim, price=valuation.slope(x)))
+    gap = len(contracts) * max(map(fmean, losses.values()))
+    return not all(claim.proves_accuracy(gap, error) for claim in claims)
