@@ -23,7 +23,7 @@ VOTE = VOTING, {"alternatives": ["x", "y", "z"], "scores": SCORES}
 VOTE_WITHOUT_Y = VOTING, {**VOTE[1], "excluded": ["y"]}
 TOTAL_WITHOUT_X = {"name": "apex-voting", "rule": "total"}, {**VOTE[1], "excluded": ["x"]}
 ROOMS = ALLOCATION, {"scores": {0: [9, 1, 0], 1: [0, 9, 1], 2: [1, 0, 9]}}
-EQUAL_ROOMS = ALLOCATION, {"scores": dict.fromkeys(range(3), [9, 1, 0])}
+EQUAL_ROOMS = ALLOCATION, {"scores": {agent: [9, 1, 0] for agent in range(3)}}
 PAIRS = MATCHING, {"side": [0], "scores": {0: [4, 5], 1: [1], 2: [2]}, "alone": {0: 0, 1: 0, 2: 0}}
 
 
