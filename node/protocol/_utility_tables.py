@@ -14,12 +14,15 @@ TYPICAL = "_typical"
 # used, and the level of a public good above which it is not concave.
 START = "_start"
 END = "_end"
-# It adds this only to a public good's function whose usual first range is too wide for an accurate fit.
+# It adds this only to a public good's or a market's function whose usual first range is too wide for an
+# accurate fit.
 FIRST_RANGE = "_first_range"
 # It adds this only to a market's cost whose usual fit falls at 0. Without it, a fit keeps the bits of version
 # 0.15, which an agent needs to replay its store.
 FOLLOWS_POWER = "_follows_power"
-_ADDED_KEYS = (MOST, TYPICAL, START, END, FIRST_RANGE, FOLLOWS_POWER)
+# It adds this to a market's cost that is not 0 at 0: its value there.
+CONSTANT = "_constant"
+_ADDED_KEYS = (MOST, TYPICAL, START, END, FIRST_RANGE, FOLLOWS_POWER, CONSTANT)
 
 
 def find_code_names(utility: Mapping[str, Any]) -> dict[str, str]:

@@ -201,7 +201,7 @@ class Cost:
     ("value", "slope", "said"),
     [
         ("s*s", "2*s", None),
-        ("1 + s*s", "2*s", r"value\(0\) is 1.0; expected 0: supplying nothing must cost nothing"),
+        ("1 + s*s", "2*s", None),
         ("s**0.5", "0.5/(s+1e-9)**0.5", "expected a convex curve"),
         ("-s", "-1.0", "expected a strictly increasing curve"),
         ("s*s", "3*s", "expected slope.x. to be the derivative"),

@@ -80,6 +80,14 @@ class MarketPlayers:
         """Return the welfare optimum, which is also the outcome for price takers."""
         return self._find_clearing_price(lambda player, price: player.price_taking_amount(price))
 
+    def measure_excess_demand(self, price: float, *, price_taking: bool) -> float:
+        """Return demand minus supply at a posted price."""
+        net_demands = []
+        for player in self.sides.values():
+            amount = player.price_taking_amount(price) if price_taking else player.strategic_amount(price)
+            net_demands.append(amount if isinstance(player, Consumer) else -amount)
+        return math.fsum(net_demands)
+
     def welfare(self, amounts: Mapping[str, float]) -> float:
         """Return total valuation minus total cost, as a correctly rounded sum."""
         return math.fsum(player.value(amounts[i]) for i, player in self.sides.items())
