@@ -5,6 +5,7 @@ from math import log
 
 import pytest
 
+import vicinal
 from vicinal.interface._importable import assign_import_path
 from vicinal.interface.errors import Invalid
 from vicinal.topologies._user_code.loop_variables import check_loop_variables
@@ -102,3 +103,38 @@ def test_a_cell_need_not_compile_as_a_whole(line, tmp_path):
     linecache.checkcache(str(cell))
     with pytest.raises(Invalid, match="last value of w"):
         list_suspects(define(LOOP, str(cell))["utilities"])
+
+
+SHARES = """
+utilities, total, weights, named = [], 0, [], {{}}
+for w in (1, 2):
+    {step}
+    utilities.append(lambda q, w=w: sum(w / {whole} * log(q * luck) for luck in (1, 2)))
+"""
+
+
+@pytest.mark.parametrize(
+    ("step", "whole", "suspects"),
+    [
+        ("total += w", "total", ["total"]),
+        ("total = total + w", "total", ["total"]),
+        ("weights += [w]", "sum(weights)", []),
+        ("named |= {str(w): w}", "sum(named.values())", []),
+        ("weights = weights + [w]", "sum(weights)", ["weights"]),
+    ],
+)
+def test_a_total_is_not_refused_and_one_growing_object_is_no_suspect(step, whole, suspects, tmp_path):
+    script = tmp_path / "script.py"
+    script.write_text(SHARES.format(step=step, whole=whole))
+    assert list_suspects(define(script.read_text(), str(script))["utilities"]) == suspects
+
+
+def test_utilities_that_divide_by_a_total_get_shares_in_proportion_to_their_weights():
+    utilities, total = {}, 0
+    for name, w in {"a": 1, "b": 2, "c": 3}.items():
+        total += w
+        utilities[name] = lambda x, w=w: sum(w / total * log(x * luck) for luck in (1, 2))  # noqa: B023
+    inputs = {"utilities": utilities, "capacities": [12], "overrides": {"notices.strict": True}}
+    result = vicinal.run([("a", "b"), ("b", "c")], "private-goods", lockstep=True, out=False, **inputs)
+    assert result.passed
+    assert [x for (x,) in result.allocation.values()] == pytest.approx([2, 4, 6], abs=1e-4)

@@ -35,7 +35,8 @@ def check_loop_variables(paths: Mapping[str, Sequence[str]]) -> Iterator[str]:
             cure = f"each agent's value bound, as in `lambda x, {name}={name}: ...`"
             if certain:
                 raise invalid("utilities", got, cure)
-            yield Notice("shared-state", f"utilities: {got}; if a loop changes it, they need {cure}", True)
+            text = f"utilities: {got}; if each should read the value of its own turn, they need {cure}"
+            yield Notice("shared-state", text, advisory=True)
 
 
 def _list_shared_variables(first: FunctionType, second: FunctionType) -> set[str]:
@@ -72,7 +73,8 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
         if encloses:
             certain = bound & _list_changing_names(loop)
         if encloses or is_statement:
-            possible |= bound & _list_names(loop, ast.Store)
+            assigned = names & bound & _list_names(loop, ast.Store)
+            possible |= assigned - _list_changed_in_place(loop, function, assigned)
     return names & certain, names & possible
 
 
@@ -141,16 +143,31 @@ def _seems_constant(function: FunctionType, name: str) -> bool:
 
 
 def _list_changing_names(loop: ast.AST) -> set[str]:
-    """Return a loop's targets, and the names that it computes from them."""
+    """Return a loop's targets, and the names that it computes from them.
+
+    A name that it computes from its own earlier value is left out: the last value of a total may be meant.
+    """
     names: set[str] = set()
     for node in (loop, *ast.iter_child_nodes(loop)):
-        if isinstance(node, ast.comprehension | ast.AugAssign) or (
-            node is loop and isinstance(node, ast.For)
-        ):
+        if isinstance(node, ast.comprehension) or (node is loop and isinstance(node, ast.For)):
             names |= _list_names(node.target, ast.Store)
-        elif isinstance(node, ast.Assign) and names & _list_names(node.value, ast.Load):
-            names |= _list_names(node, ast.Store)
+        elif isinstance(node, ast.Assign) and names & (read := _list_names(node.value, ast.Load)):
+            names |= _list_names(node, ast.Store) - read
     return names
+
+
+def _list_changed_in_place(loop: ast.AST, function: FunctionType, names: set[str]) -> set[str]:
+    """Return those names that stay one object in a loop, as a list does under ``weights += [w]``."""
+    augmented = {node.target for node in ast.walk(loop) if isinstance(node, ast.AugAssign)}
+    others = (node for node in ast.walk(loop) if isinstance(node, ast.Name) and node not in augmented)
+    rebound = {node.id for node in others if isinstance(node.ctx, ast.Store)}
+    cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+    in_place = set()
+    for name in names - rebound:
+        value = cells[name].cell_contents if name in cells else function.__globals__[name]
+        if hasattr(type(value), "__iadd__") or hasattr(type(value), "__ior__"):
+            in_place.add(name)
+    return in_place
 
 
 def _list_names(tree: ast.AST, use: type[ast.expr_context]) -> set[str]:
