@@ -144,10 +144,9 @@ def test_a_rule_that_changes_nothing_is_named_again_when_its_rows_are_reused(cap
 
 
 @pytest.mark.extended("a further sweep")
-def test_only_the_values_that_agree_are_named(caplog):
-    sweep("cap", [0.5, 5, 10])
-    (notice,) = list_notices(caplog)
-    assert notice.startswith("mechanism.rules.cap: the values {5, 10} give the same")
+def test_a_rule_that_changes_some_result_gets_no_notice(caplog):
+    sweep("cap", [0.5, 5, 10])  # the last two give the same runs
+    assert list_notices(caplog) == []
 
 
 @pytest.mark.extended("a further sweep")

@@ -38,25 +38,23 @@ def describe_idle_rules(
     rows: Mapping[SweepCell, Mapping[str, Any]],
     function_keys: Container[str] = (),
 ) -> Iterator[str]:
-    """Yield a notice for each rule, or key of the user's functions, of which several values agree for every
-    seed and all other keys.
+    """Yield a notice for each rule, or key of the user's functions, whose values all agree for every seed
+    and all other keys.
     """
     for position, key in enumerate(grid):
         is_drawn = key in function_keys
         if not (is_drawn or _is_rule(key)):
             continue
-        groups = _group_equal_values(position, cells, rows, has_mechanisms=is_drawn)
-        same = "give the same measured numbers and returned values for every seed"
-        if groups and len(groups[0]) == len(grid[key]):
+        if len(grid[key]) > 1 and _changes_nothing(position, cells, rows, has_mechanisms=is_drawn):
             check = "code reads the rule by this name, and gets the type that it expects"
             if is_drawn:
                 check = "functions use it"
-            values = format_name_list(groups[0])
-            text = f"{key} changes nothing: its values {values} {same}. Check that your {check}"
+            values = format_name_list([label_value(value) for value in grid[key]])
+            text = (
+                f"{key} changes nothing: its values {values} give the same measured numbers and returned "
+                f"values for every seed. Check that your {check}"
+            )
             yield Notice("unused-input", text, advisory=is_drawn)
-        elif groups:
-            values = format_name_list([f"{{{format_name_list(group)}}}" for group in groups])
-            yield Notice("unused-input", f"{key}: the values {values} {same}", advisory=is_drawn)
 
 
 def have_equal_outcomes(rows: Sequence[Mapping[str, Any]], seeds: int) -> bool:
@@ -79,14 +77,14 @@ def _is_outcome(name: str, value: object) -> bool:
     return isinstance(value, int | float) and name not in ("cpu_seconds", SCALE_COLUMN)
 
 
-def _group_equal_values(
+def _changes_nothing(
     position: int,
     cells: Sequence[SweepCell],
     rows: Mapping[SweepCell, Mapping[str, Any]],
     *,
     has_mechanisms: bool,
-) -> list[list[str]]:
-    """Return the groups of two or more values of one key whose runs are equal, in the order of ``cells``.
+) -> bool:
+    """Return whether all values of one key are known to give equal runs.
 
     Args:
         has_mechanisms: whether a row without returned values is a mechanism's, whose numbers must do.
@@ -103,8 +101,5 @@ def _group_equal_values(
             unknown.add(value)  # an earlier version stored this row
         measured = {name: x for name, x in row.items() if _is_outcome(name, x)}
         digests[value].append(hashlib.sha256(json.dumps(measured, sort_keys=True).encode()).digest())
-    groups: dict[tuple[bytes, ...], list[str]] = defaultdict(list)
-    for value, of_runs in digests.items():
-        if value in finished and value not in unknown:
-            groups[tuple(of_runs)].append(label_value(value))
-    return [group for group in groups.values() if len(group) > 1]
+    are_known = finished == digests.keys() and not unknown
+    return are_known and len(set(map(tuple, digests.values()))) == 1
