@@ -13,6 +13,7 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
+from vicinal.interface._importable import MODULE_NAME
 from vicinal.interface.section import Section
 from vicinal.topologies._sections.value_types import (
     ID_RULE,
@@ -189,7 +190,7 @@ class CustomFamily(UtilityFamily):
     family: Literal["custom"] = Field(description='"custom"')
     class_: str = Field(
         alias="class",
-        pattern=r"^[A-Za-z_][\w.]*:[A-Za-z_]\w*$",
+        pattern=rf"^{MODULE_NAME}:[A-Za-z_]\w*$",
         title="the utility class, searched on Python's path and then beside the scenario file",
         description='"module:Class", a class with value, gradient and curvature (docs/guides/utilities.md)',
     )

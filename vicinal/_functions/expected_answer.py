@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import copy
+import importlib.util
 import inspect
 import re
+import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -14,6 +16,7 @@ import numpy as np
 
 from vicinal._functions import answer_forms
 from vicinal.interface._agent_dict import AgentDict
+from vicinal.interface._importable import MODULE_NAME
 from vicinal.interface.errors import (
     Invalid,
     find_agent_entry_problems,
@@ -44,7 +47,13 @@ EXPECTED_FROM_INPUTS = "expected_from_inputs"
 
 def names_function(expected: object) -> bool:
     """Return whether an expected answer is ``module:function``. With ``native``, it may be other text."""
-    return isinstance(expected, str) and re.fullmatch(r"[\w.]+:\w+", expected) is not None
+    if not (isinstance(expected, str) and re.fullmatch(rf"{MODULE_NAME}:\w+", expected)):
+        return False
+    if re.fullmatch(r"[\w.]+:\w+", expected):
+        return True
+    # "week-3.answers:mean" names a function, whereas "node-1:leader" is text.
+    package = re.split("[.:]", expected)[0]
+    return bool(package) and (package in sys.modules or importlib.util.find_spec(package) is not None)
 
 
 def to_number_array(value: object) -> NDArray[np.float64] | None:

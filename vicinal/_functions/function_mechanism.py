@@ -46,6 +46,7 @@ from vicinal._functions.record_endings import find_not_finite_endings
 from vicinal.broker.codec import MAX_MESSAGE_MIB
 from vicinal.interface import _default_evaluation
 from vicinal.interface._array_comparison import measure_array_agreement
+from vicinal.interface._importable import MODULE_NAME
 from vicinal.interface._stored_protocols import stored_protocol_name
 from vicinal.interface.checks import shown, unchecked
 from vicinal.interface.errors import invalid
@@ -95,7 +96,7 @@ class BareProtocolSection(Section):
     )
     function: str = Field(
         # The second form is the label of a partial in a sweep.
-        pattern=r"^([\w.]+:\w+|__main__:\w+\(.*\)\w*)$",
+        pattern=rf"^({MODULE_NAME}:\w+|__main__:\w+\(.*\)\w*)$",
         title="the former spelling of `agent`",
         description='"module:function"',
     )

@@ -277,7 +277,7 @@ def test_a_failure_that_does_not_repeat_is_not_dropped():
         ({"steps": 1.5}, "steps: got 1.5"),
         ({"steps": 0}, "steps: got 0"),
         ({"drift": 5}, r"drift: got 5; expected a fraction in \[0, 1\)"),
-        ({"faults": {}}, "unknown argument 'faults'.* search takes a table"),
+        ({"faults": {}}, r"no argument 'faults'; it draws its own.* vicinal\.search"),
     ],
 )
 def test_invalid_arguments_are_refused(options, text):

@@ -142,7 +142,7 @@ def test_state_that_outlives_a_run_is_reported(where, text):
         ({"seeds": 0}, ValueError, "seeds: got 0; expected a count >= 1"),
         ({"seeds": 2.5}, TypeError, "seeds: got 2.5; expected a count .*range"),
         ({"seeds": True}, TypeError, "seeds: got True; expected a count"),
-        ({"seed": 1}, TypeError, "unknown argument 'seed'; expected .*seeds"),
+        ({"seed": 1}, TypeError, r"no argument 'seed'; pass seeds=\["),
     ],
 )
 def test_invalid_arguments_are_refused(options, error, text):
