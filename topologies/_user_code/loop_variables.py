@@ -32,10 +32,10 @@ def check_loop_variables(paths: Mapping[str, Sequence[str]]) -> Iterator[str]:
         certain, possible = _find_loop_variables(first, shared) if shared else (shared, shared)
         for name in sorted(certain or possible):
             got = f"the functions of {agents[first]} and {agents[second]} both read the last value of {name}"
-            cure = f"each agent's value bound, as in `lambda x, {name}={name}: ...`"
+            binding = f"`lambda x, {name}={name}: ...`"
             if certain:
-                raise invalid("utilities", got, cure)
-            text = f"utilities: {got}; if each should read the value of its own turn, they need {cure}"
+                raise invalid("utilities", got, f"each agent's value bound, as in {binding}")
+            text = f"utilities: {got}; if each should keep its own value instead, bind it, as in {binding}"
             yield Notice("shared-state", text, advisory=True)
 
 
