@@ -76,6 +76,11 @@ def test_fifo_keeps_the_order_in_a_sweep(arguments, in_order):
     assert table["in_order"].to_pylist() == in_order
 
 
+def test_a_lambda_with_fifo_is_an_async_agent():
+    result = vicinal.run(PAIR, lambda node: count_to_six(node), fifo=True, virtual=True, out=False)
+    assert result.values[1] == list(range(6))
+
+
 @pytest.mark.extended("writes a project")
 def test_compose_takes_fifo():
     project = vicinal.compose(PAIR, count_to_six, fifo=True, out="project", page=False)
@@ -148,6 +153,11 @@ def test_a_search_says_that_it_has_drawn_the_utilities(caplog):
 def test_a_bundled_mechanism_is_named_as_the_second_argument():
     (finding,) = vicinal.search_false_inputs([("a", "b")], "summary", 1, agents=["b"], **SHARING)
     assert (finding.agent, finding.runs) == ("b", 1)
+
+
+def test_a_misspelt_mechanism_gets_a_suggestion():
+    with pytest.raises(vicinal.UserError, match="did you mean summary"):
+        vicinal.search_false_inputs([("a", "b")], "sumary", **SHARING)
 
 
 def test_an_agent_with_the_name_of_a_mechanism_stays_an_agent():

@@ -116,6 +116,15 @@ def test_a_permanent_crash_in_rounds_is_modelled_by_returning():
     assert vicinal.run(PAIR, in_rounds, lockstep=True, out=False).values == {0: 0, 1: 1}
 
 
+def test_a_mechanism_continues_after_a_permanent_crash():
+    crash = {"event": [{"kind": "crash", "at": 0.001, "agents": [2], "down": "forever"}]}
+    problem = {"private": {**BIDS, 2: 1.0}, "faults": crash, "virtual": True, "out": False}
+    with pytest.raises(vicinal.ScenarioError, match='With "continue"'):
+        vicinal.run(nx.cycle_graph(3), Fee, **problem)
+    result = vicinal.run(nx.cycle_graph(3), Fee, overrides={"recovery.on_down": "continue"}, **problem)
+    assert result.payment == {0: 1.0, 1: 1.0}
+
+
 def test_async_agents_carry_on_after_a_permanent_crash():
     async def wait(node):
         await asyncio.sleep(2)
@@ -149,6 +158,8 @@ def test_capacities_for_own_code_point_to_the_rules(agent):
 def test_compare_takes_rules_in_the_entry():
     with pytest.raises(TypeError, match=re.escape('mechanisms=[{"name": ')):
         vicinal.compare(PAIR, Fee, private=BIDS, rules={"fee": 2.0})
+    with pytest.raises(vicinal.UserError, match="expected it in a list"):
+        vicinal.compare(PAIR, {"name": Fee, "fee": 2.0}, private=BIDS)
     table = vicinal.compare(PAIR, [{"name": Fee, "fee": 2.0}], private=BIDS, lockstep=True, library="pyarrow")
     assert table["payments"].to_pylist() == [4.0]
 

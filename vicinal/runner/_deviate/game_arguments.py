@@ -113,7 +113,8 @@ def resolve_agent_names(loaded: LoadedScenario, agents: Sequence[Any]) -> list[s
     ids = {name: i for i in loaded.agents for name in (loaded.labels.get(i, i), i)}
     names = [agents] if isinstance(agents, str) else list(map(str, agents))
     if strangers := [name for name in names if name not in ids]:
-        raise UserError(
-            f"agents: {strangers[0]} is no agent of the scenario{did_you_mean(strangers[0], ids)}"
-        )
+        hint = did_you_mean(strangers[0], ids)
+        if not hint and isinstance(agents, str):  # it may have been meant as the mechanism
+            hint = did_you_mean(agents, plugins.mechanism_names())
+        raise UserError(f"agents: {strangers[0]} is no agent of the scenario{hint}")
     return [ids[name] for name in names]
