@@ -9,7 +9,12 @@ import pytest
 
 import vicinal
 from vicinal import averages
-from vicinal.interface._coarse_answers import as_numbers, describe_coarse_answer, list_coarse_answer_notices
+from vicinal.interface._coarse_answers import (
+    Tolerance,
+    as_numbers,
+    describe_coarse_answer,
+    list_coarse_answer_notices,
+)
 from vicinal.runner._check.run_checks import verify_run_directory
 
 BALANCES = {
@@ -27,13 +32,13 @@ NOW = 1.7e9
     [
         ([2.0, 0.0021], {}, True),
         ([2.0, 0.0019], {}, False),  # the size is the largest amount, 2
-        ([2.0, 0.5], {"allowed": 0.5}, False),
+        ([2.0, 0.5], {"noise": 0.5}, False),
         ([2.0, 0.5], {"rounding": 2.0}, False),
     ],
 )
 def test_an_error_is_coarse_beyond_a_thousandth_of_the_largest_amount(found, settings, is_coarse):
     sentence = describe_coarse_answer(
-        "heat", found, [2.0, 0.0], **{"cure": "x = 1", "rounding": 0} | settings
+        "heat", found, [2.0, 0.0], Tolerance(1e-6, 1.0), **{"cure": "set x = 1", "rounding": 0} | settings
     )
     assert bool(as_numbers([sentence])) == is_coarse
     assert not is_coarse or re.fullmatch(r"heat is off by 0\.0021, .* only 2\..* set x = 1", sentence)

@@ -14,14 +14,15 @@ from vicinal._functions.start_check import find_start
 from vicinal.interface._coarse_answers import (
     OWN_SIZE_TOLERANCE,
     ROUNDING,
+    Tolerance,
+    advise_tolerance,
     allow_error_of_mean,
+    compute_quiet_error,
     count_other_entries,
-    describe_coarse_answer,
-    round_tolerance_down,
+    word_coarse_answer,
 )
 from vicinal.node._arrays.references import load_arrays
 from vicinal.node._user_code.native_data import restore_types
-from vicinal.node.consensus._runs.relative_tolerance import DEFAULT_TOLERANCE
 from vicinal.node.consensus.average import MAX_SCALE_INFLATION
 
 if TYPE_CHECKING:
@@ -50,8 +51,6 @@ class _Entries:
 
 def describe_coarse_entries(expected: ExpectedAnswer, results: Results, error: float) -> Iterator[str | None]:
     """Describe the entries that are furthest off for their own size, in a run that passes with ``error``."""
-    if expected.loaded.spec.stopping.scale is not None:
-        return  # the user has stated which differences matter
     by_shape: dict[tuple[int, ...], list[str]] = {}
     for agent, target in expected.values.items():
         if agent in results:
@@ -60,7 +59,7 @@ def describe_coarse_entries(expected: ExpectedAnswer, results: Results, error: f
         size = np.zeros(expected.values[agents[0]].size)
         for target in {id(expected.values[i]): expected.values[i] for i in agents}.values():
             size = np.maximum(size, np.abs(target).ravel())
-        if error * expected.scale > OWN_SIZE_TOLERANCE * size.min():
+        if error * expected.scale > _compute_quiet_errors(expected, size).min():  # else load no array
             yield _describe_worst_entry(expected, _measure_arrays(expected, results, agents, size))
     yield _describe_worst_entry(expected, _measure_nested_values(expected, results))
 
@@ -96,17 +95,33 @@ def _measure_nested_values(expected: ExpectedAnswer, results: Results) -> _Entri
     return _Entries(list(sizes), np.array(list(sizes.values())), np.array(list(errors.values())))
 
 
-def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | None:
-    # Alone, an entry's error would be divided by its size, or by 1. Others count up to a thousand times that.
-    scale = (
-        np.minimum(expected.scale / MAX_SCALE_INFLATION, np.maximum(1.0, entries.size)) * MAX_SCALE_INFLATION
+def _limit_scale(expected: ExpectedAnswer, size: NDArray[np.float64]) -> NDArray[np.float64]:
+    """Return the scale of each entry's error.
+
+    Alone, an entry's error would be divided by its size, or by 1. Others count up to a thousand times that.
+    """
+    return np.minimum(expected.scale / MAX_SCALE_INFLATION, np.maximum(1.0, size)) * MAX_SCALE_INFLATION
+
+
+def _compute_quiet_errors(
+    expected: ExpectedAnswer,
+    size: NDArray[np.float64],
+    start_size: NDArray[np.float64] | float = 0.0,
+    start_width: NDArray[np.float64] | float = 0.0,
+) -> NDArray[np.float64]:
+    """Return the error that gets no notice, for each entry. See ``_Entries`` for the arguments."""
+    scale = _limit_scale(expected, size)
+    return compute_quiet_error(
+        size,
+        Tolerance(expected.tolerance, expected.tolerance * scale, expected.loaded.spec.stopping.scale),
+        rounding=ROUNDING * np.maximum(scale, start_size),
+        noise=np.maximum(allow_error_of_mean(start_width), ROUNDING * scale),
     )
-    limits = np.maximum(OWN_SIZE_TOLERANCE * entries.size, allow_error_of_mean(entries.start_width))
-    limits = np.maximum(limits, ROUNDING * scale)
-    if expected.tolerance != DEFAULT_TOLERANCE:  # a stored scenario states the default too
-        limits = np.maximum(limits, expected.tolerance * scale)
-    is_zero = entries.size <= ROUNDING * np.maximum(scale, entries.start_size)
-    coarse = np.flatnonzero(~is_zero & (entries.error > limits))
+
+
+def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | None:
+    limits = _compute_quiet_errors(expected, entries.size, entries.start_size, entries.start_width)
+    coarse = np.flatnonzero(entries.error > limits)
     if not coarse.size:
         return None
     worst = coarse[(entries.error[coarse] / limits[coarse]).argmax()]
@@ -114,9 +129,8 @@ def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | 
         quantity = f"entry {entries.names[worst]} of the returned value"
     else:
         quantity = f"entry {worst} of the returned value" if entries.size.size > 1 else "the returned value"
-    wanted = np.maximum(OWN_SIZE_TOLERANCE * entries.size, ROUNDING * scale)
-    tolerance = round_tolerance_down(wanted[coarse].min() / expected.scale)
-    cure = f"stopping.tolerance = {tolerance:g}, with which such an error fails the run"
-    size, error = entries.size[worst], entries.error[worst]
-    sentence = describe_coarse_answer(quantity, size + error, size, cure=cure, rounding=0.0)
+    wanted = np.maximum(OWN_SIZE_TOLERANCE * entries.size, ROUNDING * _limit_scale(expected, entries.size))
+    cure = advise_tolerance(wanted[coarse].min() / expected.scale)
+    cure += ", with which such an error fails the run"
+    sentence = word_coarse_answer(quantity, entries.size[worst], entries.error[worst], cure)
     return count_other_entries(sentence, coarse.size - 1)

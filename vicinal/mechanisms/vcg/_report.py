@@ -7,12 +7,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, describe_coarse_answer
+from vicinal.interface._coarse_answers import (
+    CENTRAL_ACCURACY,
+    OWN_SIZE_TOLERANCE,
+    Tolerance,
+    advise_tolerance,
+    describe_coarse_answer,
+)
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._payment_rules import VCG_MECHANISMS
 from vicinal.interface.checks import TAXES, measured, unchecked
 from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
-from vicinal.mechanisms._money_tolerance import CENTRAL_ACCURACY, advise_tolerance, stated_tolerance
 
 if TYPE_CHECKING:
     from vicinal.interface.checks import Check
@@ -88,13 +93,15 @@ def describe_coarse_taxes(
     tiny = [i for i in promised if abs(utilities[i]) + abs(promised[i]) < OWN_SIZE_TOLERANCE * stakes.scale]
     for quantity, agents in (("a VCG tax", list(promised)), ("the VCG tax of a small agent", tiny)):
         size = max((abs(promised[i]) for i in agents), default=0.0)
+        needed = min(1e-4 * size / stakes.scale, 1e-2 * tolerance)  # for four digits of these taxes
         if sentence := describe_coarse_answer(
             quantity,
             [taxes[i] for i in agents],
             [promised[i] for i in agents],
-            cure=advise_tolerance(size / stakes.scale, tolerance),
+            Tolerance(tolerance, tolerance * stakes.scale),
+            cure=advise_tolerance(max(needed, CENTRAL_ACCURACY), current=tolerance),
             rounding=stakes.noise,
-            allowed=max(stakes.noise, stated_tolerance(tolerance) * stakes.scale),
+            noise=stakes.noise,
         ):
             return sentence
     return None

@@ -9,10 +9,12 @@ import numpy as np
 from vicinal.interface._coarse_answers import (
     OWN_SIZE_TOLERANCE,
     ROUNDING,
+    Tolerance,
+    advise_tolerance,
     allow_error_of_mean,
+    compute_quiet_error,
     count_other_entries,
-    describe_coarse_answer,
-    round_tolerance_down,
+    word_coarse_answer,
 )
 from vicinal.node.consensus._runs.relative_tolerance import DEFAULT_TOLERANCE
 
@@ -32,25 +34,25 @@ def describe_coarse_mean(problem: ConsensusProblem, values: list[list[float]], p
     estimates = np.array(values)
     errors = np.abs(estimates - mean).max(axis=0)
     rounding = ROUNDING * np.maximum(-low, high)
-    wanted = OWN_SIZE_TOLERANCE * np.abs(mean)
-    limits = np.maximum(wanted, allow_error_of_mean(high - low))
-    is_judged = (np.abs(mean) > rounding) & (limits > 0.0)
-    coarse = np.flatnonzero(is_judged & (errors > limits))
+    tolerance = Tolerance(DEFAULT_TOLERANCE, 0.0)  # any other is absolute, and hides nothing
+    limits = compute_quiet_error(
+        np.abs(mean), tolerance, rounding=rounding, noise=allow_error_of_mean(high - low)
+    )
+    coarse = np.flatnonzero(errors > limits)
     if not coarse.size:
         return None
     worst = coarse[(errors[coarse] / limits[coarse]).argmax()]
     # A stated tolerance holds for all entries. It must suit the smallest, and be within reach of the largest.
-    tolerance = min(wanted[coarse].min(), limits[is_judged].min())
-    needs_own_run = tolerance < rounding.max() and len(mean) > 1
-    if tolerance < rounding.max():
-        tolerance = max(wanted[worst], rounding[worst])
-    cure = f"stopping.tolerance = {round_tolerance_down(tolerance):g}"
+    wanted = OWN_SIZE_TOLERANCE * np.abs(mean)
+    needed = min(wanted[coarse].min(), limits.min())
+    needs_own_run = needed < rounding.max() and len(mean) > 1
+    if needed < rounding.max():
+        needed = max(wanted[worst], rounding[worst])
+    cure = advise_tolerance(needed)
     if needs_own_run:
         cure += ", and average that entry in a run of its own"
     quantity = f"entry {worst} of the mean" if len(mean) > 1 else "the mean"
-    sentence = describe_coarse_answer(
-        quantity + place, estimates[:, worst], mean[worst], cure=cure, rounding=rounding[worst]
-    )
+    sentence = word_coarse_answer(quantity + place, abs(mean[worst]), errors[worst], cure)
     return count_other_entries(sentence, coarse.size - 1)
 
 
@@ -60,11 +62,13 @@ def describe_disagreement(
     """Describe how far apart the agents of trimmed averaging still are, if that exceeds the tolerance."""
     (low,), (high,) = min(values), max(values)
     size = max(-low, high)
-    allowed = rules["stopping"]["tolerance"]
-    if allowed == DEFAULT_TOLERANCE:
-        # The range includes the outliers that are trimmed, so it must not hide the others' differences.
-        width = problem.maximum[0] - problem.minimum[0]
-        allowed = min(allowed * width, max(OWN_SIZE_TOLERANCE * size, float(allow_error_of_mean(width))))
+    width = problem.maximum[0] - problem.minimum[0]
+    stated = rules["stopping"]["tolerance"]
+    is_absolute = stated != DEFAULT_TOLERANCE  # the rules do not say whether the user has set it
+    tolerance = Tolerance(stated, stated, stated_scale=1.0 if is_absolute else None)
+    # The range includes the outliers that are trimmed, so it must not hide the others' differences.
+    quiet = compute_quiet_error(size, tolerance, rounding=0.0, noise=allow_error_of_mean(width))
+    allowed = min(stated if is_absolute else stated * width, float(quiet))
     if high - low <= max(allowed, ROUNDING * size):
         return None
     return (

@@ -15,7 +15,6 @@ from vicinal.interface._coarse_answers import as_numbers
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
 from vicinal.interface.errors import format_name_list
-from vicinal.mechanisms._money_tolerance import stated_tolerance
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, tabulate_bills_and_periods
 from vicinal.mechanisms.convex._evaluation.nearest_optimum import AgentOptimum
@@ -220,7 +219,7 @@ def _list_coarse_limits(
     """Yield what a large turnover has left coarse. The prices of a rounded plan promise no best responses."""
     planner, price = outcome.planner, outcome.price
     optimum = benchmark.optimum
-    if optimum is None or benchmark.planner is not planner or stated_tolerance(tolerance):
+    if optimum is None or benchmark.planner is not planner:
         return
     # A gain includes the agent's share of what is left unused at a price, which belongs to that limit.
     unused_value = planner.limits.monetary_value(price) - price * outcome.load

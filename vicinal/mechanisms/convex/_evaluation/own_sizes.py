@@ -5,15 +5,21 @@ turnover.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, describe_coarse_answer
-from vicinal.mechanisms._money_tolerance import CENTRAL_ACCURACY
+from vicinal.interface._coarse_answers import (
+    CENTRAL_ACCURACY,
+    OWN_SIZE_TOLERANCE,
+    Tolerance,
+    advise_tolerance,
+    compute_quiet_error,
+    word_coarse_answer,
+)
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry
 
 if TYPE_CHECKING:
@@ -28,16 +34,21 @@ _FINEST_NEWTON_TOLERANCE = 1e-11
 
 
 class _Accuracy(NamedTuple):
-    """A quantity's size in the optimum, its error, and the error that stays quiet however small it is."""
+    """A quantity's size in the optimum, its error, and the other arguments of ``compute_quiet_error``.
+
+    Attributes:
+        source: the agent that contributes most to the error, or None if the limit itself does.
+    """
 
     size: float
     error: float
-    allowed: float = 0.0
+    rounding: float = -math.inf
+    noise: float = 0.0
+    source: str | None = None
 
-    @property
-    def factor(self) -> float:
-        """The error as a multiple of the largest one that stays quiet."""
-        quiet = max(OWN_SIZE_TOLERANCE * self.size, self.allowed)
+    def compare_with_quiet_error(self, tolerance: Tolerance) -> float:
+        """Return the error as a multiple of the largest one that stays quiet."""
+        quiet = float(compute_quiet_error(self.size, tolerance, rounding=self.rounding, noise=self.noise))
         return self.error / quiet if quiet else 0.0
 
 
@@ -64,8 +75,8 @@ class Schedule:
         error = self.optimum.measure_use_error(self.found, negligible=negligible)
         size = largest_entry(np.abs(use - error))
         if size <= zero:
-            return _Accuracy(0.0, largest_entry(np.abs(error)), OWN_SIZE_TOLERANCE * program.use_scale)
-        return _Accuracy(size, largest_entry(np.abs(error)), zero)
+            return _Accuracy(0.0, largest_entry(np.abs(error)), noise=OWN_SIZE_TOLERANCE * program.use_scale)
+        return _Accuracy(size, largest_entry(np.abs(error)), noise=zero)
 
     @cached_property
     def price_accuracy(self) -> _Accuracy:
@@ -84,81 +95,97 @@ class Schedule:
 
 
 def describe_coarse_limits(
-    planner: ConvexPlanner, schedules: Mapping[str, Schedule], price: Array, rule: str, tolerance: float
-) -> Iterator[str | None]:
-    """Yield for each limit a sentence if a member's use, or its load, prices or turnover are off by over a
-    thousandth of their own size. ``price`` has a row for each limit, and ``rule`` has found it.
+    planner: ConvexPlanner, schedules: Mapping[str, Schedule], price: Array, rule: str, stated: float
+) -> list[str]:
+    """Describe each limit at which a member's use, or the load, prices or turnover are off by over a
+    thousandth of their own size. Of the limits that one agent's error spoils, only the worst is described.
+
+    ``price`` has a row for each limit, and ``rule`` has found it with the tolerance ``stated``.
     """
+    # The tolerance bounds a sum of money, from which no bound on a single use or price follows.
+    tolerance = Tolerance(stated, allowance=math.inf)
     load = planner.sum_loads({i: schedule.found for i, schedule in schedules.items()})
     excess = np.abs(planner.limits.excess(load))
     unused_value = np.abs(planner.limits.monetary_value(price) - price * load)
+    use_factors = {
+        i: schedule.use_accuracy.compare_with_quiet_error(tolerance)
+        for i, schedule in schedules.items()
+        if planner.tasks[i].coefficients.any()
+    }
+    worst_by_source: dict[str | int, tuple[float, str]] = {}
     for k, name in enumerate(planner.limits.names):
         weights = {i: abs(w) for i in schedules if (w := planner.tasks[i].coefficients[k])}
         if not weights:
             continue
         members = {i: schedules[i] for i in weights}
-        worst = max(members, key=lambda i: schedules[i].use_accuracy.factor)
+        worst = max(members, key=use_factors.__getitem__)
         quantities = {
-            f"{worst}'s use": schedules[worst].use_accuracy,
+            f"{worst}'s use": schedules[worst].use_accuracy._replace(source=worst),
             "a use": _measure_load(members, weights, largest_entry(excess[k])),
-            "a price": _measure_prices(list(members.values()), planner.hours),
-            "the turnover": _measure_turnover(list(members.values()), math.fsum(unused_value[k])),
+            "a price": _measure_prices(members, planner.hours),
+            "the turnover": _measure_turnover(members, math.fsum(unused_value[k])),
         }
-        cure = _advise_tolerance(max(1.0, *(each.factor for each in quantities.values())), rule, tolerance)
-        sentences = (
-            describe_coarse_answer(
-                f"{quantity} of the limit {name}",
-                size + error,
-                size,
-                cure=cure,
-                rounding=-1.0,
-                allowed=allowed,
-            )
-            for quantity, (size, error, allowed) in quantities.items()
-        )
-        yield next(filter(None, sentences), None)
+        factors = {key: each.compare_with_quiet_error(tolerance) for key, each in quantities.items()}
+        quantity = next((key for key, factor in factors.items() if factor > 1.0), None)
+        if quantity is None:
+            continue
+        coarse, factor = quantities[quantity], max(factors.values())
+        source = k if coarse.source is None else coarse.source
+        if source not in worst_by_source or factor > worst_by_source[source][0]:
+            cure = advise_tolerance(_estimate_needed_tolerance(factor, rule, stated), current=stated)
+            sentence = word_coarse_answer(f"{quantity} of the limit {name}", coarse.size, coarse.error, cure)
+            worst_by_source[source] = factor, sentence
+    return [sentence for _, sentence in worst_by_source.values()]
 
 
-def _advise_tolerance(factor: float, rule: str, tolerance: float) -> str:
-    """Return the setting that makes an error over ``factor`` times smaller.
+def _estimate_needed_tolerance(factor: float, rule: str, tolerance: float) -> float:
+    """Return the tolerance that makes an error over ``factor`` times smaller, or else the finest one.
 
     The errors of "newton" fall in proportion to the tolerance, but it often ends a hundred times below that.
     Those of "admm" fall with its square root, and it stalls sooner, so it is asked for no more than needed.
     """
     if rule == "newton":
-        needed = max(tolerance / (100 * factor), _FINEST_NEWTON_TOLERANCE)
-    else:
-        needed = max(tolerance / max(100, factor * factor), CENTRAL_ACCURACY)
-    return f"stopping.tolerance = 1e{math.floor(math.log10(needed))}"
+        return max(tolerance / (100 * factor), _FINEST_NEWTON_TOLERANCE)
+    return max(tolerance / max(100, factor * factor), CENTRAL_ACCURACY)
 
 
 def _measure_load(members: Mapping[str, Schedule], weights: Mapping[str, float], excess: float) -> _Accuracy:
     """Hold the ``excess`` over a limit, and its members' errors, against the largest use of a member."""
-    return _ignore_zero(
+    errors: dict[str | None, float] = {i: weights[i] * s.use_accuracy.error for i, s in members.items()}
+    errors[None] = excess
+    ranges = [weights[i] * s.optimum.program.use_scale for i, s in members.items()]
+    # Flow factors from a matrix inverse have rounding errors in place of zeros. Those set no range.
+    least_range = CENTRAL_ACCURACY * max(ranges)
+    return _Accuracy(
         max(weights[i] * s.use_accuracy.size for i, s in members.items()),
-        max(excess, *(weights[i] * s.use_accuracy.error for i, s in members.items())),
-        (weights[i] * s.optimum.program.use_scale for i, s in members.items()),
+        max(errors.values()),
+        _compute_zero_size(each for each in ranges if each > least_range),
+        source=max(errors, key=errors.__getitem__),
     )
 
 
-def _measure_prices(members: list[Schedule], hours: float) -> _Accuracy:
-    programs = (s.optimum.program for s in members)
-    return _ignore_zero(
-        max(s.price_accuracy.size for s in members) / hours,
-        max(s.price_accuracy.error for s in members) / hours,
-        (program.cost_scale / (program.use_scale or 1.0) / hours for program in programs),
+def _measure_prices(members: Mapping[str, Schedule], hours: float) -> _Accuracy:
+    programs = (s.optimum.program for s in members.values())
+    worst = max(members, key=lambda i: members[i].price_accuracy.error)
+    return _Accuracy(
+        max(s.price_accuracy.size for s in members.values()) / hours,
+        members[worst].price_accuracy.error / hours,
+        _compute_zero_size(program.cost_scale / (program.use_scale or 1.0) / hours for program in programs),
+        source=worst,
     )
 
 
-def _measure_turnover(members: list[Schedule], unused_value: float) -> _Accuracy:
-    return _ignore_zero(
-        math.fsum(s.stake for s in members),
-        math.fsum([unused_value, *(s.regret for s in members)]),
-        (s.optimum.program.cost_scale for s in members),
+def _measure_turnover(members: Mapping[str, Schedule], unused_value: float) -> _Accuracy:
+    losses: dict[str | None, float] = {i: s.regret for i, s in members.items()}
+    losses[None] = unused_value
+    return _Accuracy(
+        math.fsum(s.stake for s in members.values()),
+        math.fsum(losses.values()),
+        _compute_zero_size(s.optimum.program.cost_scale for s in members.values()),
+        source=max(losses, key=losses.__getitem__),
     )
 
 
-def _ignore_zero(size: float, error: float, ranges: Iterable[float]) -> _Accuracy:
-    """Allow any error of a quantity that is zero beside the smallest of the members' ``ranges``."""
-    is_zero = size <= _ZERO_SHARE * min(filter(None, ranges), default=math.inf)
-    return _Accuracy(size, error, math.inf if is_zero else 0.0)
+def _compute_zero_size(ranges: Iterable[float]) -> float:
+    """Return the size up to which a quantity is zero beside the smallest of the members' ``ranges``."""
+    return _ZERO_SHARE * min(filter(None, ranges), default=math.inf)

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface._coarse_answers import CENTRAL_ACCURACY
 from vicinal.interface.errors import invalid
-from vicinal.mechanisms._money_tolerance import CENTRAL_ACCURACY
 from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol.agent import MAX_FLOATS_PER_MESSAGE
 from vicinal.mechanisms.convex._protocol.convex_program import ConvexProgram, largest_entry

@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, describe_coarse_answer
+from vicinal.interface._coarse_answers import (
+    OWN_SIZE_TOLERANCE,
+    Tolerance,
+    advise_tolerance,
+    describe_coarse_answer,
+)
 from vicinal.mechanisms.dynamic._evaluation.direct_sums import StateGraph
 
 if TYPE_CHECKING:
@@ -18,8 +23,8 @@ if TYPE_CHECKING:
 
 Rows = Sequence[dict[str, Any]]
 # ``mechanism.tolerance`` is at least 1e-9. Below that, only other rewards help.
-_FINEST_EXPONENT = -9
-_RESCALE = "each player's rewards between 0 and 1 by a factor and a constant, which keeps the equilibria"
+_FINEST_TOLERANCE = 1e-9
+_RESCALE = "set each player's rewards between 0 and 1 by a factor and a constant, which keeps the equilibria"
 
 
 def read_played_states(game: TypedGame, rows: Rows, actions: Sequence[tuple[int, ...]]) -> StateGraph:
@@ -48,6 +53,7 @@ class DirectPayoffs:
     def __init__(self, policy: EquilibriumPolicy, graph: StateGraph) -> None:
         self._game, self._graph = policy.game, graph
         self._max_regret = policy.terms.tolerance * policy.terms.reward_scale(policy.game)
+        self._tolerance = Tolerance(policy.terms.tolerance, self._max_regret)
         # A regret and two Bellman errors within the tolerance can add up in each stage.
         horizon = 1.0 / (1.0 - policy.game.delta) if policy.terms.endless else policy.terms.stages
         self._implied_error = 3.0 * horizon * self._max_regret
@@ -91,12 +97,18 @@ class DirectPayoffs:
         """
         for player, rewards, gain in zip(self._game.agents, self._game.rewards, self.gains, strict=True):
             if gain <= self._max_regret and (stake := float(np.ptp(rewards))):
-                needed = math.floor(math.log10(OWN_SIZE_TOLERANCE * stake / self._game.largest_reward))
+                cure = advise_tolerance(
+                    OWN_SIZE_TOLERANCE * stake / self._game.largest_reward,
+                    finest=_FINEST_TOLERANCE,
+                    setting="mechanism.tolerance",
+                    last_resort=_RESCALE,
+                )
                 yield describe_coarse_answer(
                     f"what {player} earns by its choices",
                     stake - gain,
                     stake,
-                    cure=f"mechanism.tolerance = 1e{needed}" if needed >= _FINEST_EXPONENT else _RESCALE,
+                    self._tolerance,
+                    cure=cure,
                     rounding=1e-12 * float(np.abs(rewards).max()),
                 )
 

@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, describe_coarse_answer
+from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, Tolerance, describe_coarse_answer
 from vicinal.mechanisms.goods._protocol.scales import FINEST_ACCURACY
-from vicinal.topologies.model import StoppingSection
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.game._schema import GoodsRules
@@ -31,25 +30,26 @@ def list_coarse_goods(
     found, best = np.array(list(allocation.values())), np.array([optimum[i] for i in allocation])
     errors, sizes = np.abs(found - best).max(axis=0), np.abs(best).max(axis=0)
     name = "the level of feature" if "features" in rules else "a share of good"
+    tolerance = Tolerance(rules["stopping"]["tolerance"], accuracy, _get_stated_scale(rules))
     sentences = []
     for k in np.flatnonzero(errors > OWN_SIZE_TOLERANCE * sizes).tolist():
-        cure = f"stopping.scale = {sizes[k]:.3g}"
+        cure = f"set stopping.scale = {sizes[k]:.3g}"
         if OWN_SIZE_TOLERANCE * sizes[k] < FINEST_ACCURACY * sizes.max():  # no scale gets below rounding
-            cure = 'mechanism.solver = "price-search", or choose units in which the amounts are alike'
+            cure = 'set mechanism.solver = "price-search", or choose units in which the amounts are alike'
         sentence = describe_coarse_answer(
             f"{name} {names[k] if names else k}",
             found[:, k],
             best[:, k],
+            tolerance,
             cure=cure,
             rounding=FINEST_ACCURACY * scales.amount[k],
-            allowed=accuracy if _states_accuracy(rules) else 0.0,
         )
         sentences.append(sentence)
     return sentences
 
 
-def _states_accuracy(rules: GoodsRules) -> bool:
-    """Return whether the scenario has a scale of its own, or has loosened the tolerance."""
-    stopping = rules["stopping"]
-    default_scale = 1.0 if "features" in rules and "solver" not in rules else None
-    return stopping.get("scale") != default_scale or stopping["tolerance"] > StoppingSection().tolerance
+def _get_stated_scale(rules: GoodsRules) -> float | None:
+    """Return the user's ``stopping.scale``, or None. The rules of a public good may hold a default of 1."""
+    scale = rules["stopping"].get("scale")
+    is_default = scale == 1.0 and "features" in rules and "solver" not in rules
+    return None if is_default else scale

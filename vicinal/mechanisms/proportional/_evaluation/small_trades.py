@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.interface._coarse_answers import describe_coarse_answer
+from vicinal.interface._coarse_answers import Tolerance, advise_tolerance, describe_coarse_answer
 from vicinal.mechanisms.proportional._evaluation.conditions import SINGLE_EDGE
 from vicinal.mechanisms.proportional._evaluation.planner import smallest_capacity
 from vicinal.mechanisms.proportional._protocol.bidding import MAX_SCALE_PER_TRADE, MIN_TOLERANCE
@@ -29,8 +29,8 @@ def describe_coarse_trades(
     traders: Mapping[str, Sequence[str]],
     amounts: Mapping[str, float],
     promised: Mapping[str, float],
-) -> list[str | None]:
-    """Return what ``describe_coarse_answer`` says about each trade of one connected component.
+) -> dict[str, str]:
+    """Return a sentence for each coarse trade of one connected component, by the trade's name.
 
     Args:
         traders: the name of a trade for the user -> the players whose amounts it consists of.
@@ -40,24 +40,23 @@ def describe_coarse_trades(
     largest_trade = max(promised.values(), default=0.0)
     scale = min(smallest, MAX_SCALE_PER_TRADE * largest_trade)
     if scale < smallest and not _has_gains_from_first_unit(game):
-        return []
-    sentences = []
+        return {}
+    stopping = market_rules(game)["stopping"]
+    sentences = {}
     for name, players in traders.items():
-        sizes = [promised[i] for i in players]
+        found, sizes = [amounts[i] for i in players], [promised[i] for i in players]
         if scale < smallest:
-            cure = f"the suppliers' capacities nearer to the trade, such as {100.0 * largest_trade:.0e}"
+            cure = f"set the suppliers' capacities nearer to the trade, such as {100.0 * largest_trade:.0e}"
         else:
-            cure = f"stopping.tolerance = {max(1e-4 * max(sizes) / scale, _FINEST_TOLERANCE):.0e}"
-        # A looser tolerance than the default is met within a thousand times the trade's own size.
-        allowed = market_rules(game)["stopping"]["tolerance"] * min(
-            smallest, MAX_SCALE_PER_TRADE * max(sizes)
-        )
-        found = [amounts[i] for i in players]
-        sentences.append(
-            describe_coarse_answer(
-                name, found, sizes, cure=cure, rounding=_ZERO_TRADE * scale, allowed=allowed
-            )
-        )
+            needed = min(1e-4 * max(sizes) / scale, 1e-2 * stopping["tolerance"])
+            cure = advise_tolerance(max(needed, _FINEST_TOLERANCE), current=stopping["tolerance"])
+        # The tolerance is met within a thousand times the trade's own size.
+        allowance = stopping["tolerance"] * min(smallest, MAX_SCALE_PER_TRADE * max(sizes))
+        tolerance = Tolerance(stopping["tolerance"], allowance)
+        if sentence := describe_coarse_answer(
+            name, found, sizes, tolerance, cure=cure, rounding=_ZERO_TRADE * scale
+        ):
+            sentences[name] = sentence
     return sentences
 
 
