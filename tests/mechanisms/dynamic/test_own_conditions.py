@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from vicinal.mechanisms.dynamic._protocol import policy, solver
+from vicinal.mechanisms.dynamic._protocol import policy, sampling, solver
 from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame
 
 
@@ -61,6 +61,13 @@ def test_payoffs_that_are_no_sums_over_histories_fail(endless, stake, monkeypatc
 def test_beliefs_that_ignore_bayes_rule_fail(monkeypatch):
     plant(monkeypatch, policy, "update_beliefs", lambda beliefs: tuple(p[::-1] for p in beliefs))
     assert "1 away from Bayes' rule" in list_flaws(play(revealing_rewards(3.04)))["beliefs"]
+
+
+def test_an_action_of_probability_zero_fails(monkeypatch):
+    plant(monkeypatch, sampling, "sample_index", lambda index: 1 - index)
+    result = play(revealing_rewards(3.06))
+    assert result.astray == 2  # in both stages, each type surely plays the action of its own number
+    assert list(list_flaws(result)) == ["prescriptions"]
 
 
 def test_a_solver_that_prefers_the_worst_action_fails(monkeypatch):
