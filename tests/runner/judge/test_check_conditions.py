@@ -57,6 +57,7 @@ CONDITIONS = {
         ({"cost": 0.0}, "efficiency"),
         ({"regret": 0.1}, "best-deviation"),
         ({"regret": None}, "best-deviation"),
+        ({"unmet_condition": "a1 misses a bound"}, "best-deviation"),
         ({"violation": 1e-7}, "feasibility"),
         ({"violation": 1e-7, "price_rule": "admm"},),
         ({"taxes": {"a1": 1.0, "a2": -2.0}}, "taxes"),

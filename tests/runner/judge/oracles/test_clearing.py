@@ -168,9 +168,7 @@ def test_efficiency_is_not_checked_if_any_central_solve_fails(failing, monkeypat
 
 def test_one_missing_best_response_leaves_the_regret_unknown(monkeypatch):
     run = play_generators(DEMAND)
-    monkeypatch.setattr(
-        ConvexPlanner, "best_response_expense", lambda _, i, price: np.nan if i == "a3" else 0.0
-    )
+    monkeypatch.setattr(ConvexPlanner, "measure_expense", lambda _, i, *rest: np.nan if i == "a3" else 0.0)
     assert run.judge().regret is None
 
 

@@ -5,18 +5,21 @@ optimum need not be unique.
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import as_numbers
+from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, as_numbers
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
 from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
+from vicinal.mechanisms._unmet_conditions import report_first_unmet
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, tabulate_bills_and_periods
+from vicinal.mechanisms.convex._evaluation.conditions import find_unmet_condition
 from vicinal.mechanisms.convex._evaluation.nearest_optimum import AgentOptimum
 from vicinal.mechanisms.convex._evaluation.own_sizes import Schedule, describe_coarse_limits
 from vicinal.mechanisms.convex._evaluation.planner import CentralOptimum, ConvexPlanner
@@ -44,6 +47,8 @@ if TYPE_CHECKING:
 # this value. The multipliers are at most 1.
 _CONFLICT_MULTIPLIER = 1e-4
 _BUDGET_TOLERANCE = 1e-10
+# The rounding of taxes, as a share of the value of the agents' final messages. About one step was measured.
+_TAX_ROUNDING = 8 * sys.float_info.epsilon
 
 
 class _ReportedOutcome:
@@ -70,6 +75,20 @@ class _ReportedOutcome:
             i: float(bill.sum()) - planner.equal_share(i, self.price * self.load) for i, bill in bills.items()
         }
 
+    @property
+    def tax_rounding(self) -> float:
+        """The error in money that rounding may leave in the taxes.
+
+        The final messages add each price, times its limit's squared size over the turnover, to the amounts
+        bought. Where nearly nothing is traded, that term is huge. The rounding may still not hide a
+        thousandth of a turnover that is above its lower bound.
+        """
+        values = self.price * self.planner.units.size
+        rounding = _TAX_ROUNDING * float(np.square(values).sum()) / self.turnover
+        if self.turnover > self.planner.units.least_turnover:
+            return min(rounding, OWN_SIZE_TOLERANCE * self.turnover)
+        return rounding
+
     def by_limit(self, values: Array) -> dict[str, list[float]]:
         return dict(zip(self.planner.limits.names, values.tolist(), strict=True))
 
@@ -91,7 +110,10 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         outside_cost: the cost of the total use at the tariff and the export price, which checks the bills.
         regret: the sum of what the agents could gain by changing their final messages, beyond what rounding
             rules out, in money.
+        unmet_condition: an agent whose best response, as the solver gives it, fails the judge's own sums;
+            absent if there is none.
         turnover: the scale of money against which costs and regrets are judged.
+        tax_rounding: the error in money that rounding may leave in the taxes, if nearly nothing is traded.
         export_premium: what the agents' own export prices earn beyond the common one, if that is not zero.
         violation: the largest relative violation of a limit or of an agent's own constraints.
         battery_overruns, min_power_gaps: agent -> how far a real device could not follow.
@@ -139,13 +161,13 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
             i: measure_power_gap(private[i], np.array(result["variables"])) for i, result in results.items()
         }
     prices = outcome.by_limit(outcome.price / planner.hours)
-    gains = {
-        i: outcome.costs[i] + result["tax"] - benchmark.planner.best_response_expense(i, outcome.price)
-        for i, result in results.items()
-    }
+    gains, flaws = _test_responses(results, outcome, benchmark.planner, tolerance)
     if status == "optimal":
         numbers |= tabulate_bills_and_periods(run.game, results, outcome.by_limit(outcome.load), prices)
         numbers |= as_numbers(_list_coarse_limits(outcome, benchmark, gains, rule, tolerance))
+        numbers |= report_first_unmet(flaws)
+        if outcome.tax_rounding > _BUDGET_TOLERANCE * outcome.turnover:
+            numbers["tax_rounding"] = outcome.tax_rounding
     return numbers | {
         "optimal_cost": benchmark.least_cost,
         **extra_costs,
@@ -204,6 +226,28 @@ def _solve_benchmark(run: FinishedRun, outcome: _ReportedOutcome) -> _Benchmark:
         results = {i: {**result, "charging": ()} for i, result in results.items()}
         benchmark.repair_cost = solve_again(ConvexPlanner(game, typed_results(results)))
     return benchmark
+
+
+def _test_responses(
+    results: Mapping[str, ClearingResultData],
+    outcome: _ReportedOutcome,
+    planner: ConvexPlanner,
+    tolerance: float,
+) -> tuple[dict[str, float], list[str | None]]:
+    """Return what each agent gains by its best response to the prices, and what is wrong with each response.
+
+    A schedule is best if it gains nothing beside a response that meets the conditions.
+    """
+    gains, flaws = {}, []
+    for agent, result in results.items():
+        task, best = planner.tasks[agent], planner.solve_response(agent, outcome.price)
+        least_expense = planner.measure_expense(agent, outcome.price, best)
+        gains[agent] = outcome.costs[agent] + result["tax"] - least_expense
+        # With badly scaled cones, the solver may report reduced accuracy. Its multipliers then prove nothing.
+        if best.status == "Solved" or (best.solved and not task.program.cones):
+            price, allowed = task.coefficients @ outcome.price, tolerance * outcome.turnover
+            flaws.append(find_unmet_condition(agent, task.program, price, best.z, best.multipliers, allowed))
+    return gains, flaws
 
 
 def _sum_regrets(gains: list[float], benchmark: _Benchmark) -> float | None:
@@ -316,6 +360,8 @@ def list_checks(found: Result) -> Iterator[Check]:
         return
     yield shown("cost", found.cost, f"the turnover is {found.turnover:.6g}")
     is_rounded = "rounding_cost" in found.numbers
+    tax_rounding = relative_error(found.numbers.get("tax_rounding", 0.0), found.turnover)
+    budget_tolerance = max(_BUDGET_TOLERANCE, tax_rounding)
     if found.optimal_cost is None:
         yield unchecked(
             EFFICIENCY, "the central solver found no optimum; best-deviation bounds the excess cost"
@@ -341,8 +387,9 @@ def list_checks(found: Result) -> Iterator[Check]:
         yield measured(
             DEVIATION,
             relative_error(found.regret, found.turnover),
-            found.tolerance,
+            found.tolerance + tax_rounding,
             "all agents' possible gains, relative to the turnover",
+            found.numbers.get("unmet_condition"),
             statement=f"each schedule is the best at these prices{exception}",
         )
     allowed = FEASIBILITY_TOLERANCE if found.price_rule == "newton" else found.tolerance
@@ -352,7 +399,7 @@ def list_checks(found: Result) -> Iterator[Check]:
     yield measured(
         TAXES,
         relative_error(math.fsum(found.taxes.values()), found.turnover),
-        _BUDGET_TOLERANCE,
+        budget_tolerance,
         "their sum, relative to the turnover",
     )
     if bills := found.numbers.get("bills"):
@@ -361,7 +408,7 @@ def list_checks(found: Result) -> Iterator[Check]:
         yield measured(
             "bills",
             relative_error(excess, found.turnover, scale),
-            _BUDGET_TOLERANCE,
+            budget_tolerance,
             f"distance of their sum from the {found.outside_cost:.6g} paid to the outside",
             statement="the bills add up to the outside cost",
         )
@@ -448,6 +495,7 @@ def _recompute_result_fields(game: Game, results: Results) -> list[ExpectedField
         "infeasible" if first["status"] == "infeasible" else "optimal" if first["satisfied"] else "stalled"
     )
     prices = planner.read_prices(first).ravel().tolist()
+    tax_scale = max(outcome.turnover, outcome.tax_rounding / _BUDGET_TOLERANCE)
     for agent, use in outcome.uses.items():
         tax = outcome.taxes[agent] if status == "optimal" else 0.0
         fields += [
@@ -456,7 +504,7 @@ def _recompute_result_fields(game: Game, results: Results) -> list[ExpectedField
             ExpectedField(
                 agent, "allocation", use.tolist(), planner.tasks[agent].program.use_scale, "variables"
             ),
-            ExpectedField(agent, "tax", tax, outcome.turnover, "variables and price"),
+            ExpectedField(agent, "tax", tax, tax_scale, "variables and price"),
         ]
     if (choice := first.get("price_choice")) is not None:  # earlier versions do not report it
         choice = UNDECIDED if choice == UNDECIDED else NEAREST_ZERO

@@ -13,6 +13,7 @@ from scipy import sparse
 
 from vicinal.mechanisms.convex._protocol.batteries import forbid_overfilling, locate_batteries
 from vicinal.mechanisms.convex._protocol.clarabel_solver import (
+    ClarabelResult,
     list_cones,
     prepare_conic_solver,
     prepare_quadratic_solver,
@@ -123,8 +124,17 @@ class ConvexPlanner:
 
         The agent optimises its cost times ``claimed``, and bears its cost times ``true``.
         """
+        best = self.solve_response(agent, price, claimed=claimed)
+        return self.measure_expense(agent, price, best, true=true)
+
+    def solve_response(self, agent: str, price: Array, *, claimed: float = 1.0) -> ClarabelResult:
+        """Return an agent's best response to the limits' ``price``, if its cost is times ``claimed``."""
+        task = self.tasks[agent]
+        return solve_best_response(task.program.scale_cost(claimed), task.coefficients @ price)
+
+    def measure_expense(self, agent: str, price: Array, best: ClarabelResult, *, true: float = 1.0) -> float:
+        """Return an agent's cost times ``true`` plus its tax for a response, or NaN if that is unsolved."""
         program, agent_price = self.tasks[agent].program, self.tasks[agent].coefficients @ price
-        best = solve_best_response(program.scale_cost(claimed), agent_price)
         if not best.solved:
             return math.nan
         return (

@@ -70,7 +70,10 @@ def prepare_quadratic_solver(program: ConvexProgram, square: Array) -> Callable[
 
 
 def solve_best_response(program: ConvexProgram, price: Array) -> ClarabelResult:
-    """Return the schedule that minimises the agent's own cost plus its payment for resources at ``price``."""
+    """Return the schedule that minimises the agent's own cost plus its payment for resources at ``price``,
+    with its multipliers in money.
+    """
     linear = program.q + price @ program.U
     money = largest_entry(np.abs(linear), np.abs(program.P)) or 1.0
-    return prepare_quadratic_solver(program, program.P / money)(linear / money)
+    best = prepare_quadratic_solver(program, program.P / money)(linear / money)
+    return best._replace(multipliers=money * best.multipliers)
