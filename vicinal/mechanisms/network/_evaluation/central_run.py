@@ -52,7 +52,7 @@ def run_centrally(
     Args:
         takers: each agent's behaviour, which is updated in place.
         moves: the number of price moves per step, at least 1.
-        fallback: decides when to switch to the rule "proved"; None never switches.
+        fallback: decides when to switch to the provably convergent rule; None never switches.
     """
     guess = 1.0
     agents = sorted(takers)

@@ -1,15 +1,29 @@
-"""The notice that a run's taxes rest on other prices than the planner's."""
+"""Notices that a run's prices have not converged in time, or are other than the planner's."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node._notice import Notice
 
+if TYPE_CHECKING:
+    from vicinal.runner._judge.result import Result
+
 # Prices differ if they are apart by this share of the larger one. It is a plain choice.
 _LEAST_DIFFERENCE = 0.01
+
+
+def describe_round_limit(result: Result, limit: int | None) -> Iterator[str]:
+    """Yield a notice if the price rule "fast" has used up ``stopping.max_rounds``, which is ``limit``."""
+    if limit is not None and result._is_unconverged and result.numbers.get("price_rule") == "fast":
+        text = (
+            f"the prices have not converged within stopping.max_rounds = {limit}. Raise that, or set "
+            'mechanism.prices = "adaptive", which is faster if links have different units, '
+            "or if a flow takes nearly all or nothing of a link"
+        )
+        yield Notice("round-limit", text, advisory=True)
 
 
 def describe_other_prices(numbers: Mapping[str, Any]) -> Iterator[str]:

@@ -16,13 +16,12 @@ if TYPE_CHECKING:
 # Agents give up on a run that makes no progress for STALL_UPDATES price updates. Progress means that the
 # duality gap falls below PROGRESS_RATIO times its best value. All agents know the same gap, so they stop
 # together. Updates by the price rule "fast" do not count, because that rule has no convergence proof. A run
-# stalls if its tolerance is below rounding error, or if the optimum gives a whole link to one agent (a case
-# that the thesis excludes).
+# stalls if its tolerance is below rounding error, or if its price steps are far too small.
 STALL_UPDATES = 600
 PROGRESS_RATIO = 0.999
-# A stricter test of progress, for agents that fall back to provably convergent price updates. PROGRESS_RATIO
-# could keep a slow run going for millions of updates.
-_FALLBACK_PROGRESS_RATIO = 0.9
+# A stricter test of progress, for the rule "adaptive" and the fallback of "fast". PROGRESS_RATIO could keep a
+# slow run going for millions of updates.
+_STRICT_PROGRESS_RATIO = 0.9
 # The stopping rule "observed" ends a run when demand has matched capacity for QUIET_MOVES consecutive price
 # updates. A match is a difference below QUIET times the tolerance. One match is not enough, because the
 # difference can grow again.
@@ -50,7 +49,6 @@ class ProgressMonitor:
         rules: the public rules.
         agents: the number of agents.
         max_users: the largest number of users on one of this agent's links.
-        has_fast_rule: whether the prices follow a rule without a convergence proof.
     Attributes:
         residual: the mismatch between demand and capacity at the latest price update.
         gap: the duality gap of the latest step that was assessed.
@@ -58,13 +56,14 @@ class ProgressMonitor:
             allocations may lie at their bounds.
     """
 
-    def __init__(self, rules: NetworkRules, agents: int, max_users: int, *, has_fast_rule: bool) -> None:
+    def __init__(self, rules: NetworkRules, agents: int, max_users: int) -> None:
         self._stopping = rules["stopping"]
         self._needs_proof = self._stopping["rule"] == "proof"
         self._allows_corners = rules.get("corners", False)
         self._agents = agents
-        may_fall_back = self._allows_corners and has_fast_rule
-        self._progress_ratio = _FALLBACK_PROGRESS_RATIO if may_fall_back else PROGRESS_RATIO
+        self._price_rule = rules["dynamics"]["rule"]
+        is_strict = self._allows_corners and self._price_rule in ("fast", "adaptive")
+        self._progress_ratio = _STRICT_PROGRESS_RATIO if is_strict else PROGRESS_RATIO
         # The gap includes the value of each link's unused capacity, whose rounding error is proportional to
         # the link's load and so to its number of users. BARE is enough only for links with few users.
         self._rounding_factor = max(1.0, max_users / BARE)
@@ -177,7 +176,9 @@ class ProgressMonitor:
         """Return why the agents gave up, and what may help."""
         if self.is_gap_rounding_error:
             advice = "only rounding error remains, so raise stopping.tolerance"
-        else:
+        elif self._price_rule == "adaptive":
             advice = "try another rule in mechanism.prices, or a looser stopping.tolerance"
+        else:
+            advice = 'try mechanism.prices = "adaptive", or a looser stopping.tolerance'
         updates = self._updates_without_progress
         return f"the duality gap ({self.gap:.2g}) has hardly fallen in {updates} price moves; {advice}"
