@@ -45,6 +45,12 @@ def read_graph_attributes(graph: nx.Graph, ids: Mapping[Hashable, str]) -> dict[
     return collect_attributes(graph.nodes, arcs, ids, directed=graph.is_directed())
 
 
+def read_positions(graph: nx.Graph, ids: Mapping[Hashable, str]) -> dict[str, Any]:
+    """Return only the nodes' ``pos``, for the drawings of a mechanism, whose agents read no attributes."""
+    tables = {node: {"pos": pos} for node, pos in graph.nodes(data="pos") if pos is not None}
+    return collect_attributes(tables, (), ids, directed=False)
+
+
 def collect_attributes(
     nodes: Mapping[Any, Table], arcs: Collection[Arc], ids: Mapping[Any, str], *, directed: bool
 ) -> dict[str, Any]:
