@@ -6,6 +6,7 @@ import pyarrow as pa
 import pytest
 
 import vicinal
+from tests.runner.show.built_runs import read_levels
 from vicinal.runner._show.figures.canvas import make_figure_style
 from vicinal.runner._show.figures.figure import MAX_RUNS
 from vicinal.runner._sweep.curve_figure import build_curve_figure, require_few_combinations
@@ -59,7 +60,7 @@ def test_positive_values_over_decades_get_a_logarithmic_axis(values, scale, expe
 def test_a_figure_says_if_it_omits_lines(count):
     (axes,) = plot([row({"k": 1, "m": m}, y=m or None) for m in range(count)], "y").axes
     assert len(axes.containers) == MAX_LINES
-    assert [f"of {count}" in text for text in texts(axes.texts)] == [True] * (count - MAX_LINES)
+    assert [f"of {count}" in text for text in texts(axes.figure.texts)].count(True) == count - MAX_LINES
 
 
 def test_a_metric_that_no_run_has_is_called_missing():
@@ -174,7 +175,7 @@ def test_label_and_tolerance_are_those_that_the_finished_runs_share(second_toler
     (axes,) = figure.axes
     assert (axes.get_ylabel(), medians(axes)) == ("error", [[5, 2]])
     assert "round" in axes.get_xlabel()
-    assert [note.xy[1] for note in axes.texts] == levels
+    assert read_levels(axes) == levels
     assert texts(figure.legends[0].texts) == ["all runs (1 of 4 failed, 1 without a curve)"]
 
 

@@ -24,6 +24,8 @@ GAPS_PREFIX = "curve.gaps_from."
 LAST_PREFIXES = (STEPS_PREFIX, EXTREMES_PREFIX, PLACES_PREFIX, GAPS_PREFIX)
 # This is followed by an axis. Its columns come later still, for the programs of version 0.12.
 RETURNED_PREFIX = "curve.returned."
+# The round from which the error curve lacks some agent that has returned, if it does.
+UNCOUNTED_FROM = RETURNED_PREFIX + "uncounted_from"
 CURVE_PREFIXES = (VALUES_PREFIX, RETURNED_PREFIX, "curve.seconds.", *LAST_PREFIXES, *COUNT_PREFIXES)
 
 

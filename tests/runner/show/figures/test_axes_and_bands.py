@@ -100,7 +100,7 @@ def test_the_bytes_to_the_tolerance_are_those_of_its_rounds(gossip):
 
 def test_the_panel_of_messages_counts_only_what_the_function_sent(run):
     axes = draw(run(random_steps, rounds=6), "messages")
-    assert read_lines(axes)[0][0].tolist() == [2 * EDGES * k for k in (0, 1, 1, 2, 2, 3)]
+    assert read_lines(axes)[0][0].tolist() == [2 * EDGES * k for k in (0, 1, 1, 2, 2, 3, 3)]
     assert f"{3 * 2 * EDGES * MESSAGE_BYTES} B in total" in axes.texts[-1].get_text()
 
 

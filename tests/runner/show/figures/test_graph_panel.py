@@ -91,14 +91,22 @@ def test_one_way_links_have_arrows_and_suppliers_are_squares_as_the_title_explai
     assert all(word in axes.get_title("left") for word in ("listens", "suppliers"))
 
 
-@pytest.mark.parametrize(("limit", "count"), [(3, 6), (2, 2)])
+@pytest.mark.parametrize(("limit", "count"), [(3, 6), (2, 1)])
 def test_a_large_graph_names_only_its_extremes(monkeypatch, limit, count):
     monkeypatch.setattr(graph, "MAX_LABELLED_NODES", limit)
     axes = draw("graph", with_values(2.0, 7.0, -9.0))
     _, b, c = map(tuple, axes.collections[1].get_offsets())
     assert len(axes.texts) == count
-    extremes = find_notes(axes, "largest: b") + find_notes(axes, "smallest: c")
-    assert extremes == ([(b, [7]), (c, [-9])] if limit == 2 else [])
+    marks = [(line.get_marker(), tuple(line.get_xydata()[0])) for line in axes.lines]
+    assert marks == ([("^", b), ("v", c)] if limit == 2 else [])
+    assert ("△ largest: b, 7\n▽ smallest: c, \N{MINUS SIGN}9" in read_texts(axes.texts)) == (limit == 2)
+
+
+def test_names_that_do_not_fit_give_way_to_the_values_and_extremes(monkeypatch):
+    monkeypatch.setattr(graph, "name_agent", lambda agent, nodes: 100 * agent)
+    *values, extremes = read_texts(draw("graph", with_values(2.0, 7.0, 1.0)).texts)
+    assert values == ["2", "7", "1"]
+    assert "largest" in extremes
 
 
 def test_crowded_nodes_shrink_so_as_not_to_overlap_and_lose_their_labels(monkeypatch):
@@ -108,7 +116,8 @@ def test_crowded_nodes_shrink_so_as_not_to_overlap_and_lose_their_labels(monkeyp
     nodes = axes.collections[1]
     a, b, _ = axes.transData.transform(nodes.get_offsets()) * 72 / axes.figure.dpi
     assert 0.5 < np.sqrt(nodes.get_sizes()[0]) / np.linalg.norm(a - b) < 1
-    assert len(axes.texts) == 2
+    [extremes] = read_texts(axes.texts)
+    assert "largest" in extremes
 
 
 @pytest.mark.parametrize(("values", "stated"), [([2.5] * 3, [2.5]), ([], [])])

@@ -5,6 +5,7 @@ import math
 import networkx as nx
 
 import vicinal
+from tests.runner.show.built_runs import read_key, read_texts
 
 
 def lose_route(config):
@@ -14,4 +15,5 @@ def lose_route(config):
 
 def test_a_line_that_ends_as_infinity_says_so():
     figure = vicinal.run(nx.path_graph(3), lose_route, lockstep=True, plot=False).plot("distance")
-    assert sorted(text.get_text() for text in figure.axes[0].texts) == ["0", "1, 2 ended as ∞"]
+    assert read_texts(figure.axes[0].texts) == ["0"]
+    assert read_key(figure.axes[0]) == ["1 ended as ∞", "2 ended as ∞"]

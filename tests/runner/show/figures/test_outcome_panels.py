@@ -107,7 +107,7 @@ def test_each_action_has_its_own_colour_which_the_colour_bar_names():
 def test_a_crowded_lottery_labels_some_columns_and_has_a_colour_bar_instead_of_numbers():
     run = with_outcome(("chance", "lottery", map(str, range(20)), [[0.05] * 20]))
     [(_, inches, draw_grid)] = list_outcome_panels([run], ())
-    axes = Figure(figsize=(1, 2)).subplots()
+    axes = Figure(figsize=(2, 2)).subplots()
     draw_grid(axes, inches)
     assert 1 < len(axes.get_xticks()) < 20
     assert read_texts(axes.get_xticklabels()) == list(map(str, axes.get_xticks()))

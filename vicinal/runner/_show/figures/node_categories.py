@@ -10,8 +10,10 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._arrays.references import list_files
-from vicinal.runner._show.figures.canvas import PALETTE, blank_control_characters
+from vicinal.runner._show.figures.canvas import PALETTE, blank_control_characters, room_beside_panel
+from vicinal.runner._show.figures.keys import add_side_legend
 from vicinal.runner._show.figures.plotted_run import runs_users_function
+from vicinal.runner._show.figures.wrapping import wrap_text
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -105,19 +107,14 @@ def add_category_legend(axes: Axes, categories: Categories, title: str, inches: 
     if len(counts) > len(colours):
         title += f"\n({len(colours)} of {len(counts):,})"
     axes.set_anchor("E")  # or the layout would count on free space beside the graph, and cut the legend off
-    legend = axes.legend(
+    printable = [blank_control_characters(str(value)) for value in colours]
+    add_side_legend(
+        axes,
         [Patch(facecolor=colour, edgecolor="#333333", linewidth=0.6) for colour in colours.values()],
-        ["value"] * len(colours),  # matplotlib would hide a name that begins with an underscore
-        title=title,
+        [x if len(x) <= _MAX_NAME_LENGTH else f"{x[: _MAX_NAME_LENGTH - 1]}…" for x in printable],
+        title=wrap_text(title, room_beside_panel(axes)),
         loc="center left",
         bbox_to_anchor=(1.0, 0.5),
-        ncols=math.ceil(len(colours) / (_LEGEND_ROWS_PER_INCH * inches)),
-        handlelength=1.0,
-        frameon=False,
+        max_columns=math.ceil(len(colours) / (_LEGEND_ROWS_PER_INCH * inches)),
+        handle_length=1.0,
     )
-    legend.get_title().set_parse_math(False)
-    for text, value in zip(legend.get_texts(), colours, strict=True):
-        name = blank_control_characters(str(value))
-        if len(name) > _MAX_NAME_LENGTH:
-            name = f"{name[: _MAX_NAME_LENGTH - 1]}…"
-        text.set(text=name, parse_math=False)

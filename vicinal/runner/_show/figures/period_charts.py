@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from itertools import cycle
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.runner._show.figures.canvas import DASHES, PALETTE
+from vicinal.runner._show.figures.canvas import choose_look, label_y_axis
+from vicinal.runner._show.figures.keys import add_side_legend
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -27,21 +27,20 @@ def draw_period_chart(chart: PeriodChart, axes: Axes, inches: float) -> None:
     below = np.zeros(1)
     handles = []
     for k, (label, layer) in enumerate(chart.stacked.items()):
-        values, colour = np.array(layer), PALETTE[chart.colours.get(label, k) % len(PALETTE)]
+        values, look = np.array(layer), choose_look(chart.colours.get(label, k))
         base = np.where(values < 0, below, above)
-        handles.append(axes.stairs(base + values, baseline=base, fill=True, color=colour, alpha=0.6))
+        style: dict[str, Any] = {"facecolor": look.colour, "edgecolor": "white", "hatch": look.hatch}
+        handles.append(axes.stairs(base + values, baseline=base, fill=True, alpha=0.6, lw=0, **style))
         above, below = above + np.maximum(values, 0), below + np.minimum(values, 0)
-    for line, colour, dashes in zip(chart.lines.values(), cycle(PALETTE), cycle(DASHES)):
-        line_colour = "black" if chart.stacked else colour
-        handles.append(axes.stairs(line, baseline=None, color=line_colour, linestyle=dashes, linewidth=1.4))
-    axes.set(xlabel="period", ylabel=chart.unit, xmargin=0)
+    for k, line in enumerate(chart.lines.values()):
+        look = choose_look(k)
+        colour = "black" if chart.stacked else look.colour
+        handles.append(axes.stairs(line, baseline=None, color=colour, linestyle=look.dashes, linewidth=1.4))
+    axes.set(xlabel="period", xmargin=0)
+    label_y_axis(axes, chart.unit, inches)
     axes.locator_params(axis="x", integer=True)
     if chart.times:
         ticks = range(0, len(chart.times), -(-len(chart.times) // (6 if len(chart.times[0]) <= 5 else 3)))
         axes.set_xticks(ticks, [chart.times[k] for k in ticks])
         axes.set_xlabel("time")
-    legend = axes.legend(
-        handles, ["-"] * len(handles), loc="upper left", bbox_to_anchor=(1, 1), frameon=False
-    )
-    for text, label in zip(legend.get_texts(), [*chart.stacked, *chart.lines], strict=True):
-        text.set(parse_math=False, text=label)
+    add_side_legend(axes, handles, [*chart.stacked, *chart.lines])
