@@ -6,6 +6,7 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BeforeValidator, Discriminator, Field, Tag
 
+from vicinal.interface._importable import MODULE_NAME
 from vicinal.interface.section import Section
 from vicinal.topologies._sections.derived_settings import omit_absent_from_dumps
 from vicinal.topologies._sections.value_types import AgentName, PaymentRule  # noqa: TC001 (for pydantic)
@@ -147,7 +148,7 @@ class ConvexDevice(Section):
         "a whole number >= 0", title="the number of exponential cones in the last rows", ge=0
     )
     function: str | None = _optional_field(
-        "module:function", title="the function that builds a cvxpy model", pattern=r"^[\w.]+:\w+$"
+        "module:function", title="the function that builds a cvxpy model", pattern=rf"^{MODULE_NAME}:\w+$"
     )
     parameters: dict[str, Any] | None = _optional_field(
         "a table of keyword arguments", title="further arguments of that function"
