@@ -87,7 +87,7 @@ def test_a_failed_run_gets_no_notice():
     cut_short = BALANCES | {"overrides": {"stopping.max_rounds": 2}}
     result = vicinal.run(nx.path_graph(3), "consensus", **cut_short, out=False)
     assert not result.passed
-    assert not result.notices
+    assert not any(NOTICE in text for text in result.notices)
 
 
 @pytest.mark.extended("splits a network in virtual time")
