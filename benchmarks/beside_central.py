@@ -8,6 +8,7 @@ two answers to a problem differ.
 from __future__ import annotations
 
 import argparse
+import itertools
 import sys
 import tempfile
 import time
@@ -26,13 +27,19 @@ Solver = Callable[[], NDArray[np.float64]]
 PERIODS, HOURS, POWER = 96, 0.25, 11.0
 
 
-def allocate(agents: int, **problem: Any) -> NDArray[np.float64]:
-    """Run a problem on a binary tree, and return the allocation with one row per agent."""
+def run_job(graph: Any, **problem: Any) -> Any:
+    """Run a problem in lockstep, save it, and return its result, which must pass."""
     with tempfile.TemporaryDirectory() as folder:
-        tree = nx.full_rary_tree(2, agents)
-        result = vicinal.run(tree, lockstep=True, plot=False, out=f"{folder}/run", **problem)
+        result = vicinal.run(graph, lockstep=True, plot=False, out=f"{folder}/run", **problem)
     if not result.passed:
         raise RuntimeError(result.verdict)
+    return result
+
+
+def allocate(agents: int, **problem: Any) -> NDArray[np.float64]:
+    """Run a problem on a binary tree, and return the allocation with one row per agent."""
+    tree = nx.full_rary_tree(2, agents)
+    result = run_job(tree, **problem)
     return np.array([result.allocation[str(i)] for i in tree])
 
 
@@ -175,12 +182,89 @@ def plan_a_street(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver
     return distributed, central
 
 
+def trade_on_a_backbone(consumers: int, rng: np.random.Generator) -> tuple[Solver, Solver]:
+    """Return both solvers for the optimal flows on 12 nodes and 15 links, with two suppliers each way. The
+    agents also find the market's equilibrium, which is no convex program.
+    """
+    network = nx.cycle_graph(12)
+    network.add_edges_from([(0, 3), (4, 7), (8, 11)])
+    arcs = list(network.to_directed().edges)
+    pairs = rng.permutation(list(itertools.permutations(network, 2)))[:consumers].tolist()
+    sizes = rng.lognormal(3, 0.8, len(pairs))
+    capacity = sizes.sum() / 4
+    slopes = rng.uniform(100, 500, (len(arcs), 1)) * [1, 2] / capacity
+
+    def distributed() -> NDArray[np.float64]:
+        edges = {f"{a}-{b}": [a, b] for a, b in arcs}
+        players: dict[str, Any] = {
+            f"{edge}-s{k}": {
+                "edge": edge,
+                "capacity": capacity,
+                "cost": {"form": "quadratic", "slope": slope},
+            }
+            for edge, row in zip(edges, slopes.tolist(), strict=True)
+            for k, slope in enumerate(row)
+        }
+        for k, ((source, sink), size) in enumerate(zip(pairs, sizes.tolist(), strict=True)):
+            valuation = {"form": "log", "weight": 1000 * size, "scale": size}
+            players[f"c{k}"] = {"source": source, "sink": sink, "valuation": valuation}
+        problem = {"utilities": players, "environment": {"edges": edges}}
+        result = run_job({"topology": {"links": "hub"}}, mechanism="proportional-network", **problem)
+        return np.array([result.optimal_allocation[f"c{k}"][0] for k in range(len(pairs))])
+
+    def central() -> NDArray[np.float64]:
+        nodes = np.eye(len(network))
+        incidence = np.array([nodes[a] - nodes[b] for a, b in arcs]).T
+        ends = np.array([nodes[a] - nodes[b] for a, b in pairs]).T
+        flow = cp.Variable(len(pairs), nonneg=True)
+        load = cp.Variable((len(arcs), len(pairs)), nonneg=True)
+        supply = cp.Variable(slopes.shape, nonneg=True)
+        welfare = sizes @ cp.log1p(flow / sizes) - cp.sum(cp.multiply(slopes / 2000, cp.square(supply)))
+        limits = [
+            incidence @ load == ends @ cp.diag(flow),
+            cp.sum(load, 1) == cp.sum(supply, 1),
+            supply <= capacity,
+        ]
+        cp.Problem(cp.Maximize(welfare), limits).solve(cp.CLARABEL)
+        return np.asarray(flow.value)
+
+    return distributed, central
+
+
+def tax_households(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver]:
+    """Return both solvers for Clarke's taxes on households that all have different types."""
+    types, cost = np.sort(rng.uniform(0.1, 3, agents)), 0.1 / agents
+
+    def distributed() -> NDArray[np.float64]:
+        values = dict(enumerate(types.tolist()))
+        environment = {"valuation": "grid", "types": types.tolist(), "values": values, "cost": cost}
+        result = run_job(nx.full_rary_tree(2, agents), mechanism="clarke", environment=environment)
+        return np.array([result.taxes[i] for i in values])
+
+    def central() -> NDArray[np.float64]:
+        x, theta = cp.Variable(agents, nonneg=True), cp.Parameter(agents, value=types)
+        problem = cp.Problem(cp.Maximize(theta @ x - cp.sum_squares(x) / 4 - cost * cp.square(cp.sum(x))))
+        welfare = problem.solve(cp.CLARABEL)
+        others_welfare = welfare - (types * x.value - x.value**2 / 4)
+        without = []
+        for i in range(agents):
+            theta.value = np.where(np.arange(agents) == i, 0.0, types)
+            without.append(problem.solve(cp.CLARABEL))
+        return np.asarray(without - others_welfare)
+
+    return distributed, central
+
+
 JOBS = {
     "summary": (share_a_good, 10_000),
     "unicast": (share_a_link, 200),
     "vehicles": (charge_vehicles, 200),
     "street": (plan_a_street, 24),
     "long-street": (plan_a_street, 240),
+    "backbone": (trade_on_a_backbone, 10),
+    "busy-backbone": (trade_on_a_backbone, 100),
+    "clarke": (tax_households, 55),
+    "large-clarke": (tax_households, 550),
 }
 
 
