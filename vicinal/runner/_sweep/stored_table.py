@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node._notice import Notice
 from vicinal.runner._record.arrow import open_with_checksums
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner._sweep.finished_cells import (
+    CELLS_FILE,
     MANIFEST_FILE,
     RESULT_FILE,
     read_finished_cells,
@@ -22,6 +24,9 @@ if TYPE_CHECKING:
 
     import pyarrow as pa
 
+# These columns tell a run from any other, also from its repetition.
+_RUN_COLUMNS = ("cell", "hash", "cpu_seconds")
+
 
 def read_stored_table(directory: Path) -> pa.Table:
     """Return the finished runs of the latest call. Raise ``UserError`` if there are none."""
@@ -32,25 +37,49 @@ def read_stored_table(directory: Path) -> pa.Table:
             table = open_with_checksums(directory / RESULT_FILE).read()
         except (OSError, ValueError):
             raise UserError(problem) from None
-    if (newer := _rebuild_table(directory, 0 if table is None else table.num_rows)) is not None:
+    if (newer := _rebuild_table(directory, table)) is not None:
         return newer
     if table is None:
         raise UserError(problem)
     return table
 
 
-def _rebuild_table(directory: Path, written: int) -> pa.Table | None:
-    """Return the table of ``cells.jsonl``, if it has more rows than were ``written`` to the Parquet file."""
-    if not (directory / MANIFEST_FILE).is_file():
+def _rebuild_table(directory: Path, written: pa.Table | None) -> pa.Table | None:
+    """Return the table of the latest call from ``cells.jsonl``, if the Parquet file has other runs."""
+    if not ((directory / MANIFEST_FILE).is_file() and (directory / CELLS_FILE).is_file()):
         return None
     stored = read_manifest(directory / MANIFEST_FILE)
     grid = {key: tuple(values) for key, values in stored.get("grid", {}).items()}
     cells = list_cells(grid, stored.get("seeds", ()))
-    if written >= len(cells):
+    try:
+        rows = list(label_rows(read_finished_cells(directory), cells, grid))
+    except UserError as error:
+        if written is None:
+            raise
+        _give_notice(f"the figure shows {RESULT_FILE}, which may be of an earlier call, because of {error}")
         return None
-    rows = list(label_rows(read_finished_cells(directory), cells, grid))
-    if written >= len(rows):
+    if not rows:
+        if written is not None and written.num_rows:
+            _give_notice(f"{directory}: the latest call has finished no run; the figure shows an earlier one")
         return None
-    text = f"{directory}: the sweep has not ended; the figure shows {len(rows)} of its {len(cells)} runs"
-    log_notice(Notice("stored-runs", text, advisory=True))
+    if written is not None and _identify_runs(rows) == _identify_runs(_read_run_columns(written)):
+        return None
+    _give_notice(
+        f"{directory}: the sweep has not ended; the figure shows {len(rows)} of its {len(cells)} runs"
+    )
     return build_table(rows, grid)
+
+
+def _read_run_columns(table: pa.Table) -> list[dict[str, Any]]:
+    rows: list[dict[str, Any]] = table.select(
+        [x for x in _RUN_COLUMNS if x in table.column_names]
+    ).to_pylist()
+    return rows
+
+
+def _identify_runs(rows: Iterable[Mapping[str, Any]]) -> set[tuple[object, ...]]:
+    return {tuple(map(row.get, _RUN_COLUMNS)) for row in rows}
+
+
+def _give_notice(text: str) -> None:
+    log_notice(Notice("stored-runs", text, advisory=True))
