@@ -34,6 +34,7 @@ class ScriptCopy:
         modules: the modules that loading is known to import.
         cell_labels: file name -> label, for code from a notebook.
         private: agent -> a copy of its own utility functions, as data.
+        possible_imports: further names of modules that the copy may import, also while its code runs.
     """
 
     python: str
@@ -41,6 +42,7 @@ class ScriptCopy:
     modules: Sequence[str]
     cell_labels: Mapping[str, str]
     private: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
+    possible_imports: Sequence[str] = field(default=(), repr=False)
 
     def for_agents(self, agents: Iterable[str]) -> dict[str, Any]:
         """Return the copy as data, without the utility functions of other agents."""

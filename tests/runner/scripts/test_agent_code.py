@@ -71,14 +71,15 @@ def test_a_change_that_is_undone_is_still_noticed(user_module, graph):
     assert len(notices) == 1
 
 
-def test_a_worker_names_a_changed_variable_in_its_first_run_only(user_module):
+def test_a_worker_names_a_changed_variable_in_each_of_its_runs(user_module):
     changed, unchanged = user_module(MIX), user_module(MIX)
     variants = [scenario_from_arguments(PAIR, protocol=module.mix) for module in (changed, unchanged)]
     code = WorkerCode.from_scenarios([*variants, load_scenario("star-9")], copies_script=False)
     changed.SCALE = [2]
-    for expected in ({DIFFERENCES_KEY: [f"{changed.__name__}.SCALE"]}, {}):
+    for _ in range(2):
         with code.prepare_run() as entries:
-            assert entries == expected
+            assert entries == {DIFFERENCES_KEY: [f"{changed.__name__}.SCALE"]}
+            unchanged.SCALE = [3]  # what a run changes is no difference from the caller
 
 
 def test_a_workers_copy_of_a_script_has_the_conditions_too(script):

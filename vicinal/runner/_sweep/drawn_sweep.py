@@ -113,6 +113,11 @@ class DrawnSweep:
         return self._describe(dict(cell.values), cell.seed)
 
     @property
+    def metrics(self) -> object:
+        """The user's function ``metrics``, or None."""
+        return self._problem.get("metrics")
+
+    @property
     def ignores_seeds(self) -> bool:
         """Whether all seeds have given the same graphs and inputs."""
         distinct = {(texts, draw.number) for (texts, _), draw in self._draws.items()}

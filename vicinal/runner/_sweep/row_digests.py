@@ -26,14 +26,15 @@ from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.runner._sweep.cell import SweepPlan
+    from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
     from vicinal.runner._sweep.drawn_sweep import DrawnSweep
+    from vicinal.runner._sweep.finished_cells import FinishedCells
     from vicinal.runner._sweep.grid import SweepCell
     from vicinal.runner._sweep.stored_digests import StoredDigests
     from vicinal.topologies import LoadedScenario
 
 # What the second and the third word of a digest cover. The first is the version of vicinal.
-_INPUTS = "graph, rules or other inputs"
+_INPUTS = "graph, rules, metrics or other inputs"
 _CODE = "code, or a value, file or setting that the code gets"
 
 
@@ -74,18 +75,26 @@ class RowDigests:
         return f"{self._version} {cell.draw.digest if cell.draw else '-'} {self._code[cell.values]}"
 
     def require_unchanged(self, directory: Path) -> None:
-        """Raise ``UserError`` if a directory holds one of these rows with another digest."""
+        """Raise ``UserError`` if a directory holds a result of one of these runs with another digest."""
         for cell, row in read_finished_cells(directory).items():
-            if INPUTS_KEY not in row or cell.values not in self._code:  # ``sweep.json`` refuses the first
-                continue
-            if (part := self._find_changed_part(cell, row[INPUTS_KEY])) is not None:
+            if row["error"] is None and (part := self._find_changed_part(cell, row)) is not None:
                 raise UserError(
                     f"{directory}: contains a sweep {self._describe_change(part, cell, row[INPUTS_KEY])}; "
                     f"choose another {spell_option('out')}"
                 )
 
-    def _find_changed_part(self, cell: SweepCell, stored: str) -> str | None:
-        """Return what differs from a stored digest. The graph of a seed that is left out is not compared."""
+    def forget_outdated_errors(self, finished: FinishedCells) -> None:
+        """Have the runs repeated that raised an error with other code or inputs, which may be mended now."""
+        for cell in self._draws.keys() & finished.done.keys():
+            row = finished.done[cell]
+            if row["error"] is not None and self._find_changed_part(cell, row) is not None:
+                del finished.done[cell]
+
+    def _find_changed_part(self, cell: SweepCell, row: MetricsRow) -> str | None:
+        """Return what differs from a row's digest. The graph of a seed that is left out is not compared."""
+        if INPUTS_KEY not in row or cell.values not in self._code:  # ``sweep.json`` refuses the first
+            return None
+        stored = row[INPUTS_KEY]
         _, inputs, code = stored.split()
         is_old = is_digest_of_0_15(stored)
         draw = self._draws.get(cell)

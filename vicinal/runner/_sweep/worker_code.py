@@ -6,14 +6,16 @@ import gc
 import importlib
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.interface import plugins
 from vicinal.node._process.unclosed_archives import free_archives_last
 from vicinal.node._user_code.script_objects import script_objects
-from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.node._user_code.source_files import is_users_module
+from vicinal.runner._scripts.copying import copy_script_code, list_needed_classes
+from vicinal.runner._sweep.options import DIFFERENCES_KEY
 from vicinal.runner._user_code.user_state import digest_agent_variables, list_scenario_agent_code
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import UserError
@@ -23,8 +25,6 @@ if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.topologies import LoadedScenario
 
-# The key of a row that lists the variables which its worker has found to differ. It is not stored.
-DIFFERENCES_KEY = "variables that differ"
 # Python frees cycles by their number of objects, so copies with more data than this would pile up.
 _LARGE_COPY_BYTES = 2**20
 
@@ -38,20 +38,33 @@ class WorkerCode:
 
     Attributes:
         uncompared: the variables of each function of the grid, until the worker has compared them.
+        modules: the user's modules that hold those variables. An agent may import one only as it runs.
+        differences: the labels of the variables that are known to differ in the worker.
     """
 
     script: ScriptCopy | None = None
     uncompared: list[VariableDigests] = field(default_factory=list)
+    modules: Sequence[str] = ()
+    differences: list[str] = field(default_factory=list)
 
     @classmethod
-    def from_scenarios(cls, variants: Sequence[LoadedScenario], *, copies_script: bool) -> WorkerCode:
-        """Collect the code of a grid's scenarios. Raise ``UserError`` if a script's cannot be copied."""
-        script = _copy_script(variants) if copies_script else None
+    def from_scenarios(
+        cls, variants: Sequence[LoadedScenario], *, copies_script: bool, copies_classes: bool = False
+    ) -> WorkerCode:
+        """Collect the code of a grid's scenarios. Raise ``UserError`` if a script's cannot be copied.
+
+        Args:
+            copies_classes: whether to add the declared classes of the inputs, which no code may name.
+        """
+        classes = [x for loaded in variants for x in list_needed_classes(loaded)] if copies_classes else []
+        script = _copy_script(variants if copies_script else (), classes)
         by_code = {tuple(list_scenario_agent_code(loaded)): loaded for loaded in variants}
         digests = (
             digest_agent_variables(loaded, without_script=copies_script) for loaded in by_code.values()
         )
-        return cls(script, [variables for variables in digests if variables is not None])
+        uncompared = [variables for variables in digests if variables is not None]
+        homes = {label.rpartition(".")[0] for variables in uncompared for label in variables.digests}
+        return cls(script, uncompared, sorted(filter(is_users_module, homes)))
 
     @classmethod
     def for_this_process(cls, variants: Sequence[LoadedScenario], warn: Callable[[str], None]) -> WorkerCode:
@@ -83,15 +96,20 @@ class WorkerCode:
                 _forget_plugins()
                 stack.callback(_forget_plugins)
                 stack.callback(lambda: discard(script_objects.values()))
-            yield self._compare_variables() if self.uncompared else {}
+            if self.uncompared:
+                self._compare_variables()
+            yield {DIFFERENCES_KEY: [*self.differences]} if self.differences else {}
 
-    def _compare_variables(self) -> dict[str, list[str]]:
+    def _compare_variables(self) -> None:
         importlib.invalidate_caches()
+        for module in self.modules:
+            with suppress(Exception, SystemExit):  # a run that imports it reports the error
+                importlib.import_module(module)
         answers = [(variables, variables.list_differences()) for variables in self.uncompared]
         # A Dask worker gets a module only with the first run that needs it.
         self.uncompared = [variables for variables, labels in answers if labels is None]
-        differences = [label for _, labels in answers for label in labels or ()]
-        return {DIFFERENCES_KEY: differences} if differences else {}
+        found = [label for _, labels in answers for label in labels or ()]
+        self.differences = list(dict.fromkeys([*self.differences, *found]))
 
 
 def _forget_plugins() -> None:
@@ -100,10 +118,11 @@ def _forget_plugins() -> None:
     plugins.environment.cache_clear()
 
 
-def _copy_script(variants: Sequence[LoadedScenario]) -> ScriptCopy | None:
+def _copy_script(variants: Sequence[LoadedScenario], classes: Sequence[type] = ()) -> ScriptCopy | None:
     """Copy a script's code without a notice about its data, since a run's agents share one process anyway."""
     with _script_lock:
-        return copy_script_code(path for loaded in variants for path in _list_possible_paths(loaded))
+        paths = (path for loaded in variants for path in _list_possible_paths(loaded))
+        return copy_script_code(paths, classes=classes)
 
 
 def _list_possible_paths(loaded: LoadedScenario) -> Iterator[str]:

@@ -30,7 +30,6 @@ from vicinal.broker.cluster import ClusterServer, TlsCredentials
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
-from vicinal.runner._deploy.hash_seed import choose_hash_seed
 from vicinal.runner._launch.launchers import open_files
 
 if TYPE_CHECKING:
@@ -75,7 +74,8 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
 
     Args:
         run: the run's id.
-        message: the compressed start message. Its certificate paths are keys of ``files``.
+        message: the compressed start message. Its certificate paths are keys of ``files``. Its entry
+            ``environment`` holds variables for the process.
         files: the certificates and the user's modules, by file name.
         durable: whether each agent gets a store that a later process on this machine can reopen.
     """
@@ -100,6 +100,8 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
             if start["broker"][key] is not None:
                 start["broker"][key] = str(folder / start["broker"][key])
         start["import_path"] = [name]
+        start["sent_folder"] = name
+        environment = os.environ | ONE_THREAD_ENVIRONMENT | start.pop("environment", {})
         if durable:
             start["stores"] = {agent: str(_ensure_folder(stores / "of" / agent)) for agent in _agents(start)}
         with (folder / "said").open("w") as error_log, (folder / "said").open(errors="replace") as said:
@@ -108,7 +110,7 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
                 stdin=subprocess.PIPE,
                 stderr=error_log,
                 cwd=folder,
-                env=os.environ | ONE_THREAD_ENVIRONMENT | choose_hash_seed(),
+                env=environment,
                 start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
             )
             assert process.stdin is not None

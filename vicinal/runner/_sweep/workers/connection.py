@@ -16,12 +16,14 @@ import warnings
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from contextlib import AsyncExitStack, contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.broker._spelling import spell_option
 from vicinal.node._build import build_id
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
 from vicinal.runner._deploy.dask.scheduler import DaskScheduler
+from vicinal.runner._deploy.hash_seed import choose_hash_seed
 from vicinal.runner._launch.launchers.platform_support import require_worker_support
 from vicinal.runner._sweep.workers import tasks
 from vicinal.runner.errors import RunFailed, UserError
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.worker_code import WorkerCode
     from vicinal.runner._sweep.workers.request import RunRequest
     from vicinal.topologies import LoadedScenario
+    from vicinal.topologies._user_code.bundle import UserCodeBundle
 
 T = TypeVar("T")
 
@@ -50,6 +53,8 @@ class WorkerConnection:
         self._uploads: dict[tuple[str, str], Future[object]] = {}  # by worker and hash of the files
         self._arrays = ArrayUploads(scheduler)
         self._worker_code = b""
+        self._module_files: dict[str, bytes] = {}
+        self._module_paths: dict[str, str] = {}
 
     @property
     def is_closed(self) -> bool:
@@ -70,15 +75,18 @@ class WorkerConnection:
         except OSError as error:
             raise RunFailed(f"the Dask workers at {self.url} cannot be checked: {error}") from None
 
-    def set_worker_code(self, code: WorkerCode) -> None:
-        """Set what each worker gets before its first run."""
+    def set_worker_code(self, code: WorkerCode, modules: UserCodeBundle) -> None:
+        """Set what each worker gets before its first run, besides the files of that run's scenario."""
         self._worker_code = pickle.dumps(code)
+        self._module_files = modules.copied_files
+        self._module_paths = {name: str(path.resolve()) for name, path in modules.paths.items()}
 
     def submit(self, worker: str, request: RunRequest, loaded: LoadedScenario) -> futures.Future[object]:
         """Start a run on a worker. The future gets the value of ``tasks.execute_request``. It may stay
         pending if the worker is lost, and must then be cancelled.
         """
         digest = hashlib.sha256(repr(loaded._bundle.digests).encode()).hexdigest()
+        request = replace(request, original_paths={**request.original_paths, **self._module_paths})
         return self._schedule(self._execute(worker, request, digest, loaded))
 
     async def stop_tasks(self) -> None:
@@ -106,16 +114,16 @@ class WorkerConnection:
 
     async def _execute(self, worker: str, request: RunRequest, digest: str, loaded: LoadedScenario) -> object:
         if (worker, digest) not in self._uploads:
+            files = loaded._bundle.copied_files | self._module_files
             # A task, unlike scattered data, is repeated if its worker restarts at the same address.
-            self._uploads[worker, digest] = self._submit_task(worker, dict, loaded._bundle.copied_files)
+            self._uploads[worker, digest] = self._submit_task(worker, dict, files)
         if (worker, "code") not in self._uploads:
             self._uploads[worker, "code"] = self._submit_task(worker, bytes, self._worker_code)
         code = self._uploads[worker, "code"]
         uploaded = self._uploads[worker, digest]
         arrays = self._arrays.send(worker, loaded._array_files)
-        task = self._submit_task(
-            worker, tasks.execute_request, self._sweep, build_id(), request, uploaded, arrays, code
-        )
+        arguments = self._sweep, build_id(), request, uploaded, arrays, code, choose_hash_seed()
+        task = self._submit_task(worker, tasks.execute_request, *arguments)
         self._running.add(task)
         try:
             return await task

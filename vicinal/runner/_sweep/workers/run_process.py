@@ -9,6 +9,7 @@ reason why it cannot load that code.
 from __future__ import annotations
 
 import contextlib
+import importlib
 import os
 import shutil
 import sys
@@ -18,6 +19,7 @@ from pathlib import Path
 
 from vicinal.node._build import build_id
 from vicinal.node._process import ending
+from vicinal.node._user_code.sent_modules import prefer_sent_modules
 from vicinal.node.protocol.imports import extend_import_path
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner.errors import UserError
@@ -26,16 +28,23 @@ from vicinal.runner.errors import UserError
 def serve_requests(connection: Connection, folder: Path) -> None:
     """Answer requests until the worker closes the connection."""
     connection.send(build_id())
-    extend_import_path([str(folder.resolve())])
     with contextlib.suppress(EOFError):
         code = connection.recv()
         while True:
             request = connection.recv()
+            _make_importable(folder)  # each request may bring further files
             try:
                 with code.prepare_run() as differences:
                     connection.send(request.run(folder) | differences)
             except UserError as error:
                 connection.send(str(error))
+
+
+def _make_importable(folder: Path) -> None:
+    entry = str(folder.resolve())
+    importlib.invalidate_caches()
+    extend_import_path([entry])
+    prefer_sent_modules(entry)
 
 
 def _exit_with_worker(pipe: int, folder: Path) -> None:

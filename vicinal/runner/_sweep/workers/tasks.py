@@ -63,7 +63,7 @@ class _RunProcess:
         build: the process's build id, once it has sent it.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, environment: Mapping[str, str]) -> None:
         self.build: str | None = None
         self._has_code = False
         self._files: dict[str, bytes] = {}
@@ -79,7 +79,8 @@ class _RunProcess:
                 [sys.executable, "-P", "-m", _PROCESS_MODULE, *map(str, descriptors), str(self._folder)],
                 stdin=subprocess.DEVNULL,
                 cwd=self._user_folder,
-                env=os.environ | {"TMPDIR": str(self._folder)},  # so that a killed run leaves no files
+                # With its own TMPDIR, a killed run leaves no files.
+                env={**os.environ, **environment, "TMPDIR": str(self._folder)},
                 pass_fds=descriptors,
                 start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
             )
@@ -169,6 +170,7 @@ def execute_request(
     files: Mapping[str, bytes],
     arrays: Mapping[str, bytes],
     code: bytes,
+    environment: Mapping[str, str],
 ) -> MetricsRow | ProcessKilled | UnusableWorker | None:
     """Execute one run, and return its row. Return None if the task was cancelled or the worker is closing.
 
@@ -179,9 +181,10 @@ def execute_request(
         files: the user's modules and data files, by relative name.
         arrays: the files of the kept arrays, likewise.
         code: the sweep's pickled ``WorkerCode``.
+        environment: further variables for the run's process.
     """
     with long_running_task(sweep) as should_continue:
-        process = _idle_processes.take(sweep) or _RunProcess()
+        process = _idle_processes.take(sweep) or _RunProcess(environment)
         is_reusable = False
         try:
             process.build = process.build or process.receive(should_continue)

@@ -1,0 +1,75 @@
+"""Keep track of the rows that other processes have computed with other values of the user's variables.
+
+Those processes import the user's modules again, and so lack what the script has set in them. Each of their
+rows lists such variables under ``DIFFERENCES_KEY``.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_name_list
+from vicinal.node._notice import Notice
+from vicinal.node._shared_state.variables import AgentCode
+from vicinal.runner._scripts.changed_variables import list_changed_variables
+from vicinal.runner._scripts.sources import list_names_in_targets
+from vicinal.runner._sweep.options import DIFFERENCES_KEY
+from vicinal.runner._user_code.user_state import list_scenario_agent_code
+from vicinal.topologies._files.graph_data import format_count
+
+if TYPE_CHECKING:
+    from vicinal.runner._sweep.finished_cells import FinishedCells
+    from vicinal.runner._sweep.grid import SweepCell
+    from vicinal.topologies import LoadedScenario
+
+
+def list_changed_judging_variables(variants: Sequence[LoadedScenario], metrics: object) -> list[str]:
+    """Return the labels of the modules' variables that the script has changed, and that ``metrics``, an
+    expected answer or a condition reads. The workers themselves compare those of the agents.
+    """
+    paths = {path for loaded in variants for path in loaded._user_code_paths()}
+    paths -= {path for loaded in variants for path in list_scenario_agent_code(loaded)}
+    functions = [] if metrics is None else [getattr(metrics, "func", metrics)]  # it may be a partial
+    read = AgentCode(sorted(paths), functions).list_variables()
+    variables = {(x.module, x.path[0]) for x in read if x.module != "__main__" and x.module in sys.modules}
+    return [f"{module}.{name}" for module, name in list_changed_variables(variables)]
+
+
+def forget_rows_without_scripts_values(
+    finished: FinishedCells, cells: Sequence[SweepCell], warn: Callable[[str], None]
+) -> None:
+    """Have the runs repeated that lacked a value which the script assigns. The sweep must run in this
+    process, which has that value.
+    """
+    labels = _list_differences(finished, cells)
+    assigned = list_names_in_targets(vars(sys.modules["__main__"])) if labels else set()
+    lacking = [label for label in labels if label.rpartition(".")[2] in assigned]
+    stale = [x for x in cells if set(finished.done.get(x, {}).get(DIFFERENCES_KEY, ())).intersection(lacking)]
+    for cell in stale:
+        del finished.done[cell]
+    if stale:
+        text = (
+            f"{finished.directory}: {format_count(len(stale), 'finished run')} of other processes lacked "
+            f"your script's value of {format_name_list(lacking)}, and will be computed again"
+        )
+        warn(Notice("stored-runs", text, advisory=True))
+
+
+def warn_of_rows_with_other_values(
+    finished: FinishedCells, reused: Sequence[SweepCell], warn: Callable[[str], None]
+) -> None:
+    """Name the variables that had other values in the processes which computed the reused rows."""
+    if labels := _list_differences(finished, reused):
+        count = sum(DIFFERENCES_KEY in finished.done[cell] for cell in reused)
+        text = (
+            f"{finished.directory}: the sweep reuses {format_count(count, 'run')} of other processes, in "
+            f"which {format_name_list(labels)} differed from the calling program; if your script sets a "
+            "value, pass it in rules or in the private inputs"
+        )
+        warn(Notice("shared-state", text, advisory=True))
+
+
+def _list_differences(finished: FinishedCells, cells: Sequence[SweepCell]) -> list[str]:
+    return sorted({label for x in cells for label in finished.done.get(x, {}).get(DIFFERENCES_KEY, ())})
