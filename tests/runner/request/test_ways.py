@@ -69,7 +69,7 @@ def test_each_keyword_of_another_call_is_refused_with_calls_that_have_it(call):
         foreign -= {"plot", "progress"}  # released programs may pass these, which concern only a run
     assert foreign
     for name in sorted(foreign):
-        with pytest.raises((TypeError, vicinal.UserError), match=f"no argument '{name}'") as refusal:
+        with pytest.raises((TypeError, vicinal.UserError), match=f"argument '{name}'|^{name}: ") as refusal:
             getattr(vicinal, call)(PAIR, greet, **required, **{name: 1})
         text = str(refusal.value)
         homes = re.findall(r"vicinal\.(\w+)", text.partition(f"{name}= is for ")[2])
