@@ -27,10 +27,10 @@ Solver = Callable[[], NDArray[np.float64]]
 PERIODS, HOURS, POWER = 96, 0.25, 11.0
 
 
-def run_job(graph: Any, **problem: Any) -> Any:
+def run_job(*arguments: Any, **problem: Any) -> Any:
     """Run a problem in lockstep, save it, and return its result, which must pass."""
     with tempfile.TemporaryDirectory() as folder:
-        result = vicinal.run(graph, lockstep=True, plot=False, out=f"{folder}/run", **problem)
+        result = vicinal.run(*arguments, lockstep=True, plot=False, out=f"{folder}/run", **problem)
     if not result.passed:
         raise RuntimeError(result.verdict)
     return result
@@ -209,7 +209,7 @@ def trade_on_a_backbone(consumers: int, rng: np.random.Generator) -> tuple[Solve
             valuation = {"form": "log", "weight": 1000 * size, "scale": size}
             players[f"c{k}"] = {"source": source, "sink": sink, "valuation": valuation}
         problem = {"utilities": players, "environment": {"edges": edges}}
-        result = run_job({"topology": {"links": "hub"}}, mechanism="proportional-network", **problem)
+        result = run_job({"topology": {"links": "hub"}}, "proportional-network", **problem)
         return np.array([result.optimal_allocation[f"c{k}"][0] for k in range(len(pairs))])
 
     def central() -> NDArray[np.float64]:
@@ -238,7 +238,7 @@ def tax_households(agents: int, rng: np.random.Generator) -> tuple[Solver, Solve
     def distributed() -> NDArray[np.float64]:
         values = dict(enumerate(types.tolist()))
         environment = {"valuation": "grid", "types": types.tolist(), "values": values, "cost": cost}
-        result = run_job(nx.full_rary_tree(2, agents), mechanism="clarke", environment=environment)
+        result = run_job(nx.full_rary_tree(2, agents), "clarke", environment=environment)
         return np.array([result.taxes[i] for i in values])
 
     def central() -> NDArray[np.float64]:
