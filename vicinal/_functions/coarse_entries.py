@@ -95,7 +95,7 @@ def _measure_nested_values(expected: ExpectedAnswer, results: Results) -> _Entri
     return _Entries(list(sizes), np.array(list(sizes.values())), np.array(list(errors.values())))
 
 
-def _limit_scale(expected: ExpectedAnswer, size: NDArray[np.float64]) -> NDArray[np.float64]:
+def _entry_scales(expected: ExpectedAnswer, size: NDArray[np.float64]) -> NDArray[np.float64]:
     """Return the scale of each entry's error.
 
     Alone, an entry's error would be divided by its size, or by 1. Others count up to a thousand times that.
@@ -110,7 +110,7 @@ def _compute_quiet_errors(
     start_width: NDArray[np.float64] | float = 0.0,
 ) -> NDArray[np.float64]:
     """Return the error that gets no notice, for each entry. See ``_Entries`` for the arguments."""
-    scale = _limit_scale(expected, size)
+    scale = _entry_scales(expected, size)
     return compute_quiet_error(
         size,
         Tolerance(expected.tolerance, expected.tolerance * scale, expected.loaded.spec.stopping.scale),
@@ -129,7 +129,7 @@ def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | 
         quantity = f"entry {entries.names[worst]} of the returned value"
     else:
         quantity = f"entry {worst} of the returned value" if entries.size.size > 1 else "the returned value"
-    wanted = np.maximum(OWN_SIZE_TOLERANCE * entries.size, ROUNDING * _limit_scale(expected, entries.size))
+    wanted = np.maximum(OWN_SIZE_TOLERANCE * entries.size, ROUNDING * _entry_scales(expected, entries.size))
     cure = advise_tolerance(wanted[coarse].min() / expected.scale)
     cure += ", with which such an error fails the run"
     sentence = word_coarse_answer(quantity, entries.size[worst], entries.error[worst], cure)
