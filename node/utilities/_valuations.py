@@ -335,7 +335,7 @@ def value_gain(v: Valuation, start: float, end: float) -> tuple[float, float]:
     return math.copysign(gain, end - start), gain + v.slope(high) * high
 
 
-# The class and the parameter names of each valuation family. All lists of families derive from this table.
+# The class and the parameter names of each valuation family. Scenarios take their families from this table.
 # A class declares its ``formula``. If s = 0 has a meaning, its ``without_shift`` returns that valuation for
 # the other parameters; a family without that method refuses s = 0.
 VALUATION_FAMILIES: dict[str, tuple[type[Any], tuple[str, ...]]] = {
