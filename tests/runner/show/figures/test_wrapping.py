@@ -21,7 +21,8 @@ def test_a_measured_text_is_as_wide_as_the_rendered_one_or_a_little_wider(text):
         ("mean over 2 of 4 agents", "mean over 2 of 4", ["mean over", "2 of 4 agents"]),
         (r"error $1.9 \times 10^{-15}$", "error", ["error", r"$1.9 \times 10^{-15}$"]),
         ("package.module:function", "package.module:", ["package.module:", "function"]),
-        ("aaaaaaa", "aaa", ["aaa", "aaa", "a"]),
+        ("a" * 22, "a" * 8, ["a" * 8, "a" * 8, "a" * 6]),
+        ("contraction", "con", ["contraction"]),
     ],
 )
 def test_a_line_breaks_at_the_best_place_that_lets_it_fit(text, longest, rows):

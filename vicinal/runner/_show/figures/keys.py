@@ -84,7 +84,7 @@ def add_side_legend(axes: Axes, handles: Sequence[Any], names: Sequence[str], **
 def add_to_key(axes: Axes, text: str, **style: Any) -> None:
     """Explain a rule, span or mark in the panel's key. ``style`` is that of a line, and ``text`` mathtext.
 
-    The key lies where it covers the least, until ``fit_texts`` moves it out of the panel.
+    The key lies where it covers the least, until ``move_key`` gives it a place of its own.
     """
     from matplotlib.lines import Line2D
 

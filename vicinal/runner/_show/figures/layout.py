@@ -35,6 +35,8 @@ MARGIN = 0.06  # at each edge of a figure, and around each of its parts
 _TICK_INCHES = 0.1  # between a panel and the labels of its ticks
 _TITLE_GAP = 0.08
 _UPRIGHT_NAME_INCHES = 1.5  # a longer name below a panel wraps, if its neighbours leave room
+
+_NAME_SPACING = 1.15  # the least distance between the names along an axis, in lines
 _MIN_LABEL_FACTOR = 0.8  # of the font size; a panel grows rather than have smaller labels beside it
 
 
@@ -77,7 +79,7 @@ def label_positions(axis: Axis, names: Sequence[str], inches: float) -> None:
 
     Names below a panel wrap between their words. They stand upright if the words are too wide for that.
     """
-    step = max(1, math.ceil(len(names) * 1.4 * measure_height("x") / inches))
+    step = max(1, math.ceil(len(names) * _NAME_SPACING * measure_height("x") / inches))
     room = step * inches / len(names) - measure_width("  ")
     shown = names[::step]
     is_below = axis is axis.axes.xaxis
@@ -108,18 +110,19 @@ def _fit_above(axes: Axes, margins: Margins) -> float:
     if axes.yaxis.get_major_formatter().get_offset():
         inches += measure_height("1e6")
     caption, title = (_find_title(axes, side) for side in ("right", "left"))
+    room = margins.panel + margins.right - 2 * MARGIN
     caption_inches = _wrap(caption, margins.panel)
     # Where there is room, the caption shares a row with the key, or else with the title.
     free = margins.panel - _width(caption) - 2 * MARGIN
     caption.set_transform(shift_above(axes, inches + _TITLE_GAP))
     taken = inches + caption_inches + _TITLE_GAP
     place = {"bbox_to_anchor": (0.0, 1.0), "bbox_transform": shift_above(axes, inches), "borderaxespad": 0.1}
-    if key := move_key(axes, margins.panel, loc="lower left", max_columns=4, **place):
+    if key := move_key(axes, room, loc="lower left", max_columns=4, **place):
         inches += measure_legend(key)
         if caption_inches and key.get_window_extent().width / axes.figure.dpi > free:
             caption.set_transform(shift_above(axes, inches + _TITLE_GAP))
             taken = inches + caption_inches + _TITLE_GAP
-    title_inches = _wrap(title, margins.panel + margins.right - MARGIN)
+    title_inches = _wrap(title, room)
     if caption_inches and _width(title) > free:
         inches = max(inches, taken - _TITLE_GAP)
     title.set_transform(shift_above(axes, inches + _TITLE_GAP))

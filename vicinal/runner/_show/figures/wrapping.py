@@ -11,7 +11,8 @@ LINE_SPACING = 1.25  # in font sizes
 _HINTING_FACTOR = 1.03  # a text may be this much wider in pixels than its outline
 _FORMULA = re.compile(r"(?<!\\)\$(.*?)(?<!\\)\$")
 # Where a line may break, from the best place to the worst: after a comma, at a blank that keeps a number with
-# its noun and "2 of 4" whole, at any blank outside a formula, after a separator in a name, and anywhere.
+# its noun and "2 of 4" whole, at any blank outside a formula, after a separator in a name, and anywhere
+# in a long word.
 _BREAKS = tuple(
     map(
         re.compile,
@@ -20,7 +21,7 @@ _BREAKS = tuple(
             r"(?<= )(?<!\d )(?<!\d of )(?<!\\times )(?<!× )",
             r"(?<= )(?<!\\times )(?!\\times)",
             r"(?<=[-_./:])(?![^$]*\}\$)",
-            r"(?<!\\)",
+            r"(?<=\S{6})(?<!\\)(?=\S{6})",
         ),
     )
 )
