@@ -15,7 +15,7 @@ from tests.runner.show.figures.inspection import list_layout_faults
 from vicinal.runner._show.figures.canvas import NAMED_WIDTHS, create_empty_figure
 
 HABITS = ("early", "exact", "infinite", "stalls", "diverges", "plain")
-WIDTHS = ("column", "column", 5.0, "page", None)
+WIDTHS = ("column", 2.0, 5.0, "page", None)
 TOWNS = ("Amsterdam", "Bratislava", "Copenhagen")
 SEEDS = range(len(HABITS))
 

@@ -21,7 +21,7 @@ from vicinal.runner.errors import UserError
 
 @pytest.mark.parametrize(
     ("width", "size", "expected"),
-    [("page", None, (7.16, 9.5)), ("2", 4, (2, 4)), (40, 40, (40, 40))],
+    [("page", None, (7.16, 9.5)), ("2", 4, (2, 4)), (2.25, None, (2.25, 7.125)), (40, 40, (40, 40))],
 )
 def test_a_style_has_the_chosen_width_and_font(width, size, expected):
     style = make_figure_style(width, "serif", size)

@@ -110,7 +110,7 @@ def _fit_above(axes: Axes, margins: Margins) -> float:
     if axes.yaxis.get_major_formatter().get_offset():
         inches += measure_height("1e6")
     caption, title = (_find_title(axes, side) for side in ("right", "left"))
-    room = margins.panel + margins.right - 2 * MARGIN
+    room = axes.figure.bbox.width / axes.figure.dpi - margins.left - 2 * MARGIN
     caption_inches = _wrap(caption, margins.panel)
     # Where there is room, the caption shares a row with the key, or else with the title.
     free = margins.panel - _width(caption) - 2 * MARGIN
