@@ -106,15 +106,12 @@ def add_category_legend(axes: Axes, categories: Categories, title: str, inches: 
     colours = {value: colour for value, colour in choose_colours(categories).items() if value in frequent}
     if len(counts) > len(colours):
         title += f"\n({len(colours)} of {len(counts):,})"
-    axes.set_anchor("E")  # or the layout would count on free space beside the graph, and cut the legend off
     printable = [blank_control_characters(str(value)) for value in colours]
     add_side_legend(
         axes,
         [Patch(facecolor=colour, edgecolor="#333333", linewidth=0.6) for colour in colours.values()],
         [x if len(x) <= _MAX_NAME_LENGTH else f"{x[: _MAX_NAME_LENGTH - 1]}…" for x in printable],
         title=wrap_text(title, room_beside_panel(axes)),
-        loc="center left",
-        bbox_to_anchor=(1.0, 0.5),
         max_columns=math.ceil(len(colours) / (_LEGEND_ROWS_PER_INCH * inches)),
         handle_length=1.0,
     )
