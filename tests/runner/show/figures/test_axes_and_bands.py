@@ -174,8 +174,7 @@ def test_a_run_that_lacks_an_axis_says_how_to_get_it(gossip, halving, asynchrono
 def test_a_label_with_several_runs_gets_their_median_and_range(run, gossip):
     axes = draw({"random": [run(random_steps, seed=seed) for seed in range(3)], "exact": gossip})
     errors = [
-        compute_errors([0.0 if k % 2 else draw_step(seed, k) for k in range(-1, ROUNDS)])
-        for seed in range(3)
+        compute_errors([0.0 if k % 2 else draw_step(seed, k) for k in range(-1, ROUNDS)]) for seed in range(3)
     ]
     low, high, median = (line.get_ydata() for line in axes.lines[:3])
     assert np.array([low, median, high]) == pytest.approx(np.sort(errors, axis=0), **ROUNDING)
