@@ -51,7 +51,7 @@ def test_the_dispatch_its_prices_and_its_bills_match_cvxpy(page):
     assert page["prices"] == pytest.approx(prices, abs=1e-2)
     rent = prices @ drawn
     assert [result.taxes[bus] for bus in buses] == pytest.approx(prices * drawn - rent / 6, abs=0.5)
-    assert (round(rent), round(result.limit_prices["1-3"][0], 1)) == (2870, 28.7)
+    assert (round(rent), round(result.limit_prices["line1"][0], 1)) == (2870, 28.7)
     assert not result.notices
 
 
@@ -67,14 +67,46 @@ def test_processes_give_the_same_dispatch(page):
 @pytest.mark.extended("takes over a quarter of a second")
 def test_a_slack_bus_gets_no_share_of_the_rent(page):
     limits = {"balance": {"equal": 0}}
-    for (a, b), row in zip(page["lines"], page["factors"], strict=True):
+    for name, row in zip(page["names"], page["factors"], strict=True):
         coefficients = dict(zip(page["grid"], row - row[0], strict=True))
-        limits[f"{a}-{b}"] = page["limits"][f"{a}-{b}"] | {"coefficients": coefficients}
+        limits[name] = page["limits"][name] | {"coefficients": coefficients}
     problem = page["problem"] | {"environment": {"limits": limits}}
     result = vicinal.run(page["grid"], "clearing", **problem, **LOCKSTEP)
     drawn, prices = solve_with_angles(page)
     assert result.taxes[1] == pytest.approx(prices[0] * drawn[0], abs=0.5)
     assert result.taxes[3] == pytest.approx(-(prices @ drawn) / 5, abs=0.5)
+
+
+@pytest.mark.extended("a published grid")
+@pytest.mark.filterwarnings("ignore:the matrix subclass:PendingDeprecationWarning")
+def test_the_page_s_limits_serve_a_published_grid_with_parallel_lines():
+    """The IEEE reliability test system has parallel lines, several units at a bus and minimum outputs."""
+    api = pytest.importorskip("pypower.api")
+    case = api.case24_ieee_rts()
+    case["branch"][:, 5] *= 0.6  # so that some lines are full
+    lines = [(int(a), int(b)) for a, b in case["branch"][:, :2]]
+    reactances = case["branch"][:, 3] * np.where(case["branch"][:, 8], case["branch"][:, 8], 1)
+    names = {"np": np, "lines": lines, "grid": nx.Graph(lines), "reactances": reactances}
+    names["ratings"] = case["branch"][:, 5]
+    program = blocks(DOCS / "mechanisms/dispatch.md")[0].text
+    exec(program[program.index("incidence =") :], names)
+    assert len(names["limits"]) == 1 + len(lines) > 1 + len(set(lines))
+
+    devices = {int(bus[0]): [{"device": "load", "power": bus[2]}] for bus in case["bus"]}
+    for unit, cost in zip(case["gen"], case["gencost"], strict=True):
+        bounds = {"low": unit[9], "high": unit[8]}
+        devices[int(unit[0])].append(
+            {"device": "generator", "quadratic": cost[4], "linear": cost[5], **bounds}
+        )
+    environment = {"limits": names["limits"]}
+    result = vicinal.run(names["grid"], "clearing", utilities=devices, environment=environment, **LOCKSTEP)
+    reference = api.rundcopf(case, api.ppoption(VERBOSE=0, OUT_ALL=0))
+    assert result.passed
+    assert result.cost + case["gencost"][:, 6].sum() == pytest.approx(reference["f"], rel=1e-6)
+    line_prices = np.ravel([result.limit_prices[name] for name in names["names"]])
+    prices = result.limit_prices["balance"][0] + line_prices @ names["factors"]
+    assert np.ptp(prices) > 1
+    assert prices == pytest.approx([reference["bus"][bus - 1, 13] for bus in names["grid"]], abs=1e-2)
 
 
 def test_a_bus_without_an_entry_becomes_a_relay():

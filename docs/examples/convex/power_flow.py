@@ -17,7 +17,7 @@ case = api.case30()
 case["bus"][:, PD] *= 1.25
 grid = api.ext2int(case)
 shift = -api.makePTDF(grid["baseMVA"], grid["bus"], grid["branch"], 0)  # the flow per MW drawn at a bus
-shift[abs(shift) < 1e-12] = 0
+shift[abs(shift) < 1e-12] = 0  # rounding noise would earn a share of a line's rent
 
 # Agents communicate along the power lines.
 graph = nx.Graph((f"bus{a:.0f}", f"bus{b:.0f}") for a, b in grid["branch"][:, [F_BUS, T_BUS]])
