@@ -8,12 +8,8 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._protocol.roots import find_decreasing_root
-
-if TYPE_CHECKING:
-    from vicinal.mechanisms.proportional._protocol.routing import MarginalCosts, Route
 
 ByRoute = dict[int, float]  # maps a route's index to a flow, or to a change of it
 
@@ -30,9 +26,9 @@ _DEPENDENCE = 1e-13
 
 
 def solve_by_newton(
-    routes: Sequence[Route],
+    routes: Sequence[Sequence[str]],
     slope: Callable[[float], float],
-    marginal: MarginalCosts,
+    marginal: Mapping[str, Callable[[float], float]],
     room: Mapping[str, float],
     start: Sequence[float],
 ) -> list[float] | None:
@@ -71,7 +67,7 @@ class _FlowPoint:
     total: float
     value: float
 
-    def gain(self, route: Route) -> float:
+    def gain(self, route: Sequence[str]) -> float:
         """Return the marginal value minus the marginal costs of a route's edges."""
         return self.value - math.fsum(map(self.costs.__getitem__, route))
 
@@ -81,9 +77,9 @@ class _FlowProblem:
 
     def __init__(
         self,
-        routes: Sequence[Route],
+        routes: Sequence[Sequence[str]],
         slope: Callable[[float], float],
-        marginal: MarginalCosts,
+        marginal: Mapping[str, Callable[[float], float]],
         room: Mapping[str, float],
     ) -> None:
         self.routes = routes
