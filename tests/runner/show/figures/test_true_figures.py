@@ -14,6 +14,7 @@ from tests.runner.show.built_runs import (
     build_run,
     draw,
     in_band,
+    quantity,
     read_curves,
     read_key,
     read_zero_level,
@@ -136,6 +137,12 @@ def test_a_partition_of_a_run_in_rounds_covers_the_round_that_it_held_up():
     first, last = spans[1].intervalx.round()
     assert first <= rounds[longest] < last <= first + 2
     assert "partition" in read_key(in_rounds)
+
+
+def test_the_residuals_of_one_run_differ_in_colour_and_dashes():
+    others = [quantity("gap", log=True, distance=name) for name in "uvw"]
+    _, *residuals = draw("convergence", build_error_run([2, 1], *others)).lines
+    assert len({x.get_color() for x in residuals}) == len({str(x._dash_pattern) for x in residuals}) == 3
 
 
 def test_all_looks_differ_as_lines_and_as_bars_and_the_first_have_the_plain_palette():
