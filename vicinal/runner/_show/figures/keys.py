@@ -77,8 +77,10 @@ def _count_columns(widths: Sequence[float], room: float, gap: float, max_columns
 
 def add_side_legend(axes: Axes, handles: Sequence[Any], names: Sequence[str], **options: Any) -> None:
     """Put a legend to the right of a panel. ``options`` are those of ``build_legend``."""
-    options = {"loc": "upper left", "bbox_to_anchor": (1, 1), "max_columns": 1} | options
-    build_legend(axes.legend, handles, names, room_beside_panel(axes), **options).set_label(BESIDE_PANEL)
+    defaults: dict[str, Any] = {"loc": "upper left", "bbox_to_anchor": (1, 1), "max_columns": 1}
+    build_legend(axes.legend, handles, names, room_beside_panel(axes), **defaults | options).set_label(
+        BESIDE_PANEL
+    )
 
 
 def add_to_key(axes: Axes, text: str, **style: Any) -> None:

@@ -158,7 +158,8 @@ def _thin_ticks(axes: Axes, inches: float) -> None:
         return
     start, end = axes.get_xlim()
     ticks = np.array([tick for tick in axes.get_xticks() if start <= tick <= end])
-    widths = np.array([measure_width(f"{text} ") for text in axes.xaxis.major.formatter.format_ticks(ticks)])
+    texts = axes.xaxis.get_major_formatter().format_ticks(ticks.tolist())
+    widths = np.array([measure_width(f"{text} ") for text in texts])
     places = inches * (ticks - start) / (end - start)
     step = 1
     while (np.diff(places[::step]) < (widths[::step][1:] + widths[::step][:-1]) / 2).any():
