@@ -8,6 +8,7 @@ import networkx as nx
 import pytest
 
 import vicinal
+from tests.runner.show.built_runs import read_key, read_texts
 from vicinal.averages import ratio
 
 pytestmark = pytest.mark.extended("each draws a figure or runs twice")
@@ -84,12 +85,13 @@ def test_a_spread_that_includes_an_excepted_agent_gets_an_advisory_notice():
     assert not vicinal.run(nx.complete_graph(7), resist, expected=4.0, **options).notices
 
 
-def test_lines_that_end_early_are_labelled_at_their_end():
+def test_lines_that_end_early_get_a_dot_that_the_key_names():
     result = vicinal.run(nx.complete_graph(7), resist, rules={"crashing": [1, 2]}, lockstep=True)
-    labels = {text.get_text(): text for text in result.plot("estimate").axes[0].texts}
-    assert labels.keys() == {"0", "1, 2", "3", "4", "5", "6"}
-    assert labels["1, 2"].xy == (1.0, 4.0)  # what they knew after two exchanges
-    assert labels["1, 2"].arrow_patch is None
+    [axes] = result.plot("estimate").axes
+    assert sorted(read_texts(axes.texts)) == ["0", "3", "4", "5", "6"]
+    assert read_key(axes) == ["last value of 1", "last value of 2"]
+    # They end at what they knew after two exchanges.
+    assert [dot.get_offsets().tolist() for dot in axes.collections] == [[[1.0, 4.0]]] * 2
 
 
 def replay(config):
@@ -98,14 +100,14 @@ def replay(config):
     return error
 
 
-def test_a_line_shows_a_stretch_of_exact_rounds_as_zero():
+def test_a_line_shows_every_exact_round_as_zero():
     errors = [1.0, 0.1, 0.0, 0.0, 0.0, 0.5, 0.0, 1e-3, 1e-4]
     exact = vicinal.run(
         nx.path_graph(2), replay, rules={"errors": [*errors, 0.0]}, expected=0.0, lockstep=True
     )
     line = vicinal.plot([exact, exact], "convergence", scale="log").axes[0].lines[0]
-    # Zero lies a decade below the smallest error. The single one after 0.5 is left out.
-    assert line.get_ydata() == pytest.approx([1.0, 0.1, 1e-5, 1e-5, 1e-5, 0.5, 1e-3, 1e-4, 1e-5])
+    # Zero lies a decade below the tolerance of 1e-6. The last point is that of the return values.
+    assert line.get_ydata() == pytest.approx([error or 1e-7 for error in [*errors, 0.0, 0.0]])
 
 
 def draw_means(key, values, rounds):
