@@ -256,7 +256,7 @@ def test_a_baseline_without_links_is_summarised_checked_and_drawn():
     assert point.get_markevery() is None
     assert not point.get_clip_on()
     seconds, errors = by_seconds.lines[0].get_data()  # the agents take some time to start
-    assert (seconds[0], seconds[-1], set(errors)) == (0, round(result.seconds, 6), {1})
+    assert (seconds[0], seconds[-1], set(errors)) == (0, result.seconds, {1})
 
 
 def test_the_label_of_a_colour_bar_fits_beside_a_path():
