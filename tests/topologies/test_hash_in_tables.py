@@ -51,14 +51,29 @@ def test_unknown_headings_get_a_notice_whose_advice_works(read):
         ("lines.txt", "#,from,to\n7 8 1\n8 9 1\n9 7 1\n"),
         ("lines.csv", "# source,target,weight\n7,8,1\n8,9,1\n9,7,1\n"),
         ("lines.csv", "#,from,to\n7,8\n8,9\n9,7\n"),
+        ("lines.csv", "#,from,to\nsource,target,weight\n7,8,1\n8,9,1\n9,7,1\n"),
         ("lines.txt", "# Nodes: 3 Edges: 3\n# FromNodeId\tToNodeId\n7\t8\n8\t9\n9\t7\n"),
     ],
-    ids=["blanks", "tabs-as-blanks", "other-mark", "first-cell", "wider", "snap"],
+    ids=["blanks", "tabs-as-blanks", "other-mark", "first-cell", "wider", "other-header", "snap"],
 )
 def test_other_lines_with_hash_stay_comments(read, name, text):
     result = read(text, name)
     assert result.values == TRIANGLE
     assert "comment" not in " ".join(result.notices)
+
+
+@pytest.mark.parametrize("rows", ["7,8,2.5\n8,9,1\n9,7,1\n", "7,8,1\n7,9,1\n8,9,1\n"])
+def test_a_comment_on_the_ends_of_weighted_edges_stays_one_with_a_notice(read, rows):
+    result = read("#,source,target\n" + rows)
+    assert result.values == TRIANGLE
+    (notice,) = result.notices
+    assert "Line 1 is taken for a comment" in notice
+    assert is_advisory(notice)
+
+
+def test_such_a_line_among_the_rows_is_refused(read):
+    with pytest.raises(vicinal.ScenarioError, match=r"line 3: .* can be a comment"):
+        read("from,to,w\na,b,1\n#,from,to\nb,c,2\n")
 
 
 def test_names_with_hash_are_refused_until_they_are_quoted(read):

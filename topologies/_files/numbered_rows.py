@@ -9,10 +9,16 @@ from statistics import mode
 
 from vicinal.node._notice import Notice
 from vicinal.topologies._files.cells import Rows, split_into_rows
-from vicinal.topologies._files.edge_lists import COLUMNS_HINT, MAX_HEADER_SEARCH_ROWS, names_both_ends
+from vicinal.topologies._files.edge_lists import (
+    COLUMNS_HINT,
+    MAX_HEADER_SEARCH_ROWS,
+    detect_edge_columns,
+    names_both_ends,
+)
 
 _NUMBER_HEADING = re.compile(r" *# *([,;|\t])")
-_SAMPLED_ROWS = 100  # So many rows show a table's width, by plain choice.
+_FRACTION = re.compile(r"-?\d*[.,]0*[1-9]\d*")
+_SAMPLED_ROWS = 100  # So many rows show a table's form, by plain choice.
 
 
 def split_graph_table(
@@ -20,25 +26,41 @@ def split_graph_table(
 ) -> tuple[Rows, str, Notice | None]:
     """Return a table's rows, its separator, and a notice if a comment may be its header.
 
-    A line such as ``#,from,to`` is the header if the table is split at the same mark, the line is as wide as
-    the rows, and it names both ends of an edge. ``names`` are the user's headings of those ends.
+    A line such as ``#,from,to`` is the header if it stands where a header would, and names both ends of an
+    edge. ``names`` are the user's headings of those ends.
     """
     for k, mark, cells in _list_possible_headers(text):
-        has_ends = names_both_ends(cells, names)
         lines = text.split("\n", k)
-        if has_ends:
-            lines[k - 1] = ""  # below a title, it would be refused as a comment among the rows
+        lines[k - 1] = ""  # below a title, it would be refused as a comment among the rows
         rows, separator = split_into_rows("\n".join(lines), blanks=blanks)
         above = [row for row in rows[:MAX_HEADER_SEARCH_ROWS] if row[0] < k]
         below = rows[len(above) :]
-        widths = [len(row) for _, row in below[:_SAMPLED_ROWS]]
-        if separator != mark or not widths or len(cells) != mode(widths):
+        if separator != mark or not _fits_between(cells, above, below[:_SAMPLED_ROWS], names):
             continue
-        if has_ends:
+        if names_both_ends(cells, names) and (names or not _contradicts(below[:_SAMPLED_ROWS], cells)):
             return [*above, (k, cells), *below], separator, None
         doubt = f"Line {k} is taken for a comment; if it is the header, {COLUMNS_HINT}"
-        return rows, separator, Notice("doubtful-file", doubt, advisory=True)
+        return *split_into_rows(text, blanks=blanks), Notice("doubtful-file", doubt, advisory=True)
     return *split_into_rows(text, blanks=blanks), None
+
+
+def _fits_between(header: Sequence[str], above: Rows, below: Rows, names: Sequence[str] | None) -> bool:
+    """Is a line as wide as the rows below it, with at most a title above it and no other header?"""
+    if not below or len(header) != mode(len(cells) for _, cells in below):
+        return False
+    is_first = all(sum(map(bool, cells)) < 2 for _, cells in above)
+    return is_first and not names_both_ends(below[0][1], names)
+
+
+def _contradicts(rows: Rows, header: list[str]) -> bool:
+    """Do the rows show that # begins a comment on their first two columns, which a weight follows?
+
+    Then a row's number would repeat, or an end of an edge would be a fraction.
+    """
+    numbers = [cells[0] for _, cells in rows if cells[0]]
+    columns = detect_edge_columns([(0, header)])
+    ends = [cell for _, cells in rows for k, cell in enumerate(cells) if k in (columns.a, columns.b)]
+    return len(set(numbers)) < len(numbers) or any(map(_FRACTION.fullmatch, ends))
 
 
 def _list_possible_headers(text: str) -> Iterator[tuple[int, str, list[str]]]:
