@@ -96,7 +96,10 @@ def test_a_workers_equal_copy_keeps_the_data_beside_it(url, script, installed):
     for folder in (installed, Path("project")):
         (folder / "far_data.py").write_text(source)
         (folder / "far_data.txt").write_text("13")
-    study = script("import far_data\n" + AGENT.format("far_data.DATA"))
+        (folder / "far_other.py").write_text(f"# another version in {folder}\n")
+    study = script(
+        "import far_data, far_other\n" + AGENT.format("far_data.DATA + 0 * len(far_other.__name__)")
+    )
     assert sweep(study.agent, workers=url)["mean"].to_pylist() == [13]
 
 
