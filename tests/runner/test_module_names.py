@@ -78,9 +78,10 @@ def test_a_test_in_folders_with_a_hyphen_and_a_blank_runs(tmp_path):
     assert "4 passed" in done.stdout, done.stdout + done.stderr
 
 
-def test_an_expected_text_with_a_hyphen_and_a_colon_stays_text():
+@pytest.mark.parametrize("text", ["node-1:leader", "time. now:5", "os.1-2:a"])
+def test_an_expected_text_with_a_colon_stays_text(text):
     def elect(config):
         yield vicinal.Say(1)
-        return "node-1:leader"
+        return text
 
-    assert vicinal.run([(0, 1)], elect, expected="node-1:leader", lockstep=True, out=False).passed
+    assert vicinal.run([(0, 1)], elect, expected=text, lockstep=True, out=False).passed

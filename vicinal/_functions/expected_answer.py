@@ -52,8 +52,11 @@ def names_function(expected: object) -> bool:
     if re.fullmatch(r"[\w.]+:\w+", expected):
         return True
     # "week-3.answers:mean" names a function, whereas "node-1:leader" is text.
-    package = re.split("[.:]", expected)[0]
-    return bool(package) and (package in sys.modules or importlib.util.find_spec(package) is not None)
+    module = expected.partition(":")[0]
+    try:
+        return module in sys.modules or importlib.util.find_spec(module) is not None
+    except ImportError:  # it has no such package
+        return False
 
 
 def to_number_array(value: object) -> NDArray[np.float64] | None:
