@@ -15,7 +15,8 @@ def prefer_sent_modules(entry: str) -> None:
     An equal copy keeps its place, because it may lie beside data which were not sent.
     """
     folder = Path(entry)
-    differing, equal = set(), set()
+    differing: set[str] = set()
+    equal: set[str] = set()
     for name in (file.relative_to(folder) for file in folder.rglob("*.py")):
         if (own := _locate_own_copy(name)) is not None and own != folder / name:
             is_equal = own.is_file() and own.read_bytes() == (folder / name).read_bytes()
