@@ -101,6 +101,26 @@ def group_edges_by_pair(
         dropped edges. An undirected graph lists each pair in one order only.
     """
     one_way = any(_is_directed_edge(sheet, link) for link in sheet.links) if directed is None else directed
+    pairs, loops, parallel, bidirectional = _collect_pairs(sheet, one_way=one_way)
+    # If all edges are given in both directions, the graph is the same whether it is directed or not.
+    if bidirectional and (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
+        bidirectional = 0
+    if adds_capacities and sheet.directed is False:  # such a file's edges have no direction
+        parallel += bidirectional
+        bidirectional = 0
+    notes = []
+    if parallel and not has_rules:
+        added = ", and their capacities added" if adds_capacities else ""
+        notes.append(_describe_parallel_edges(parallel, native=native) + added)
+    if bidirectional:
+        notes.append(_describe_opposite_edges(bidirectional, may_be_directed=native and directed is None))
+    if loops:
+        notes.append(describe_self_loops(loops, native=native))
+    return pairs, one_way, notes
+
+
+def _collect_pairs(sheet: GraphData, *, one_way: bool) -> tuple[Pairs, int, int, int]:
+    """Return the edges of each pair, and the numbers of self-loops, parallel edges and opposite edges."""
     pairs: Pairs = {}
     loops = 0
     parallel = 0
@@ -123,21 +143,7 @@ def group_edges_by_pair(
         # Add the reverse edge only if the file explicitly declares this edge undirected.
         if not _is_directed_edge(sheet, link) and (sheet.directed is not None or link.one_way is not None):
             pairs.setdefault((b, a), []).append(link)
-    # If all edges are given in both directions, the graph is the same whether it is directed or not.
-    if bidirectional and (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
-        bidirectional = 0
-    if adds_capacities and sheet.directed is False:  # such a file's edges have no direction
-        parallel += bidirectional
-        bidirectional = 0
-    notes = []
-    if parallel and not has_rules:
-        added = ", and their capacities added" if adds_capacities else ""
-        notes.append(_describe_parallel_edges(parallel, native=native) + added)
-    if bidirectional:
-        notes.append(_describe_opposite_edges(bidirectional, may_be_directed=native and directed is None))
-    if loops:
-        notes.append(describe_self_loops(loops, native=native))
-    return pairs, one_way, notes
+    return pairs, loops, parallel, bidirectional
 
 
 def describe_repeated_edges(

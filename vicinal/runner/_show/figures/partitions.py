@@ -38,11 +38,11 @@ def shade_partitions(all_axes: Sequence[Axes], runs: Sequence[PlottedRun], x: st
 def _locate_partitions(run: PlottedRun, x: str | None) -> list[tuple[float, float]]:
     """Return where each partition begins and ends. Among rounds, it covers those that it fell into."""
     folder = run.directory or run.result.run_dir
-    events = [event for event in read_events(Path(folder)) if event["kind"] == "partition"] if folder else []
-    if not (folder and events and len(run.record)):
+    if not folder:
         return []
+    events = [event for event in read_events(Path(folder)) if event["kind"] == "partition"]
     run = replace(run, directory=Path(folder))
-    if (clock := run.clock) is None:
+    if not events or not len(run.record) or (clock := run.clock) is None:
         return []
     if clock.tick:  # the samples of async agents count from the start of the run, as faults do
         unit = 1.0 if x else clock.tick
