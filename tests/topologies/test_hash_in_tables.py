@@ -62,13 +62,25 @@ def test_other_lines_with_hash_stay_comments(read, name, text):
     assert "comment" not in " ".join(result.notices)
 
 
-@pytest.mark.parametrize("rows", ["7,8,2.5\n8,9,1\n9,7,1\n", "7,8,1\n7,9,1\n8,9,1\n"])
+@pytest.mark.parametrize(
+    "rows",
+    [
+        "8,7,2.5\n9,8,1\n7,9,7\n",
+        "7,8,1\n7,9,1\n8,9,1\n",
+        "7,8,1.0\n8,9,1.0\n9,7,1.0\n",
+        "7,8,3\n8,9,4\n9,7,5\n",
+    ],
+)
 def test_a_comment_on_the_ends_of_weighted_edges_stays_one_with_a_notice(read, rows):
     result = read("#,source,target\n" + rows)
     assert result.values == TRIANGLE
     (notice,) = result.notices
     assert "Line 1 is taken for a comment" in notice
     assert is_advisory(notice)
+
+
+def test_a_numbered_star_keeps_its_header(read):
+    assert read("#,from,to\n1,1,2\n2,1,3\n3,1,4\n").values[1] == [2, 3, 4]
 
 
 def test_such_a_line_among_the_rows_is_refused(read):

@@ -55,12 +55,16 @@ def _fits_between(header: Sequence[str], above: Rows, below: Rows, names: Sequen
 def _contradicts(rows: Rows, header: list[str]) -> bool:
     """Do the rows show that # begins a comment on their first two columns, which a weight follows?
 
-    Then a row's number would repeat, or an end of an edge would be a fraction.
+    Then a row's number would repeat, or an end of an edge would be a fraction. Or the two ends would share no
+    node, although most numbers of rows recur as nodes.
     """
-    numbers = [cells[0] for _, cells in rows if cells[0]]
     columns = detect_edge_columns([(0, header)])
-    ends = [cell for _, cells in rows for k, cell in enumerate(cells) if k in (columns.a, columns.b)]
-    return len(set(numbers)) < len(numbers) or any(map(_FRACTION.fullmatch, ends))
+    whole = [cells for _, cells in rows if len(cells) == len(header)]
+    numbers = [cells[0] for cells in whole if cells[0]]
+    sources, targets = ({cells[k] for cells in whole} for k in (columns.a, columns.b))
+    if len(set(numbers)) < len(numbers) or any(map(_FRACTION.fullmatch, sources | targets)):
+        return True
+    return sources.isdisjoint(targets) and 2 * len(sources.intersection(numbers)) > len(whole)
 
 
 def _list_possible_headers(text: str) -> Iterator[tuple[int, str, list[str]]]:
