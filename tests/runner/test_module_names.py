@@ -6,12 +6,14 @@ import sys
 import pytest
 
 import vicinal
+from vicinal._functions.expected_answer import names_function
 
 TESTS = """
 from dataclasses import dataclass
 from math import log
 
 import vicinal
+from vicinal._functions.expected_answer import names_function
 
 def agent(config):
     yield vicinal.Say(1)
@@ -85,3 +87,12 @@ def test_an_expected_text_with_a_colon_stays_text(text):
         return text
 
     assert vicinal.run([(0, 1)], elect, expected=text, lockstep=True, out=False).passed
+
+
+def test_an_expected_text_imports_no_module(tmp_path, monkeypatch):
+    (tmp_path / "server.py").write_text("raise SystemExit('imported')\n")
+    (tmp_path / "week-4").mkdir()
+    (tmp_path / "week-4/answers.py").touch()
+    monkeypatch.syspath_prepend(tmp_path)
+    assert not names_function("server.my-site.org:8080")
+    assert names_function("week-4.answers:mean")

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import copy
-import importlib.util
 import inspect
 import re
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
+from importlib.machinery import PathFinder
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -52,11 +52,19 @@ def names_function(expected: object) -> bool:
     if re.fullmatch(r"[\w.]+:\w+", expected):
         return True
     # "week-3.answers:mean" names a function, whereas "node-1:leader" is text.
-    module = expected.partition(":")[0]
-    try:
-        return module in sys.modules or importlib.util.find_spec(module) is not None
-    except ImportError:  # it has no such package
-        return False
+    return _module_exists(expected.partition(":")[0])
+
+
+def _module_exists(module: str) -> bool:
+    """Return whether a module is imported or can be found, without importing the packages above it."""
+    if module in sys.modules:
+        return True
+    folders = sys.path
+    for name in module.split("."):
+        if not name or (spec := PathFinder.find_spec(name, folders)) is None:
+            return False
+        folders = list(spec.submodule_search_locations or ())
+    return True
 
 
 def to_number_array(value: object) -> NDArray[np.float64] | None:
