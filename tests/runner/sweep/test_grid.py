@@ -60,7 +60,7 @@ def test_without_a_grid_there_are_the_seeds():
     [
         ("environment.etta=1,2", r"environment.etta: not a scenario key.*\(did you mean environment.eta\?\)"),
         ("stoping.tolerance=1e-3", r"\(did you mean stopping.tolerance\?\)"),
-        ("tolerance=1e-3", r"\(did you mean stopping.tolerance\?\)"),
+        ("tolerance=1e-3", "write stopping.tolerance"),
         ("topology.agnets=7", r"\(did you mean topology.agents\?\)"),
         ("environment.eta", "expected key=value,value"),
         ("environment.eta=1,,2", "expected key=value,value"),

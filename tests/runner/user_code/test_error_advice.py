@@ -120,7 +120,7 @@ def test_a_message_that_cannot_be_sent_is_located(body, mode):
     [
         ({"protocol": echo(None)}, "Pass echo itself, without calling it"),
         ({"protocol": echo, "private": {1: 1, 2: 2, 3: 3}}, "(environment.values is the argument private=)"),
-        ({"protocol": echo, "tolerance": 1e-3}, "as rules="),
+        ({"protocol": echo, "eagerness": 1e-3}, "as rules="),
     ],
 )
 def test_a_wrong_argument_is_explained_without_private_names(arguments, ending):
