@@ -1,6 +1,8 @@
 """Test that the averaging examples find the mean where degrees differ and the inputs have no symmetry."""
 
 import ast
+import sys
+from types import SimpleNamespace
 
 import networkx as nx
 import numpy as np
@@ -60,7 +62,9 @@ def test_the_protocol_that_stops_when_all_have_settled_finds_the_mean():
     np.testing.assert_allclose(run_protocol(average, agents=len(GRAPH)), MEAN)
 
 
-def test_the_protocol_with_a_stopping_rule_finds_the_mean():
+def test_the_protocol_with_a_stopping_rule_finds_the_mean(monkeypatch):
+    # An earlier example of the page imports the reader's own module, which this protocol does not use.
+    monkeypatch.setitem(sys.modules, "moulin", SimpleNamespace(Moulin=None))
     find_mean = read_definitions("guides/adding-a-mechanism.md", "def find_mean")["find_mean"]
     protocols = {i: find_mean(VALUES[i], len(GRAPH), nx.diameter(GRAPH)) for i in GRAPH}
     np.testing.assert_allclose(list(lockstep.run(protocols, NEIGHBOURS).results.values()), MEAN)
