@@ -108,7 +108,7 @@ def test_zero_lies_below_the_tolerance(group, count):
     axes = draw("convergence", *group(runs))
     assert axes.get_ylim()[0] < read_zero_level(axes) == pytest.approx(1e-7)
     assert read_curves(axes)[0][1][-1] == pytest.approx(1e-7)
-    assert read_key(axes) == ["tolerance $10^{-6}$"]
+    assert read_key(axes) == ["tolerance $10^{-6}$", "exactly 0"]
 
 
 @pytest.mark.extended("runs a sweep")

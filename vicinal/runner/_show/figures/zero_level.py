@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from matplotlib.collections import LineCollection
+from matplotlib.collections import LineCollection, PolyCollection
 from matplotlib.scale import FuncTransform, LogScale
+from matplotlib.text import Annotation
 from matplotlib.ticker import LogFormatterSciNotation, LogLocator, NullLocator
 
-from vicinal.runner._show.figures.canvas import GREY, format_scientific
+from vicinal.runner._show.figures.canvas import BESIDE_PANEL, GREY, format_scientific
+from vicinal.runner._show.figures.keys import add_to_key
 from vicinal.runner._show.figures.wrapping import measure_height
 
 if TYPE_CHECKING:
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
     from matplotlib.transforms import Transform
 
 _ZERO_LABEL = "exactly 0"
+_RULE = "_zero"  # the label by which the line at 0 is found among a panel's artists
+_RULE_STYLE: dict[str, Any] = {"linewidth": 0.6, "color": GREY}
 
 
 class _ScaleWithZero(LogScale):
@@ -56,15 +60,79 @@ class _TicksWithZero(LogLocator):
         return [self._floor, *ticks]
 
 
-def add_zero_level(axes: Axes, floor: float) -> None:
-    """Let the logarithmic vertical axis show 0 at the height ``floor``, on a labelled line."""
-    axes.set_yscale(_ScaleWithZero(axes.yaxis, floor))
+def place_zero_level(axes: Axes, smallest: float, *, has_zero: bool) -> float:
+    """Return the height of 0 on a logarithmic axis, for new curves with this ``smallest`` positive value.
+
+    Panels that share the axis have one such level, a decade below all their values. So the zeros that they
+    already show may move down.
+    """
+    panels = axes.get_shared_y_axes().get_siblings(axes)
+    floor = max(min(smallest / 10, *map(_find_highest_floor, panels)), float(np.finfo(float).tiny))
+    with_zero = [panel for panel in panels if _find_rule(panel) or (panel is axes and has_zero)]
+    for panel in with_zero:
+        _draw_rule(panel, floor)
+    if with_zero:
+        _set_scale_with_zero(axes, floor)
+    return floor
+
+
+def add_zero_to_key(axes: Axes) -> None:
+    """Name any line at 0 in the key, for axes whose owner may hide or replace the ticks."""
+    if _find_rule(axes):
+        add_to_key(axes, _ZERO_LABEL, **_RULE_STYLE)
+
+
+def _find_rule(axes: Axes) -> LineCollection | None:
+    rules = (x for x in axes.collections if isinstance(x, LineCollection) and x.get_label() == _RULE)
+    return next(rules, None)
+
+
+def _read_height(rule: LineCollection) -> float:
+    return float(rule.get_segments()[0][0, 1])
+
+
+def _find_highest_floor(axes: Axes) -> float:
+    """Return how high 0 may lie beside what a panel shows so far, or infinity if it is empty."""
+    rule = _find_rule(axes)
+    return _read_height(rule) if rule else float(axes.dataLim.minposy) / 10
+
+
+def _draw_rule(axes: Axes, floor: float) -> None:
+    """Draw the line at 0. It replaces an earlier one, and takes over the points on it."""
+    if earlier := _find_rule(axes):
+        _move_points(axes, _read_height(earlier), floor)
+        earlier.remove()
     axes.update_datalim([(0, floor)], updatex=False)
     # Programs take the first of ``axes.lines`` for the curve, so this rule is not one of them.
     transform = axes.get_yaxis_transform()
-    rule = LineCollection([[(0, floor), (1, floor)]], linewidth=0.6, color=GREY, transform=transform)
+    rule = LineCollection([[(0, floor), (1, floor)]], label=_RULE, transform=transform, **_RULE_STYLE)
     axes.add_collection(rule, autolim=False)
-    axes.autoscale(axis="y")
+
+
+def _move_points(axes: Axes, old: float, new: float) -> None:
+    """Move the points of curves, bands and labels from one height to another."""
+
+    def move(heights: Any) -> Any:
+        return np.where(np.isclose(heights, old, atol=0), new, heights)
+
+    for line in axes.lines:
+        if line.get_transform() is axes.transData:
+            line.set_ydata(move(line.get_ydata(orig=False)))
+    for band in axes.collections:
+        if isinstance(band, PolyCollection):
+            for path in band.get_paths():
+                corners = np.asarray(path.vertices)
+                corners[:, 1] = move(corners[:, 1])
+    for label in axes.texts:
+        if isinstance(label, Annotation) and label.get_label() == BESIDE_PANEL:
+            x, y = label.xy
+            label.xy = (x, float(move(y)))
+
+
+def _set_scale_with_zero(axes: Axes, floor: float) -> None:
+    """Let the vertical axis show 0 at the height ``floor``, with a tick of its own."""
+    axes.set_yscale(_ScaleWithZero(axes.yaxis, floor))
+    axes.autoscale(axes.get_autoscaley_on(), axis="y")  # limits that the caller has set remain
     label_power = LogFormatterSciNotation(labelOnlyBase=True)
     label_power.set_axis(axes.yaxis)
     axes.yaxis.set_major_locator(_TicksWithZero(axes, floor))
