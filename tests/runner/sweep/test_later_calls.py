@@ -1,5 +1,6 @@
 """Test what a later call in a sweep's folder keeps, replaces and draws."""
 
+import csv
 import importlib
 import math
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal._cli.entry_point import main
 from vicinal.runner._sweep.finished_cells import FinishedCells
 from vicinal.runner._sweep.stored_table import read_stored_table
 
@@ -63,7 +65,7 @@ def kill_sweep(monkeypatch, steps, finished):
         ([11, 12, 13], 1, [11], "shows 1 of its 3 runs"),
         ([11, 12, 13], 2, [11, 12], "shows 2 of its 3 runs"),  # as many as the earlier table has
         ([2, 11], 0, [2], "shows 1 of its 2 runs"),
-        ([11, 12], 0, [1, 2], "the figure shows an earlier one"),
+        ([11, 12], 0, [1, 2], "shows an earlier one"),
     ],
 )
 def test_a_folder_gives_its_latest_call_or_says_that_it_does_not(
@@ -71,15 +73,24 @@ def test_a_folder_gives_its_latest_call_or_says_that_it_does_not(
 ):
     sweep([1, 2])
     read_stored_table(Path("study"))
-    assert "figure" not in caplog.text
+    assert "shows" not in caplog.text
     kill_sweep(monkeypatch, steps, finished)
     assert read_stored_table(Path("study"))["mean"].to_pylist() == drawn
     assert notice in caplog.text
 
 
-def test_a_table_can_be_drawn_although_the_log_of_its_runs_is_damaged(caplog):
+def test_an_export_has_the_runs_of_the_latest_call(monkeypatch, capsys):
     sweep([1, 2])
-    Path("study/cells.jsonl").write_text("damaged\n")
+    kill_sweep(monkeypatch, [11, 12, 13], 2)
+    assert main(["export", "study"]) == 0
+    rows = csv.DictReader(capsys.readouterr().out.splitlines())
+    assert [float(row["mean"]) for row in rows] == [11, 12]
+
+
+@pytest.mark.parametrize("file", ["cells.jsonl", "sweep.json"])
+def test_a_table_can_be_read_although_another_file_is_damaged(caplog, file):
+    sweep([1, 2])
+    Path("study", file).write_text("damaged\n")
     assert read_stored_table(Path("study"))["mean"].to_pylist() == [1, 2]
     assert "may be of an earlier call" in caplog.text
 

@@ -48,24 +48,24 @@ def _rebuild_table(directory: Path, written: pa.Table | None) -> pa.Table | None
     """Return the table of the latest call from ``cells.jsonl``, if the Parquet file has other runs."""
     if not ((directory / MANIFEST_FILE).is_file() and (directory / CELLS_FILE).is_file()):
         return None
-    stored = read_manifest(directory / MANIFEST_FILE)
-    grid = {key: tuple(values) for key, values in stored.get("grid", {}).items()}
-    cells = list_cells(grid, stored.get("seeds", ()))
     try:
+        stored = read_manifest(directory / MANIFEST_FILE)
+        grid = {key: tuple(values) for key, values in stored.get("grid", {}).items()}
+        cells = list_cells(grid, stored.get("seeds", ()))
         rows = list(label_rows(read_finished_cells(directory), cells, grid))
     except UserError as error:
         if written is None:
             raise
-        _give_notice(f"the figure shows {RESULT_FILE}, which may be of an earlier call, because of {error}")
+        _give_notice(f"the output shows {RESULT_FILE}, which may be of an earlier call, because of {error}")
         return None
     if not rows:
         if written is not None and written.num_rows:
-            _give_notice(f"{directory}: the latest call has finished no run; the figure shows an earlier one")
+            _give_notice(f"{directory}: the latest call has finished no run; the output shows an earlier one")
         return None
     if written is not None and _identify_runs(rows) == _identify_runs(_read_run_columns(written)):
         return None
     _give_notice(
-        f"{directory}: the sweep has not ended; the figure shows {len(rows)} of its {len(cells)} runs"
+        f"{directory}: the sweep has not ended; the output shows {len(rows)} of its {len(cells)} runs"
     )
     return build_table(rows, grid)
 
