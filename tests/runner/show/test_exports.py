@@ -7,6 +7,7 @@ import sys
 import pyarrow as pa
 import pytest
 
+import vicinal
 from tests.runner.records import build_record
 from tests.runner.results import column, quantity, result_of, result_showing
 from vicinal.interface.checks import measured
@@ -172,3 +173,14 @@ def test_a_notebook_shows_every_part_of_a_result():
 def test_a_notebook_leaves_out_the_parts_that_a_result_lacks():
     html = result_showing()._repr_html_()
     assert (html.count("<p>"), html.count("<table>")) == (1, 1)
+
+
+@pytest.mark.parametrize("library", ["pyarrow", "polars"])
+def test_nodes_of_mixed_types_become_text_in_the_frame_of_a_record(library, caplog):
+    def agent(config):
+        for _ in range(2):
+            yield vicinal.Say(record={"x": 1.0})
+
+    result = vicinal.run([(7, "hub")], agent, lockstep=True, out=False)
+    assert sorted(result.to_frame(library, of="record")["agent"].to_numpy()) == ["7", "hub"]
+    assert "so it is text" in caplog.text

@@ -28,7 +28,7 @@ def build_frame(library: ModuleType, columns: Mapping[str, list[Any]]) -> Any:
     """
     if library.__name__ == "pandas":
         return library.DataFrame({name: _to_pandas(library, cells) for name, cells in columns.items()})
-    typed = {name: _to_typed_column(library, name, cells) for name, cells in columns.items()}
+    typed = {name: to_typed_column(library, name, cells) for name, cells in columns.items()}
     return library.table(typed) if library.__name__ == "pyarrow" else library.DataFrame(typed)
 
 
@@ -37,7 +37,8 @@ def _to_pandas(pandas: ModuleType, cells: list[Any]) -> Any:
     return pandas.Series(cells, dtype=object) if becomes_float and has_large_integers(cells) else cells
 
 
-def _to_typed_column(library: ModuleType, name: str, cells: list[Any]) -> Any:
+def to_typed_column(library: ModuleType, name: str, cells: list[Any]) -> Any:
+    """Return a column of polars or pyarrow. It becomes text, with a notice, if no type holds all cells."""
     convert = library.array if library.__name__ == "pyarrow" else library.Series
     kinds = {type(cell) for cell in cells if cell is not None}
     is_float = kinds == {int, float}
