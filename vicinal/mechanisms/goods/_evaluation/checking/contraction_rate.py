@@ -12,6 +12,7 @@ import numpy as np
 from vicinal.interface.checks import CONTRACTION, Check, inapplicable, measured, unchecked
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import message_rounding_error
+from vicinal.mechanisms.goods._evaluation.checking.reported_outcomes import describe_wrong_field
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -41,7 +42,7 @@ def check_contraction_rate(
     are ignored.
     """
     if flaw := _describe_parameter_mismatch(evidence, rebuilt):
-        reason = "the reported parameters must equal those derived from the scenario, bit for bit"
+        reason = "the reported parameters must equal those derived from the scenario, up to rounding"
         return measured(CONTRACTION, math.nan, rebuilt.factor, reason, flaw)
     if not rebuilt.guaranteed:
         return inapplicable(
@@ -98,9 +99,8 @@ def _describe_parameter_mismatch(run: RecordedRun, rebuilt: RebuiltContracts) ->
         "guaranteed": rebuilt.guaranteed,
     }
     for agent, result in run.results.items():
-        for key, value in expected.items():
-            if result.get(key) != value:
-                return f"agent {agent} reports {key} = {result.get(key)!r}; the scenario gives {value!r}"
+        if flaw := describe_wrong_field(agent, result, expected):
+            return flaw
     return None
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -32,9 +33,30 @@ if TYPE_CHECKING:
 
 OUTCOME = "outcome"
 NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"
-# The relative tolerance for recomputed outcomes. The check applies the agents' formulas to the agents'
-# messages, so results differ only by the order in which a platform adds numbers.
+# The relative tolerance for recomputed outcomes and parameters. The check applies the agents' formulas to the
+# agents' data, so results differ only by the order in which a platform adds numbers.
 _RECOMPUTATION_TOLERANCE = 1e-10
+
+
+def equals_up_to_rounding(reported: object, recomputed: object) -> bool:
+    """Return whether two values, or tables of values, differ at most as on two kinds of processor."""
+    if isinstance(reported, Mapping) and isinstance(recomputed, Mapping):
+        return reported.keys() == recomputed.keys() and all(
+            equals_up_to_rounding(reported[key], value) for key, value in recomputed.items()
+        )
+    if isinstance(reported, float) and isinstance(recomputed, float):
+        return math.isclose(reported, recomputed, rel_tol=_RECOMPUTATION_TOLERANCE)
+    return reported == recomputed
+
+
+def describe_wrong_field(
+    agent: str, result: Mapping[str, object], recomputed: Mapping[str, object]
+) -> str | None:
+    """Describe the first field of an agent's result that differs from its recomputed value, if any does."""
+    for key, value in recomputed.items():
+        if not equals_up_to_rounding(result.get(key), value):
+            return f"agent {agent} reports {key} = {result.get(key)!r}; the scenario gives {value!r}"
+    return None
 
 
 def is_within_bounds(utility: Utility, share: Vector) -> bool:
