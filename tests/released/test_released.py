@@ -25,9 +25,8 @@ from vicinal.topologies import load_scenario
 HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
-NEWEST = HERE / "9cfebd59"
-# The core checks the runs of the newest release, except two that need cvxpy, which `make test` lacks.
-CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name not in ("adaptive", "fallback")]
+NEWEST = HERE / "189ec75b"
+CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST)]
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 # The release whose modules lack the prefix "vicinal.".
