@@ -78,6 +78,11 @@ def test_a_metric_that_no_run_has_is_called_missing():
     assert "over 2 seeds" in read_headline(figure)
 
 
+def test_the_title_counts_the_runs_that_failed_a_check_or_raised_an_error():
+    rows = [row(y=1), row(seed=1, y=2, kept=False), row(seed=2, kept=None, error="crashed")]
+    assert read_headline(plot(rows, "y")).endswith("; 2 of 3 runs failed")
+
+
 def test_a_cross_above_the_panel_marks_each_mean_that_leaves_out_runs():
     cells = [(1, 5), (1, 5), (2, 5), (2, None), (3, None), (3, None)]
     rows = [row({"k": k, "m": m}, seed=n % 2, y=y, z=1) for m in range(3) for n, (k, y) in enumerate(cells)]

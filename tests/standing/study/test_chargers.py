@@ -77,6 +77,17 @@ def test_a_network_of_goods_fails_if_a_charger_cannot_draw_its_limit(study):
     assert figures(summary, "charged")["b"] == 0 < figures(summary, "charged")["a"]
 
 
+@pytest.mark.extended("draws a figure")
+@pytest.mark.parametrize(("min_power", "fails"), [(4.14, True), (1, False)])
+def test_the_figures_title_says_whether_the_study_has_failed(study, monkeypatch, min_power, fails):
+    titles = []
+    save = "vicinal.runner._show.figures.canvas.save_figure"
+    monkeypatch.setattr(save, lambda figure, *_: titles.append(figure.get_suptitle()))
+    table = f"time,agent,theta,sigma,min_power\n18:00,a,-0.5,10,{min_power}\n18:00,b,-0.5,8,{min_power}"
+    code, _ = study(GOODS, table, plot=True)
+    assert (code, titles[0].endswith("; checks failed")) == (fails, fails)
+
+
 @pytest.mark.parametrize("network", [CARS, CAPPED])
 @pytest.mark.parametrize(
     ("first", "second", "energy"),

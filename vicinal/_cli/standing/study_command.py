@@ -71,18 +71,19 @@ def main(arguments: argparse.Namespace) -> int:
     summary = summarise_study(study, history)
     summary["seed"], summary["overrides"] = seed, arguments.overrides
     _save_summary_and_inputs(study, summary, arguments.inputs)
+    failed = [check["name"] for check in summary["checks"] if not check["passed"]]
     # Ignore a closed output pipe, so that the exit code still says whether the checks passed.
     with contextlib.suppress(standard_streams.StdoutPipeClosed):
         if not arguments.json:
             sys.stdout.write(f"{format_summary(summary, everybody=arguments.agents)}\nledgers: {folder}\n")
             standard_streams.flush_stdout()
-        plot = _save_figure(study, history)
+        plot = _save_figure(study, history, failed)
         if arguments.json:
             standard_streams.write_result(json.dumps(summary | {"run_dir": str(folder), "plot": plot}) + "\n")
         elif plot:
             sys.stdout.write(f"plot: {plot}\n")
         standard_streams.flush_stdout()
-    if failed := [check["name"] for check in summary["checks"] if not check["passed"]]:
+    if failed:
         return print_error(f"the study failed its checks: {', '.join(failed)}", EXIT_FAILED)
     return EXIT_OK
 
@@ -119,10 +120,10 @@ def _save_summary_and_inputs(study: StudyResult, summary: StudySummary, table: P
         raise UserError(f"{study.folder}: the study cannot be stored: {error.strerror}") from None
 
 
-def _save_figure(study: StudyResult, history: StudyHistory) -> str | None:
+def _save_figure(study: StudyResult, history: StudyHistory, failed: list[str]) -> str | None:
     """Save the figure and return its path, or warn and return None."""
     try:
-        draw_study(study, history, study.folder / PLOT_FILE)
+        draw_study(study, history, study.folder / PLOT_FILE, failed)
     except (PlotUnavailable, OSError) as error:
         sys.stderr.write(f"warning: {error}\n")
         return None

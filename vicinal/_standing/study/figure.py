@@ -14,6 +14,7 @@ from vicinal._standing.service.outcomes import PAYMENT, PRICE
 from vicinal.runner._show.figures import canvas
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
     from pathlib import Path
 
     from matplotlib.axes import Axes
@@ -30,8 +31,8 @@ _OTHER_MEMBERS_COLOUR = "#b0b0b0"
 _MAX_PANELS = 4
 
 
-def draw_study(study: StudyResult, history: StudyHistory, path: Path) -> None:
-    """Save the figure of a study.
+def draw_study(study: StudyResult, history: StudyHistory, path: Path, failed: Sequence[str] = ()) -> None:
+    """Save the figure of a study. If it has ``failed`` checks, the title says so.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.
@@ -63,7 +64,7 @@ def draw_study(study: StudyResult, history: StudyHistory, path: Path) -> None:
             else ""
         )
         title = f"{config.name}: {len(study.numbers):,} decisions, one every {config.interval:g} s{more}"
-        figure.suptitle(title, x=0.01, ha="left", fontweight="bold")
+        figure.suptitle(f"{title}; checks failed" if failed else title, x=0.01, ha="left", fontweight="bold")
 
 
 def _select_outcomes(history: StudyHistory) -> list[str]:

@@ -51,14 +51,14 @@ def read_series(run: Path) -> Series | None:
     for seed in sorted({*latest, *(read_meta_entry(run, "series_seeds") or ())}):
         if seed in latest and (latest[seed] / "result.json").exists():
             series.finished[seed] = latest[seed]
-        elif seed in latest and (error := _read_error(latest[seed])):
+        elif seed in latest and (error := read_run_error(latest[seed])):
             series.errors[seed] = error
         else:
             series.unplayed.append(seed)
     return series
 
 
-def _read_error(run: Path) -> str | None:
+def read_run_error(run: Path) -> str | None:
     """Return why a run has failed. It has not if only its recorder was interrupted, which can continue."""
     if not (run / "failed.json").exists():
         return None
