@@ -14,7 +14,7 @@ from vicinal.runner._explore.searching.tactics import (
     Stragglers,
 )
 from vicinal.runner._explore.simulating.links import LONGEST_DELAY
-from vicinal.topologies.faults import PauseEvent, event_end_time
+from vicinal.topologies.faults import PartitionEvent, PauseEvent, event_end_time
 
 UNTIL = 10
 LINKS = (("a", "b"), ("a", "c"), ("b", "a"))
@@ -31,6 +31,9 @@ class Run:
 
     def find_busiest_agent(self):
         return "b"
+
+    def build_isolation(self, group, at, lasts):
+        return PartitionEvent(kind="partition", at=at, groups=(group,), lasts=lasts)
 
     def list_clients(self):
         return list(self.clients)
