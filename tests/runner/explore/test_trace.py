@@ -3,10 +3,12 @@
 import pytest
 
 from tests.runner.explore.test_step_kinds import encode
+from vicinal.runner._explore.reporting import folding
 from vicinal.runner._explore.reporting import trace as trace_module
 from vicinal.runner._explore.reporting.cause import Cause
 from vicinal.runner._explore.reporting.diagram import draw_diagram
-from vicinal.runner._explore.reporting.trace import DELIVERED, LOST, Trace, TraceEvent, shorten
+from vicinal.runner._explore.reporting.events import DELIVERED, LOST, TraceEvent, shorten
+from vicinal.runner._explore.reporting.trace import Trace
 
 NOTES = ("crash", "restart", "return", "drift")
 
@@ -78,7 +80,7 @@ def test_a_summary_ends_at_the_cause_if_the_events_of_that_time_are_kept(story, 
     ],
 )
 def test_of_many_disturbed_messages_the_rarest_losses_and_longest_delays_are_shown(story, shown, monkeypatch):
-    monkeypatch.setattr(trace_module, "_DISTURBED_ROWS", 2)
+    monkeypatch.setattr(folding, "_DISTURBED_ROWS", 2)
     assert summarise(story, 1) == shown
 
 

@@ -13,7 +13,7 @@ from vicinal.node._user_code.native import Nodes
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._explore.errors import Failure
 from vicinal.runner._explore.reporting.diagram import draw_diagram
-from vicinal.runner._explore.reporting.trace import TraceEvent
+from vicinal.runner._explore.reporting.events import TraceEvent
 from vicinal.runner._explore.setup import Setup
 from vicinal.runner._explore.traced_run import TracedRun
 from vicinal.runner._record.journal.run_trace import RunTrace

@@ -6,12 +6,12 @@ import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.runner._explore.reporting.trace import DELIVERED
+from vicinal.runner._explore.reporting.events import DELIVERED
 from vicinal.runner._record.run_files.message_diagram import PENDING
 from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in_event
 
 if TYPE_CHECKING:
-    from vicinal.runner._explore.reporting.trace import TraceEvent
+    from vicinal.runner._explore.reporting.events import TraceEvent
 
 # Mermaid reads these words as keywords at the start of a line or a name, in any case.
 _KEYWORDS = re.compile(

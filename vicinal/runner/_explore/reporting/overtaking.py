@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.broker import codec
 from vicinal.runner._explore.interception.segments import SEGMENT
+from vicinal.runner._explore.reporting.events import DELIVERED, annotate, describe, is_late, to_event
+
+if TYPE_CHECKING:
+    from vicinal.runner._explore.reporting.cause import Entry
+    from vicinal.runner._explore.reporting.events import Crashes, TraceEvent
 
 
 class Passage(NamedTuple):
@@ -16,6 +21,40 @@ class Passage(NamedTuple):
     receiver: str | None
     payload: bytes
     sent: float
+
+
+def list_arrivals(entries: Mapping[int, Entry], kinds: Collection[str] = (DELIVERED,)) -> dict[int, Passage]:
+    """Return the messages of these kinds that have crossed their link, by number.
+
+    Such a message is lost if its receiver is down or has returned.
+    """
+    return {
+        number: Passage(sender, receiver, data, sent)
+        for number, (_, kind, receiver, sender, data, sent) in entries.items()
+        if kind in kinds and isinstance(data, bytes) and sent is not None
+    }
+
+
+def list_events_backwards(
+    entries: list[Entry], in_flight: Sequence[Passage], crashes: Crashes
+) -> Iterator[TraceEvent]:
+    """Yield the events of consecutive entries, latest first, and mark the messages that are out of order."""
+    arrivals = list_arrivals(dict(enumerate(entries)))
+    arrivals.update(enumerate(in_flight, len(entries)))
+    overtakers = dict(find_overtaken(arrivals))
+    # A message that has not arrived has no arrow, so the one that overtook it gets the mark.
+    left_behind = {ahead: behind for behind, ahead in overtakers.items() if behind >= len(entries)}
+    for index in reversed(range(len(entries))):
+        event = to_event(entries[index], crashes)
+        other = left_behind.get(index, overtakers.get(index))
+        if other is None or describe(arrivals[other].payload) == describe(arrivals[index].payload):
+            yield event
+        elif index in left_behind:
+            yield annotate(event, f"has overtaken {describe(arrivals[other].payload)}")
+        elif is_late(event.time, arrivals[index].sent):
+            yield event  # it already says when it was sent
+        else:
+            yield annotate(event, "overtaken")
 
 
 def find_overtaken(arrivals: Mapping[int, Passage]) -> Iterator[tuple[int, int]]:

@@ -19,7 +19,7 @@ from vicinal.runner._explore.simulating.lasting_state import watch_lasting_state
 from vicinal.runner._explore.simulating.seeded_run import World
 
 if TYPE_CHECKING:
-    from vicinal.runner._explore.reporting.trace import TraceEvent
+    from vicinal.runner._explore.reporting.events import TraceEvent
     from vicinal.runner._explore.setup import Setup
     from vicinal.topologies.faults import FaultsSection
 

@@ -30,18 +30,17 @@ from vicinal.runner._explore.interception.stand_ins import replace_clocks_and_ra
 from vicinal.runner._explore.interception.tcp import TcpNetwork
 from vicinal.runner._explore.reporting.cause import Cause, find_span
 from vicinal.runner._explore.reporting.diagram import draw_diagram
-from vicinal.runner._explore.reporting.overtaking import Passage
-from vicinal.runner._explore.reporting.trace import (
+from vicinal.runner._explore.reporting.events import (
     DELIVERED,
     HELD,
-    KEPT_EVENTS,
     LOST,
     RELEASE,
-    Trace,
     TraceEvent,
     describe_cause,
     shorten,
 )
+from vicinal.runner._explore.reporting.overtaking import Passage
+from vicinal.runner._explore.reporting.trace import KEPT_EVENTS, Trace
 from vicinal.runner._explore.scheduling.audit import run_audited
 from vicinal.runner._explore.scheduling.clock import VirtualClock
 from vicinal.runner._explore.scheduling.interruptions import pass_on_interruptions
