@@ -64,3 +64,19 @@ def test_a_failure_names_the_exception_and_its_diagram_ends_there(always):
     assert before.endswith(" 2")
     assert "later events, until" in after
     assert ("Note over b: 4.001 failure" in after) == bool(always)
+
+
+@pytest.mark.parametrize("always", [[], [lambda net: net.now < 1]])
+def test_the_exception_inside_the_task_group_of_a_background_task_is_named(always):
+    async def serve():
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(fail())
+
+    async def agent(node):
+        node.state["started"] = bool(asyncio.create_task(serve()))
+        await asyncio.sleep(2)
+
+    with pytest.raises(Failure, match="raised KeyError") as caught:
+        Simulation(ALONE, agent, always=always).run()
+    assert "failure in a background task: KeyError" in caught.value.diagram
+    assert "ExceptionGroup" not in str(caught.value)

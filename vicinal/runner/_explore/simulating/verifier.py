@@ -201,6 +201,7 @@ class Verifier:
                 self.fail_with_exception(member.id, error, f" in a background task at {time:.3f} s")
             if held_exception := member.find_held_exception():
                 time, error = held_exception
+                error = first_exception(error)
                 self.notice_once(
                     "TaskGroup",
                     Notice(
@@ -344,6 +345,7 @@ class Verifier:
         for member in self._world.members.values():
             if pending := member.find_unretrieved_exception() or member.find_held_exception():
                 time, error = pending
+                error = first_exception(error)
                 if self.failed_task is None or time < self.failed_task.time:
                     self.failed_task = _blame_task(member.id, time, error)
                 name = self._name(member.id)
@@ -426,7 +428,7 @@ class Verifier:
 
 
 def _blame_task(agent: AgentId, time: float, error: BaseException) -> Cause:
-    return Cause(time, agent, f"in a background task: {describe_exception(error)}")
+    return Cause(time, agent, f"in a background task: {describe_exception(first_exception(error))}")
 
 
 def _advise_on_libraries(error: OutsideSimulation, *, intercepted: bool) -> str:
