@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import re
+import tracemalloc
 from collections import Counter, deque
 from pathlib import Path
 
@@ -13,6 +14,7 @@ import pytest
 import vicinal
 from vicinal.agents import KeyValue, Operation, check_linearizable, linearizable
 from vicinal.runner._explore import trace_page
+from vicinal.runner._explore.reporting import trace as trace_module
 from vicinal.runner._explore.reporting.trace import Trace
 
 ROW = re.compile(r"  (?:Note over ([^:]+)|(\w+)(->>|-x|--\))(\w+)): ([\d.]+) (.*)")
@@ -164,6 +166,50 @@ def test_operations_keep_their_rows_amid_thousands_of_other_events():
     ]
 
 
+@pytest.mark.extended("a large instance")
+def test_a_run_with_operations_does_not_keep_the_bodies_of_its_old_messages():
+    async def agent(node):
+        if node.id == "backup":
+            async for _ in node:
+                pass
+        for number in range(6000):
+            with node.operation("write", "x", number):
+                node.send("backup", [number, "x" * 12_000])
+                await asyncio.sleep(0.001)
+
+    simulation = vicinal.Simulation([("server", "backup")], agent, duration=7)
+    tracemalloc.start()
+    try:
+        simulation.run()
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 45e6  # of 72 MB sent, the first and last thousand messages take 24, and old ones 4
+
+
+def test_abridged_messages_give_the_same_diagram(monkeypatch):
+    async def agent(node):
+        if node.id != "client":
+            async for message in node:
+                if message.body[0] != "news":
+                    node.reply(message, None if message.body[0] == "get" else "ok")
+        with node.operation("write", "x", 1):
+            for number in range(4):
+                node.send("backup", ("news", number, "x" * 500))
+            await node.call("primary", ("put", {1: "x" * 500}))
+        with node.operation("read", "x") as op:
+            op.result = await node.call("backup", ("get", "x" * 500))
+            node.send("primary", ("news", 4, "x" * 500))
+        for _ in range(30):
+            await node.call("primary", ("ping",))
+
+    monkeypatch.setattr(trace_module, "KEPT_EVENTS", 20)
+    whole = fail(STAR, agent, **HISTORY).diagram
+    assert all(part in whole for part in ("call ('put', {1: 'xxx", "(overtaken)", "still on its way"))
+    monkeypatch.setattr(trace_module, "_KEPT_OLD_BYTES", 0)
+    assert fail(STAR, agent, **HISTORY).diagram == whole
+
+
 def test_an_operation_with_too_many_messages_keeps_its_first_and_last():
     texts = list_texts(fail(STAR, stale_read, rules={"within": 200, "between": 50}, duration=20, **HISTORY))
     end = texts.index("ends write('x', 1) with None")
@@ -236,6 +282,26 @@ def test_a_message_says_when_it_was_sent_only_if_its_sender_has_crashed_since():
         "restart",
         "'commit'",
     ]
+
+
+def test_an_agent_that_has_left_has_not_crashed():
+    async def agent(node):
+        if node.id == 0:
+            node.send(1, "hello")
+        await asyncio.sleep(1)
+
+    faults = {"delay": [0.2, 0.2], "event": [{"kind": "leave", "at": 0.1, "agents": [0]}]}
+    texts = list_texts(fail([(0, 1)], agent, faults=faults, duration=1, eventually=[lambda net: False]))
+    assert re.fullmatch(r"'hello' \(sent at 0\.00\d\)", texts[2])
+
+
+def test_a_message_without_a_repr_has_a_row():
+    async def agent(node):
+        node.broadcast(7**6000)  # Python prints at most 4,300 digits
+        await asyncio.sleep(1)
+
+    texts = list_texts(fail([(0, 1)], agent, eventually=[lambda net: False]))
+    assert texts[0].endswith(" bytes, whose repr raises ValueError")
 
 
 def test_consecutive_releases_share_a_row():

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.broker import codec
 from vicinal.node._async.port import describe_body
-from vicinal.runner._explore.interception.segments import read_segment
+from vicinal.runner._explore.interception.segments import SEGMENT, read_segment
 from vicinal.runner._explore.interception.udp import DATAGRAM_KINDS, describe_datagram
 from vicinal.runner._record.run_files.message_diagram import FAILURE
 
@@ -20,6 +20,7 @@ HELD = "hold"
 RELEASE = "release"
 _DESCRIPTION_CHARS = 160
 _NOTE_CHARS = 200
+_ABRIDGED = "abridged"  # the kind of a message whose body is the description of its former one
 _LATE_SECONDS = 0.025  # longer than any delay without faults
 
 Crashes = Mapping[str | None, list[float]]  # agent -> the times at which it has crashed
@@ -82,11 +83,28 @@ def describe(data: bytes | str) -> str:
     message = codec.decode_checked(data)
     if (segment := read_segment(message)) is not None:
         text = segment.describe()
+    elif message.kind == _ABRIDGED:
+        text = str(message.body)
     elif message.kind in DATAGRAM_KINDS:
         text = describe_datagram(message.body)
     else:
-        text = describe_body(message)
+        try:
+            text = describe_body(message)
+        except Exception as error:  # as for an integer of 5,000 digits; that is no fault of the agents
+            text = f"{len(data):,} bytes, whose repr raises {type(error).__name__}"
     return shorten(text, _DESCRIPTION_CHARS)
+
+
+def abridge(entry: Entry) -> Entry:
+    """Return an entry that gives the same row, but holds only the description of its message.
+
+    A message keeps its header, by which a diagram tells whether it was overtaken or still on its way.
+    """
+    time, kind, agent, sender, data, sent = entry
+    if isinstance(data, str) or (message := codec.decode_checked(data)).kind == SEGMENT:
+        return time, kind, agent, sender, describe(data), sent
+    header = (message.run, message.src, message.incarnation, message.since, message.epoch, message.round)
+    return time, kind, agent, sender, codec.pack((*header, _ABRIDGED, describe(data), None)), sent
 
 
 def shorten(text: str, width: int) -> str:
