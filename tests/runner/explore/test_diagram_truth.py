@@ -219,6 +219,70 @@ def test_an_operation_with_too_many_messages_keeps_its_first_and_last():
     assert omitted + (end - 2) == 2 * 201  # two of the rows are notes
 
 
+def test_the_heartbeats_of_others_fold_during_an_operation():
+    async def agent(node):
+        if node.id == "client":
+            with node.operation("write", "x", 1):
+                await asyncio.sleep(0.8)
+                await node.call("backup", "put")
+            with node.operation("read", "x") as op:
+                op.result = await node.call("backup", "get")
+        elif node.id == "primary":
+            for _ in range(70):
+                await asyncio.sleep(0.01)
+                node.send("backup", "beat")
+            await asyncio.sleep(1)
+        else:
+            async for message in node:
+                if message.body != "beat":
+                    node.reply(message, None)
+
+    texts = list_texts(fail(nx.path_graph(["client", "backup", "primary"]), agent, duration=1, **HISTORY))
+    (beats,) = [text for text in texts if "beat" in text]
+    assert beats.startswith("'beat' (70 times")
+    own = [text for text in texts if text.startswith(("call", "reply"))]
+    assert own == ["call 'put'", "reply None", "call 'get'", "reply None"]
+
+
+@pytest.mark.parametrize("is_numbered", [False, True])
+def test_equal_answers_share_a_row_only_if_their_questions_are_equal(is_numbered):
+    async def agent(node):
+        if node.id == "server":
+            async for message in node:
+                node.reply(message, "ok")
+        for number in range(25):
+            await node.call("server", ("write", number if is_numbered else 0))
+        raise KeyError("lost")
+
+    texts = list_texts(fail([("client", "server")], agent))
+    if is_numbered:
+        assert texts[-21:-1] == [x for k in range(15, 25) for x in (f"call ('write', {k})", "reply 'ok'")]
+    else:
+        assert texts[1].startswith("reply 'ok' (24 times")
+
+
+def test_a_diagram_begins_ten_rows_before_its_first_fault():
+    async def agent(node):
+        if node.id == "follower":
+            count = 0
+            async for sender, _ in node:
+                count += 1
+                node.send(sender, ("seen", count))
+        for number in range(1, 100):
+            await asyncio.sleep(0.1)
+            node.send("follower", ("beat", number))
+            assert (await node.receive()).body == ("seen", number)
+
+    faults = {
+        "event": [{"kind": "crash", "at": 6.05, "agents": ["follower"], "down": 0.01}],
+        "latency": 0.001,
+    }
+    texts = list_texts(fail([("leader", "follower")], agent, faults=faults, duration=10))
+    # An exchange takes 0.102 s, so 59 precede the crash.
+    exchanges = [f"({word!r}, {number})" for number in range(55, 60) for word in ("beat", "seen")]
+    assert texts[1:13] == ["omitted 108 earlier events", *exchanges, "crash for 0.01 s"]
+
+
 def test_a_condition_that_checks_the_history_itself_gets_the_same_diagram():
     def own_check(net):
         check_linearizable(net.history, KeyValue())

@@ -100,6 +100,23 @@ def test_only_the_first_faults_are_kept_and_drift_does_not_count(monkeypatch):
     )
 
 
+@pytest.mark.parametrize(
+    ("story", "rows", "shown"),
+    [
+        ("a b c d e f crash g", 7, "[4], e, f, crash, g"),
+        ("a b c d e f crash g", 8, "a, b, c, d, e, f, crash, g"),
+        ("a b c d e f g h", 7, "a, b, c, d, e, f, g, h"),
+        ("a b c -d e f crash g", 7, "[1], b, c, d, e, f, crash, g"),
+        ("a b write x x x x crash g", 7, "[2], write, x (4 times until 6), crash, g"),
+    ],
+    ids=["a fault", "all fit", "no fault", "an earlier loss", "folded rows"],
+)
+def test_few_rows_precede_the_first_fault(story, rows, shown, monkeypatch):
+    for module in (trace_module, folding):
+        monkeypatch.setattr(module, "LEADING_ROWS", 2)
+    assert summarise(story, rows) == shown
+
+
 def test_a_datagram_shows_its_port_and_its_remark():
     trace = Trace()
     trace.add(0, DELIVERED, "b", "a", encode(("ask", 1, 7000, b"hello"), "udp"), remark="waits")

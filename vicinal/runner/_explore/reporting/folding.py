@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from vicinal.runner._explore.reporting.cause import Entry
     from vicinal.runner._explore.reporting.events import Crashes
 
+LEADING_ROWS = 10  # before anything has gone wrong
 _DISTURBED_ROWS = 12  # for lost and held messages, and as many again for late ones
 _NUMBERS = re.compile(r"[\d.]+")
 _WORDS = re.compile(r"[^\W\d]{2,}")
@@ -33,17 +34,21 @@ _WORDS = re.compile(r"[^\W\d]{2,}")
 Rows = dict[int, TraceEvent | None]
 
 
-def fold_latest(events: dict[int, TraceEvent], rows: int, named: Collection[int]) -> Rows:
+def fold_latest(events: dict[int, TraceEvent], rows: int, named: Collection[int], trouble: int) -> Rows:
     """Fold as many of the events, which come latest first, as fit into ``rows`` rows.
 
-    The ``named`` ones stand alone, and take none of these rows.
+    The ``named`` ones stand alone, and take none of these rows. At most ``LEADING_ROWS`` rows precede the
+    event with the number ``trouble``.
     """
     if sum(number not in named for number in events) <= rows:  # folding hides the order, which may be the bug
         return dict(events)
     folded: Rows = {}
     groups: dict[object, list[int]] = {}  # each group and the groups are in reverse order of time
     stretch = 0  # events are folded only within one stretch
+    questions = _find_questions(events)
     for count, (number, event) in enumerate(events.items()):
+        if number == trouble - 1:
+            rows = min(rows, len(groups) + LEADING_ROWS)
         is_message = event.kind in (DELIVERED, LOST, HELD)
         if not is_message or count == 1 or number in named:  # the last event stands alone too
             stretch += 1
@@ -51,7 +56,7 @@ def fold_latest(events: dict[int, TraceEvent], rows: int, named: Collection[int]
             folded[number] = event
             continue
         text = _NUMBERS.sub("", event.text) if event.kind in (LOST, HELD) else event.text
-        key = (stretch, event.kind, event.agent, event.sender, text)
+        key = (stretch, event.kind, event.agent, event.sender, text, questions.get(number))
         if key not in groups and len(groups) == rows:
             break
         groups.setdefault(key, []).append(number)
@@ -59,6 +64,20 @@ def fold_latest(events: dict[int, TraceEvent], rows: int, named: Collection[int]
         folded.update(dict.fromkeys(numbers))
         folded[numbers[-1]] = _fold([events[number] for number in numbers])
     return folded
+
+
+def _find_questions(latest_first: dict[int, TraceEvent]) -> dict[int, str | None]:
+    """Return the text that the opposite link last brought before each delivered message, by number.
+
+    The message may answer that text, and equal answers to different questions must not share a row.
+    """
+    latest_texts: dict[object, str] = {}  # by link
+    questions = {}
+    for number, event in reversed(latest_first.items()):
+        if event.kind == DELIVERED:
+            latest_texts[event.sender, event.agent] = event.text
+            questions[number] = latest_texts.get((event.agent, event.sender))
+    return questions
 
 
 def _fold(latest_first: list[TraceEvent]) -> TraceEvent:
