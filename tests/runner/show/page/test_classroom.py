@@ -220,6 +220,50 @@ def test_all_messages_have_captions_if_none_touches_another(show, page):
     assert all(a["x"] + a["width"] < b["x"] for a, b in itertools.pairwise(boxes))
 
 
+def test_crowded_captions_do_not_cost_the_others_their_places(show, page):
+    async def agent(node):
+        if node.id == "b_server":
+            async for message in node:
+                node.reply(message, "ok")
+        elif node.id == "a_monitor":
+            await asyncio.gather(*(node.call("b_server", ("poll", number)) for number in range(8)))
+        else:
+            for number in range(3):
+                await asyncio.sleep(0.05)
+                await node.call("b_server", ("write", number))
+            await asyncio.sleep(0.05)
+            raise RuntimeError("the writes are gone")
+
+    with pytest.raises(vicinal.Failure) as caught:
+        vicinal.Simulation([("a_monitor", "b_server"), ("b_server", "c_client")], agent).run()
+    show(caught.value)
+    captions = page.locator(".caption")
+    assert captions.count() < page.locator("svg .message").count()
+    assert {"write 0", "write 1", "write 2"} <= set(captions.all_text_contents())
+    for a, b in itertools.combinations([caption.bounding_box() for caption in captions.all()], 2):
+        sides = [("x", "width"), ("y", "height")]
+        assert any(a[at] + a[size] <= b[at] or b[at] + b[size] <= a[at] for at, size in sides)
+
+
+@pytest.mark.parametrize(("agents", "is_crowd"), [(5, False), (9, True)])
+def test_a_held_message_keeps_its_head_and_its_caption(agents, is_crowd, show, page):
+    async def agent(node):
+        for count in (1, 2):
+            await asyncio.sleep(0.1)
+            for other in node.neighbours:
+                node.send(other, "stale" if (node.id, other, count) == (0, 2, 1) else "fresh")
+        await asyncio.sleep(1)
+
+    faults = {"event": [{"kind": "hold", "at": 0.05, "links": [[0, 2]], "lasts": 0.4}]}
+    options = {"faults": faults, "duration": 1, "eventually": [lambda net: False]}
+    with pytest.raises(vicinal.Failure) as caught:
+        vicinal.Simulation(nx.complete_graph(agents), agent, **options).run()
+    show(caught.value)
+    assert page.locator("svg .message.held").count() == 1
+    assert (page.locator("svg .message").count() == 1) == is_crowd  # among more than 70 arrows
+    assert "stale" in page.locator(".caption").all_text_contents()
+
+
 async def keep_log(node):
     node.state["log"] = list(range(100, 120))
 
