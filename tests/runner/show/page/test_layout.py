@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import math
+import re
 
 import networkx as nx
 import numpy as np
 import pytest
 from scipy.spatial.distance import pdist
 
+import vicinal
 from vicinal.runner._show.graph_layout import MAX_EXACT_NODES, lay_out_graph
 from vicinal.runner._show.page.watch import describe_drawing
 
@@ -119,3 +122,29 @@ def _cross(a: np.ndarray, b: np.ndarray, c: np.ndarray, d: np.ndarray) -> bool:
 @pytest.mark.parametrize("pos", ["1,2", None, 3, 10**400], ids=type)
 def test_a_pos_that_is_no_point_leaves_the_places_to_the_layout(pos):
     assert describe_drawing({"nodes": {"a": {"pos": pos}}}, ["a"], []) == {"pinned": False}
+
+
+def say_once(config):
+    yield vicinal.Say(1)
+
+
+async def stay_silent(node):
+    pass
+
+
+@pytest.mark.extended("runs agents, and saves their page")
+@pytest.mark.parametrize("nodes", [list(range(12)), ["north", "east", "south", "west"]])
+@pytest.mark.parametrize("is_simulation", [False, True])
+def test_the_circle_of_a_dense_graph_follows_the_order_of_its_nodes(nodes, is_simulation, tmp_path):
+    graph = nx.complete_graph(nodes)
+    if is_simulation:
+        run = vicinal.Simulation(graph, stay_silent, trace=True).run()
+    else:
+        run = vicinal.run(graph, say_once, lockstep=True, trace=True, plot=False)
+    run.save_page(tmp_path / "run.html")
+    text = (tmp_path / "run.html").read_text("utf-8")
+    drawing = json.loads(re.search(r'id="saved">(.*?)</script>', text)[1])["run"]
+    places = dict(zip(drawing["nodes"], drawing["places"], strict=True))
+    angles = 2 * np.pi * np.arange(len(nodes)) / len(nodes)  # clockwise from the top; y points down
+    expected = np.column_stack([np.sin(angles), -np.cos(angles)])
+    assert np.array([places[str(node)] for node in nodes]) == pytest.approx(expected, abs=1e-3)
