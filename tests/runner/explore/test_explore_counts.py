@@ -258,3 +258,10 @@ def test_the_summary_shows_each_count_that_applies():
     for name, value in counts.items():
         assert "77" in str(replace(plain, **{name: value})), name
     assert ["few runs" in str(replace(plain, runs=runs)) for runs in (99, 100)] == [True, False]
+
+
+@pytest.mark.parametrize(("fifo", "name"), [(False, "reorder"), (True, "long delay")])
+def test_the_summary_lists_a_rate_of_reordering_only_if_links_may_reorder(fifo, name, set_plans):
+    set_plans(plan({"reorder": 0.1}))
+    tried = explore([(0, 1)], reader, duration=10, steps=1000, always=[holds], fifo=fifo)
+    assert f"Runs with rates: {name} {tried.rates['reorder']}." in str(tried)
