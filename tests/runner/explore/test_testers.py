@@ -10,9 +10,10 @@ import pytest
 from vicinal import Failure, Simulation, explore
 from vicinal.agents import Nondeterministic
 from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
+from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Plan, Planner
 from vicinal.runner._explore.searching.step_kinds import StepClassifier
 from vicinal.runner._explore.searching.strikes import StruckWorld
+from vicinal.topologies.faults import FaultsSection
 
 GRAPH = {"tester": ["s0", "s1", "s2"], "s0": ["s1", "s2"]}
 SMALL = {"duration": 1, "steps": 3000, "progress": False}
@@ -28,21 +29,27 @@ async def chatter(node):
         await asyncio.sleep(0.1)
 
 
-def list_struck_agents(spare):
+def list_events(spare, classes=FAULT_CLASSES):
     setup, _ = build_setup(GRAPH, chatter, 1)
     rng = random.Random(0)
     classifier = StepClassifier(setup.configs)
-    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0, until=0.9, early_share=0, spare=spare)
-    struck = set()
+    planner = Planner(setup, rng, list(classes), drift=0, until=0.9, early_share=0, spare=spare)
+    events = []
     for number in range(100):
         plan = planner.add_holds(planner.draw(number, classifier.counts))
         plan = planner.add_permanent_crashes(plan, ["s0", "s1", "s2"])
         world = StruckWorld(setup, plan, classifier, rng, spare=spare)
         world.run_plan(1000)
         classifier.count_run(world.seen)
-        for event in world.events:
-            groups = getattr(event, "groups", [getattr(event, "agents", ())])
-            struck |= {(event.kind, name) for group in groups for name in group}
+        events += world.events
+    return events
+
+
+def list_struck_agents(spare):
+    struck = set()
+    for event in list_events(spare):
+        groups = getattr(event, "groups", [getattr(event, "agents", ())])
+        struck |= {(event.kind, name) for group in groups for name in group}
     return struck
 
 
@@ -50,6 +57,34 @@ def list_struck_agents(spare):
 def test_no_kind_of_plan_strikes_a_spared_agent():
     expected = {(kind, name) for kind in ("crash", "pause", "partition") for name in ("s1", "s2")}
     assert list_struck_agents(["tester", "s0"]) == expected
+
+
+@pytest.mark.parametrize(
+    ("spare", "seed", "links"),
+    [
+        (["tester"], 1, {("s0", "s1"), ("s1", "s0")}),
+        (["tester"], 2, None),
+        ([], 1, None),
+        (["tester", "s0"], 1, None),  # s1 has no link left to cut
+    ],
+)
+def test_half_of_the_isolations_leave_spared_agents_in_touch_with_both_sides(spare, seed, links):
+    setup, _ = build_setup(GRAPH, chatter, 1)
+    plan = Plan(seed, FaultsSection(), until=0.9, patience=1)
+    world = StruckWorld(setup, plan, StepClassifier(setup.configs), random.Random(0), spare=spare)
+    event = world.build_isolation(("s1",), 0.2, 0.5)
+    world.close()
+    assert (event.at, event.lasts) == (0.2, 0.5)
+    if links is None:
+        assert event.groups == (("s1",),)
+    else:
+        assert set(event.links) == links
+
+
+@pytest.mark.extended("takes over a quarter of a second")
+def test_without_loss_no_link_is_cut_around_spared_agents():
+    kinds = {event.kind for event in list_events(["tester"], [x for x in FAULT_CLASSES if x != "loss"])}
+    assert kinds == {"crash", "pause", "hold"}
 
 
 def test_a_pass_says_who_was_spared():
