@@ -4,6 +4,7 @@ import pytest
 
 import vicinal
 from vicinal.node._notice import is_advisory
+from vicinal.topologies._files import numbered_rows
 
 NUMBERED = "#,from,to\n1,7,8\n2,8,9\n3,9,7\n"
 TRIANGLE = {7: [8, 9], 8: [7, 9], 9: [7, 8]}
@@ -162,3 +163,19 @@ def test_names_with_hash_are_refused_until_they_are_quoted(read):
     with pytest.raises(vicinal.ScenarioError, match="If # is part of the names, quote them"):
         read("bus#1 bus#2\nbus#2 bus#3\n", "lines.txt")
     assert read('"bus#1" "bus#2"\n"bus#2" "bus#3"\n', "lines.txt").values["bus#2"] == ["bus#1", "bus#3"]
+
+
+COMMENTS = "".join(f"# bus {k} is in the north\n" for k in range(1000))
+
+
+def test_only_the_comments_near_the_edges_are_tried_as_a_header_for_a_notice(read, monkeypatch):
+    tried = []
+    locate = numbered_rows._locate_ends
+    monkeypatch.setattr(numbered_rows, "_locate_ends", lambda cells: tried.append(cells) or locate(cells))
+    assert read(COMMENTS + "7 8\n8 9\n9 7\n", "lines.txt").values == TRIANGLE
+    assert {int(cells[1]) for cells in tried} == set(range(900, 1000))
+
+
+def test_columns_finds_its_names_above_any_number_of_comments(read):
+    text = "# id from to\n" + COMMENTS + "1 7 8\n2 8 9\n3 9 7\n"
+    assert read(text, "lines.txt", columns=["from", "to"]).values == TRIANGLE

@@ -8,6 +8,7 @@ from __future__ import annotations
 import csv
 import re
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from statistics import mode
 
 from vicinal.interface.errors import format_for_error
@@ -26,6 +27,7 @@ from vicinal.topologies._files.graph_data import EdgeListColumns, TableReading
 _NUMBER_HEADING = re.compile(r" *# *([,;|\t])")
 _FRACTION = re.compile(r"-?\d*[.,]0*[1-9]\d*")
 _SAMPLED_ROWS = 100  # So many rows show a table's form, by plain choice.
+_DOUBTED_COMMENTS = 100  # A notice considers so many comments nearest to the table, by plain choice.
 # SNAP and many scripts write these comments above the first two columns, also if a weight follows.
 _USUAL_COMMENTS = (["#", "FromNodeId", "ToNodeId"], ["#", "u", "v"])
 
@@ -65,7 +67,7 @@ def describe_other_reading(table: TableReading, separator: str) -> str | None:
             advice = f"set columns = {format_for_error(cells[:2])}"
             return f"Line {k} is taken for the header; if it is a comment, {advice}"
         return None
-    for k, cells in _list_comments_as_headers(table.text, table.rows, separator):
+    for k, cells in islice(_list_comments_as_headers(table.text, table.rows, separator), _DOUBTED_COMMENTS):
         ends = _locate_ends(cells)
         if ends and _moves_ends(cells, table.rows):
             advice = f"set columns = {format_for_error([cells[end] for end in ends])}"
@@ -100,13 +102,14 @@ def _list_comments_as_headers(text: str, rows: Rows, separator: str) -> Iterator
     Between blanks, # heads a column of its own only if the rows have room for one.
     """
     first = next((k for k, cells in rows if sum(map(bool, cells)) > 1), 1)
+    width = _measure_width(rows) if rows else 0
     for k, line in reversed(list(enumerate(text.split("\n", first)[: first - 1], 1))):
         if not line.lstrip().startswith("#"):
             continue
         words = line.split() if separator == " " else line.split(separator)
         cells = [" ".join(word.split()).strip('"') for word in words]
         cells[0] = cells[0].lstrip("# ") or "#"
-        has_room = len(cells) <= _measure_width(rows) and cells not in _USUAL_COMMENTS
+        has_room = len(cells) <= width and cells not in _USUAL_COMMENTS
         if separator == " " and cells[0] == "#" and not has_room:
             del cells[0]
         if len(cells) > 1:
