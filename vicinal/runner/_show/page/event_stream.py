@@ -40,6 +40,7 @@ class UpdateBroadcaster:
         self.follower = follower
         self._queues: set[asyncio.Queue[str | None]] = set()
         self._sent_version = -1
+        self._is_closed = False
         has_many_agents = len(follower.scene.agents) > MANY_AGENTS
         self._push_interval = PUSH_EVERY_MANY if has_many_agents else PUSH_EVERY
 
@@ -77,7 +78,8 @@ class UpdateBroadcaster:
                     await asyncio.sleep(self._push_interval)
 
     def close(self) -> None:
-        """End all event streams, so that the server does not log errors about aborting them."""
+        """End all event streams, also later ones, so that the server logs no errors about aborting them."""
+        self._is_closed = True
         for queue in self._queues:
             while not queue.empty():
                 queue.get_nowait()
@@ -85,6 +87,8 @@ class UpdateBroadcaster:
 
     async def events(self) -> AsyncIterator[str]:
         """Yield the events for one browser until it disconnects."""
+        if self._is_closed:
+            return
         queue: asyncio.Queue[str | None] = asyncio.Queue(MAX_QUEUED_UPDATES)
         if not self._queues:
             # Discard pending changes. The browser fetches all data anyway when it receives the first event,
