@@ -1,4 +1,6 @@
-"""Recognise a script's global matrices. Every agent's process imports this, so it needs little."""
+"""Recognise a script's global matrices and lists, which agents usually only read, so that only a change gets
+a notice. Every agent's process imports this, so it needs little.
+"""
 
 import numpy as np
 
@@ -12,3 +14,15 @@ def is_global_matrix(label: str, value: object) -> bool:
     if type(value) is np.ndarray:
         return value.dtype.kind in "biufc"
     return type(value).__module__ in GRAPH_MODULES
+
+
+def is_global_list(label: str, value: object) -> bool:
+    """Return whether a variable is a script's global list of texts or whole numbers, and is not empty."""
+    if not label.isidentifier() or type(value) is not list or not value:
+        return False
+    return all(kind in (str, int) or issubclass(kind, np.integer) for kind in set(map(type, value)))
+
+
+def is_watched_global(label: str, value: object) -> bool:
+    """Return whether the agents' processes watch their copy of a variable for changes."""
+    return is_global_matrix(label, value) or is_global_list(label, value)

@@ -88,7 +88,7 @@ def test_another_version_of_python_does_not_read_the_pickle(script):
     ("source", "named"),
     [
         ("W = np.ones(2)\ndef f(): return W", None),
-        ("W = [1, 1]\nSTEP = 0.1\nunused = [1]\ndef g(): return W\ndef f(): return g() * STEP", "W"),
+        ("W = [1, .5]\nSTEP = 0.1\nunused = [1]\ndef g(): return W\ndef f(): return g() * STEP", "W"),
         ("def f(w=[1]): pass", "the default of w in f"),
         ("f = functools.partial(lambda w, step: 0, w=[1], step=2)", "the argument w of <lambda>"),
         ("class S:\n    def mix(self): pass\nf = S().mix", "self in mix"),
@@ -96,7 +96,7 @@ def test_another_version_of_python_does_not_read_the_pickle(script):
         ("g = functools.partial(max, [2])\ndef f(): return g()", "g"),
         ("import typing\nRow = typing.List[int]\ndef f(): return Row", None),
         ("lookup = {'a': 1}.get\ndef f(): return lookup('a')", "lookup"),
-        ("BIDS = [1]\nclass f:\n    def protocol(self): pass\n    def optimum(self): return BIDS", "BIDS"),
+        ("BIDS = [.5]\nclass f:\n    def protocol(self): pass\n    def optimum(self): return BIDS", "BIDS"),
         ("class f:\n    bids = [1]", "f.bids"),
         ("import networkx\nkeep = networkx.filters.hide_nodes([1])\ndef f(): return keep(1)", "keep"),
         (
@@ -127,6 +127,40 @@ def test_a_global_matrix_is_named_only_if_an_agent_changes_its_copy(script, step
     notices = []
     vicinal.run(PAIR, main.mix, warn=notices.append)
     assert [re.search("copy of (.*);", notice)[1] for notice in notices] == named
+
+
+@pytest.mark.processes
+@pytest.mark.extended(but=["None-read"])
+@pytest.mark.parametrize(
+    ("step", "named"),
+    [
+        pytest.param("NAMES[0], NUMBERS[0]", [], id="read"),
+        pytest.param("NAMES.sort(reverse=True), NUMBERS[0]", ["NAMES"], id="reordered"),
+        pytest.param("NAMES.append(0.5), NUMBERS[0]", ["NAMES"], id="no longer texts"),
+        pytest.param("NAMES[0], NUMBERS.__setitem__(-1, 0)", ["NUMBERS"], id="changed at its far end"),
+        pytest.param("NAMES[0], globals().update(later=[1]), later", [], id="another variable becomes one"),
+    ],
+)
+@pytest.mark.parametrize("hosts", [None, 1])
+def test_a_global_list_of_texts_or_whole_numbers_is_named_only_if_it_changes(script, hosts, step, named):
+    top = "NAMES = ['north', 'south', 'west']\nNUMBERS = list(range(5000))\nlater = None"
+    if hosts and "later" in step:
+        named = ["later"]  # the agents of a host group share it
+    main = script(top + MIX.format(step))
+    notices = []
+    vicinal.run(PAIR, main.mix, hosts=hosts, warn=notices.append)
+    assert {notice.name for notice in notices} <= {"shared-state"}
+    assert [name for name in ("NAMES", "NUMBERS", "later") if name in " ".join(notices)] == named
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts processes")
+def test_a_list_that_a_utility_changes_is_named(script):
+    main = script("CALLS = [0]\ndef utility(x):\n    CALLS[0] += 1\n    return np.log(1 + x)")
+    notices = []
+    utilities = dict.fromkeys("ab", main.utility)
+    vicinal.run(PAIR, "summary", utilities=utilities, capacities=[2], warn=notices.append)
+    assert [re.search("copy of (.*);", notice)[1] for notice in notices] == ["CALLS"]
 
 
 @pytest.mark.parametrize(
