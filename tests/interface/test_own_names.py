@@ -67,3 +67,26 @@ def test_any_scalar_that_math_accepts_is_recorded():
     omitted = {}
     assert flatten_measurements(record, omitted) == {"object": 0.5, "wait": 5.0}
     assert list(omitted) == ["text"]
+
+
+def record_parent(config):
+    for _ in range(30):
+        yield Say(1.0, record={"x": 1.0, "parent": "root"})
+
+
+def test_the_notice_on_a_recorded_text_names_the_trace_which_then_keeps_it(tmp_path):
+    (notice,) = vicinal.run(GRAPH, record_parent, lockstep=True, out=tmp_path / "plain").notices
+    assert "record['parent']" in notice
+    assert "trace=True" in notice
+    assert not vicinal.run(GRAPH, record_parent, lockstep=True, out=tmp_path / "traced", trace=True).notices
+
+
+def record_parent_late(config):
+    for k in range(30):
+        yield Say(1.0, record={"parent": "root"} if k == 29 else {"x": 1.0})
+
+
+def test_a_run_whose_trace_ends_before_a_text_is_not_told_to_have_one(tmp_path):
+    result = vicinal.run(GRAPH, record_parent_late, lockstep=True, out=tmp_path / "run", trace=20)
+    (notice,) = (notice for notice in result.notices if "record['parent']" in notice)
+    assert "trace" not in notice

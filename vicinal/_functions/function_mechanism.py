@@ -41,7 +41,7 @@ from vicinal._functions.expected_answer import (
 from vicinal._functions.function_agent import run_agent
 from vicinal._functions.links_section import LinksSection, require_usable_links
 from vicinal._functions.long_lists import describe_long_results
-from vicinal._functions.measurements import ESTIMATE, INITIAL_PREFIX, TOO_LONG
+from vicinal._functions.measurements import ESTIMATE, INITIAL_PREFIX
 from vicinal._functions.record_endings import find_not_finite_endings
 from vicinal.broker.codec import MAX_MESSAGE_MIB
 from vicinal.interface import _default_evaluation
@@ -60,7 +60,7 @@ from vicinal.node._notice import Notice
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._async_rules import REPORTS_ESTIMATE
 from vicinal.node.protocol._evidence import ADVISORY_DOUBTS_KEY
-from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR, HOW_TO_RECORD
+from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 from vicinal.node.protocol._world import WORLD, WORLD_PREFIX, find_world
 from vicinal.node.protocol.imports import import_object
@@ -345,17 +345,6 @@ class BareProtocol(Mechanism):
     def _list_run_notices(self, result: Result) -> Iterator[str]:
         numbers = result.numbers
         yield from describe_long_results(numbers.get("values", {}))
-        omitted = numbers.get("not_recorded", {}) | numbers.get("world_not_recorded", {})
-        for name, description in omitted.items():
-            judged = name == ESTIMATE and "error" in numbers
-            advice = "only the return value is judged" if judged else "record a number, such as a norm"
-            if name not in numbers.get("not_recorded", {}) and not description.endswith(TOO_LONG):
-                advice = "a world can record a number or an array"
-            if name == ESTIMATE and description.endswith(TOO_LONG):
-                advice += f"; {HOW_TO_RECORD}"
-            yield Notice(
-                "doubtful-record", f"record[{name!r}] was left out, because it held {description}; {advice}"
-            )
         for notice in answer_check.collect_convergence_notices(numbers).values():
             yield Notice("doubtful-record", notice)
         yield from _describe_not_finite_world(numbers)
