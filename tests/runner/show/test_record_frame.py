@@ -29,3 +29,14 @@ def test_a_start_that_cannot_be_added_is_not_ignored(caplog):
         result.to_frame("pyarrow", start=True)
     assert min(result.to_frame("pyarrow", of="record", start=True)["round"].to_pylist()) >= 0
     assert len(list_named(caplog, "unused-input")) == 1
+
+
+def test_a_metric_that_reads_the_record_is_sent_to_the_curves_of_the_sweep():
+    def highest(result):
+        return {"highest": max(result.to_frame("pyarrow", of="record")["value"].to_pylist())}
+
+    (row,) = vicinal.sweep(PAIR, count, metrics=highest, lockstep=True, library="pyarrow").to_pylist()
+    assert "curves=True" in row["error"]
+    assert "curve.value.NAME" in row["error"]
+    (row,) = vicinal.sweep(PAIR, count, curves=True, lockstep=True, library="pyarrow").to_pylist()
+    assert max(row["curve.value.x"]) == 2  # both agents count to 2
