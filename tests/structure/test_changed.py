@@ -100,3 +100,10 @@ def test_only_an_absent_library_excuses_a_test(module, expected):
 def test_a_module_without_a_namesake_has_one_session_and_an_untested_file_none():
     assert plan_sessions(["node/_driver/__init__.py"]) == [["tests/node/driver"]]
     assert plan_sessions(["LICENSE"]) == []
+
+
+def test_contributing_names_each_linked_file_by_its_path_in_the_package():
+    text = (ROOT / "CONTRIBUTING.md").read_text("utf-8")
+    named = re.findall(r"`((?:vicinal/)?(?:broker|node|topologies)/[^`]*)`", text)
+    assert named
+    assert [path for path in named if not (path.startswith("vicinal/") and (ROOT / path).exists())] == []
