@@ -4,6 +4,8 @@ Each test runs the sentence's example, and looks for the result in the page.
 """
 
 import math
+import subprocess
+import sys
 
 import networkx as nx
 import pytest
@@ -155,3 +157,56 @@ def test_infinity_after_a_huge_number_fails_the_run():
     with pytest.raises(RunFailed, match=r"diverged: it follows 1e\+256"):
         run(PAIR, square)
     assert "It sends 1e256 and then infinity" in read("reference/protocol-functions.md")
+
+
+def test_an_integer_that_is_squared_again_and_again_stays_finite():
+    def square(config):
+        number = 10
+        for _ in range(10):
+            heard = yield vicinal.Say(number)
+            number *= number
+        return len(str(*heard.broadcasts.values()))
+
+    assert run(PAIR, square).values == {0: 513, 1: 513}  # the digits of 1e512, which no float holds
+    assert "The integer 10 never overflows" in read("reference/protocol-functions.md")
+
+
+TOTALS = {"total": 0}
+
+
+def test_a_change_that_is_undone_within_a_step_gets_no_notice():
+    def change_total(config):
+        for _ in range(3):
+            yield vicinal.Say()
+            TOTALS["total"] = 5
+            TOTALS["total"] = config.rules["last"]
+
+    assert not run(PAIR, change_total, rules={"last": 0}).notices
+    assert [notice.name for notice in run(PAIR, change_total, rules={"last": 5}).notices] == ["shared-state"]
+    assert "from 0 to 5, and back to 0" in read("reference/protocol-functions.md")
+
+
+def test_the_example_of_a_line_in_a_trace_is_what_a_run_writes(tmp_path):
+    def send_seven(config):
+        yield vicinal.Say(7)
+
+    def read_trace(name, **links):
+        vicinal.run([("a", "b")], send_seven, lockstep=True, trace=True, out=tmp_path / name, **links)
+        return (tmp_path / name / "trace.jsonl").read_text().splitlines()
+
+    line = '["a",0,0,"send",["b"],"","7","",null]'
+    assert line in read_trace("prompt")
+    assert line in read("reference/run-directory.md")
+    assert line.replace('"",null', '":2",null') in read_trace("delayed", links={"delay": 2})
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts a script and three agents")
+def test_a_modules_exit_handler_runs_once_for_three_agents(tmp_path):
+    (tmp_path / "model.py").write_text(
+        "import atexit, vicinal\natexit.register(print, 'clean_up')\ndef agent(config): yield vicinal.Say()"
+    )
+    script = "import model, vicinal; vicinal.run([(0, 1), (1, 2)], model.agent, out=False); print('end')"
+    done = subprocess.run([sys.executable, "-c", script], cwd=tmp_path, capture_output=True, text=True)
+    assert done.stdout.split() == ["end", "clean_up"]
+    assert "`clean_up` runs once, when your script ends" in read("reference/run-directory.md")
