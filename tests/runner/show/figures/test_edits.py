@@ -1,5 +1,6 @@
 """The edits of a returned figure that ``help(vicinal.plot)`` promises."""
 
+import asyncio
 import pickle
 from dataclasses import replace
 
@@ -7,7 +8,7 @@ import matplotlib.style
 import numpy as np
 import pyarrow as pa
 import pytest
-from matplotlib.colors import to_rgb
+from matplotlib.colors import to_hex, to_rgb
 
 import vicinal
 from tests.runner.show.built_runs import X, build_error_run, build_run, in_band, quantity
@@ -76,6 +77,12 @@ def test_the_authors_labels_may_hold_formulas():
     [axes] = plot([ERRORS], "gap", x=["rounds"]).axes
     texts = [axes.set_xlabel("$k$"), axes.set_ylabel("$x_k$"), axes.set_title("$x$", loc="left")]
     assert all(text.get_parse_math() for text in texts)
+
+
+def test_a_label_is_typeset_if_the_author_has_asked_for_it():
+    [axes] = plot([ERRORS], "gap").axes
+    axes.yaxis.label.set_parse_math(True)
+    assert axes.set_ylabel(r"$ \|x_k - \bar x\| $").get_parse_math()  # the blanks would suggest money
 
 
 @pytest.mark.parametrize("scale", ["log", "linear", "symlog"])
@@ -165,6 +172,34 @@ def test_a_title_leaves_the_authors_own_legend_where_it_is():
     assert legend.get_window_extent().bounds == place
 
 
+@pytest.mark.parametrize(
+    ("loc", "anchor"),
+    [
+        ("upper right", (0.9, 0.6)),
+        ("upper left", (0.2, 0.9)),
+        ("lower left", None),
+        ("outside lower center", None),
+    ],
+)
+def test_a_title_leaves_the_figures_legend_where_the_author_has_put_it(loc, anchor):
+    figure = plot(PAIR, "convergence")
+    [legend] = figure.legends
+    legend.set_loc(loc)
+    legend.set_bbox_to_anchor(anchor)
+    place = legend.get_window_extent().bounds
+    figure.suptitle("A study")
+    figure.draw_without_rendering()
+    assert legend.get_window_extent().bounds == pytest.approx(place)
+
+
+def test_a_second_title_lowers_the_legend_further():
+    figure = plot(PAIR, "convergence")
+    figure.suptitle("A study")
+    figure.draw_without_rendering()
+    figure.suptitle("A study\nin two lines")
+    assert list_layout_faults(figure) == []
+
+
 def test_a_mark_may_overhang_its_panel_until_new_limits_put_it_outside():
     [axes] = plot([build_run([X], {"x": ((1.0, 2.0, 3.0),) * 3})], "x").axes
     (mark,) = (line for line in axes.lines if line.get_marker() == ">")
@@ -209,18 +244,100 @@ def test_the_authors_tick_labels_keep_their_ticks_in_a_narrower_view():
     assert axes.get_xticks().tolist() == ticks
 
 
+async def count_up(node):
+    for k in range(40):
+        node.record(estimate=k + node.id)
+        await asyncio.sleep(0.25)
+
+
+def read_labels_by_place(axes):
+    return dict(zip(axes.get_xticks(), read_ticks(axes.xaxis), strict=True))
+
+
+@pytest.mark.parametrize(
+    ("agent", "options"), [(count_down, {"lockstep": True}), (count_up, {"virtual": True, "duration": 10.6})]
+)
+def test_rotated_tick_labels_stay_at_their_places_after_new_limits(agent, options):
+    result = vicinal.run([(0, 1)], agent, out=False, **options)
+    for reads_before_the_limits in (False, True):
+        [axes] = result.plot("estimate").axes
+        labels = read_labels_by_place(axes)
+        axes.set_xlim(0, axes.get_xlim()[1] / 2)
+        if not reads_before_the_limits:
+            labels = read_labels_by_place(axes)
+        axes.set_xticklabels(labels.values(), rotation=45)
+        assert read_labels_by_place(axes) == labels
+
+
+def test_the_planned_ticks_return_with_the_first_limits():
+    [axes] = vicinal.run([(0, 1)], count_down, lockstep=True, out=False).plot("estimate").axes
+    limits, labels = axes.get_xlim(), read_labels_by_place(axes)
+    axes.set_xlim(0, 7)
+    assert read_labels_by_place(axes) != labels
+    axes.set_xlim(limits)
+    assert read_labels_by_place(axes) == labels
+
+
 def measure_contrast(one, other):
     return np.abs(np.subtract(to_rgb(one), to_rgb(other))).max()
 
 
-@pytest.mark.parametrize("style", ["default", "dark_background"])
-def test_all_lines_differ_from_the_ground_and_added_curves_from_all_lines(style):
+DARK = {"axes.facecolor": "black", "figure.facecolor": "black", "text.color": "white"}
+
+
+@pytest.mark.parametrize(
+    ("style", "page"),
+    [
+        ({}, "white"),
+        ({"text.color": "gray"}, "white"),
+        ({"text.color": "lightgray"}, "white"),
+        (DARK, "black"),
+        (DARK | {"text.color": "gray"}, "black"),
+        (DARK | {"axes.facecolor": "none", "text.color": "gray"}, "black"),
+        ({"text.color": "white"}, "black"),  # its author will save it with transparent=True
+        ({"text.color": "lightgray", "savefig.transparent": True}, "black"),
+        ({"text.color": "gray", "axes.facecolor": "none", "figure.facecolor": "none"}, "white"),
+    ],
+)
+def test_all_lines_differ_from_the_page_and_eight_added_curves_from_all_lines(style, page):
     with matplotlib.style.context(style):
         [axes] = plot([replace(ERRORS, label=str(k)) for k in range(7)], "convergence").axes
     own = [line.get_color() for line in axes.lines]
-    added = [axes.plot([4, 9], [1, 0.1])[0].get_color() for _ in range(4)]
-    assert min(measure_contrast(colour, axes.get_facecolor()) for colour in own + added) > 0.25
-    assert min(measure_contrast(one, other) for one in own for other in added) > 0.15
+    added = [axes.plot([4, 9], [1, 0.1])[0].get_color() for _ in range(8)]
+    assert min(measure_contrast(colour, page) for colour in own + added) > 0.25
+    assert min(measure_contrast(x, other) for k, x in enumerate(added) for other in own + added[:k]) > 0.15
+
+
+@pytest.mark.parametrize("kind", FIGURES)
+def test_added_curves_follow_the_authors_cycle(kind):
+    with matplotlib.rc_context(
+        {"axes.prop_cycle": "cycler(color='kkk') + cycler(linestyle=['-', '--', ':'])"}
+    ):
+        axes = FIGURES[kind]().axes[0]
+    added = [axes.plot([4, 9], [1, 0.1])[0] for _ in range(3)]
+    assert [(to_hex(x.get_color()), x.get_linestyle()) for x in added] == [
+        ("#000000", x) for x in ("-", "--", ":")
+    ]
+
+
+@pytest.mark.parametrize(("rate", "rounds"), [(2 / 3, 50), (0.999, 5000), (0.1, 10**6)])
+def test_the_line_of_a_predicted_rate_is_true_on_a_linear_scale(rate, rounds):
+    run = build_error_run([1, 0.1, 0.01], at=(0, 1, rounds), numbers={"second_eigenvalue": rate})
+    [axes] = plot([run], "convergence", scale="log").axes
+    axes.set_yscale("linear")
+    x, y = axes.lines[1].get_xydata().T
+    between = np.linspace(0, x[-1], 5000)
+    assert np.abs(np.interp(between, x, y) - rate**between).max() < 1e-3  # under a pixel
+    assert y.min() > 0  # a logarithmic axis could not place it
+
+
+def test_the_curves_fill_a_logarithmic_horizontal_axis_after_the_call_that_the_help_names():
+    result = vicinal.run([(0, 1)], count_down, expected=0.0, lockstep=True, out=False)
+    [axes] = result.plot("convergence").axes
+    axes.set_xscale("log")
+    axes.set_xlim(left=1)
+    assert list_layout_faults(axes.figure) == []
+    assert axes.get_xlim() == (1, axes.lines[0].get_xdata()[-1])
 
 
 @pytest.mark.parametrize("kind", FIGURES)

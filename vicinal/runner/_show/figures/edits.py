@@ -11,6 +11,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 from vicinal.runner._show.figures.layout import MARGIN, find_title, measure_legend
 
 if TYPE_CHECKING:
@@ -19,9 +21,10 @@ if TYPE_CHECKING:
     from matplotlib.legend import Legend
     from matplotlib.lines import Line2D
     from matplotlib.text import Text
+    from numpy.typing import NDArray
 
 # The colours of added curves. They differ from the palette's, and can be seen on white and on black.
-_SPARE_COLOURS = ("#8E44E0", "#999933", "#E6194B", "#8C564B")
+_SPARE_COLOURS = ("#8E44E0", "#999933", "#E6194B", "#8C564B", "#3CC832", "#F032E6", "#2B3BE0", "#00C8C0")
 # In sizes of a panel: how far a mark may reach over its edge, and how high the rows of marks above it may go.
 _OVERHANG = 0.035
 _ROWS_TOP = 5.0
@@ -32,10 +35,16 @@ _FORMULA = re.compile(r"\$(?![\s)\]/,])[^$]+(?<![\s(\[/])\$(?!\d)")
 
 def prepare_for_edits(figure: Figure, panels: Sequence[Axes]) -> None:
     """Let the author add curves, and change titles, labels and scales. Call this after ``fit_texts``."""
+    from matplotlib import cycler, rcParams, rcParamsDefault
+
     if figure.legends:
-        vars(figure)["suptitle"] = partial(_set_title_above_legend, figure, figure.legends[0])
+        legend = figure.legends[0]
+        vars(figure)["suptitle"] = partial(_set_title_above_legend, figure, legend, _locate_legend(legend))
+    cycle = rcParams["axes.prop_cycle"]
+    if cycle == rcParamsDefault["axes.prop_cycle"]:
+        cycle = cycler(color=_SPARE_COLOURS)
     for axes in panels:
-        axes.set_prop_cycle(color=_SPARE_COLOURS)
+        axes.set_prop_cycle(cycle)
         if axes.axison:
             clip = partial(_clip_marks, [line for line in axes.lines if not line.get_clip_on()])
             axes.callbacks.connect("xlim_changed", clip)
@@ -62,7 +71,7 @@ def _set_limits_with_ticks(
     limits = type(axes).set_xlim(axes, *arguments, **options)
     differing = {k for k, panel in enumerate(panels) if panel.get_xlim() != panels[-1].get_xlim()}
     for k, panel in enumerate(panels):
-        if k in differing and not panel.get_xticklabels():
+        if k in differing and not panel.xaxis.majorTicks[0].label1.get_visible():
             panel.tick_params(labelbottom=True)
             labelled.add(k)
         elif k in labelled and k not in differing:
@@ -73,7 +82,8 @@ def _set_limits_with_ticks(
 
 def _set_text_or_formula(text: Text, /, s: Any) -> None:
     """Do as ``Text.set_text`` for a text that was verbatim, and let the author's formulas be typeset."""
-    if str(s) != text.get_text():  # older versions of matplotlib set the same text again while they draw
+    # Older versions of matplotlib set the same text again while they draw.
+    if str(s) != text.get_text() and not text.get_parse_math():
         text.set_parse_math(_FORMULA.search(str(s)) is not None)
     type(text).set_text(text, s)
 
@@ -101,19 +111,30 @@ def _replace_title(axes: Axes, own_text: str, /, *arguments: Any, **options: Any
     return title
 
 
-def _set_title_above_legend(figure: Figure, legend: Legend, /, *arguments: Any, **options: Any) -> Text:
-    """Do as ``Figure.suptitle``, and move the legend below it. The layout would give both the same row."""
+def _set_title_above_legend(
+    figure: Figure, legend: Legend, own_place: NDArray[np.float64], /, *arguments: Any, **options: Any
+) -> Text:
+    """Do as ``Figure.suptitle``, and move the legend below it. The layout would give both the same row.
+
+    A legend that is no longer at its ``own_place`` stays where the author has put it.
+    """
     from matplotlib.layout_engine import ConstrainedLayoutEngine
-    from matplotlib.transforms import ScaledTranslation
 
     title = type(figure).suptitle(figure, *arguments, **options)
     engine = figure.get_layout_engine()
-    if legend in figure.legends and isinstance(engine, ConstrainedLayoutEngine):
+    is_in_place = legend in figure.legends and np.allclose(_locate_legend(legend), own_place, atol=MARGIN / 2)
+    if is_in_place and isinstance(engine, ConstrainedLayoutEngine):
         inches = title.get_window_extent().height / figure.dpi + MARGIN
-        lowered = figure.transFigure + ScaledTranslation(0, -inches, figure.dpi_scale_trans)
-        legend.set_bbox_to_anchor((0, 0, 1, 1), lowered)
+        legend.set_bbox_to_anchor((0, 0, 1, 1 - inches / figure.get_figheight()))
         engine.set(rect=(0, 0, 1, 1 - (measure_legend(legend) + MARGIN) / figure.get_figheight()))
+        own_place[:] = _locate_legend(legend)
     return title
+
+
+def _locate_legend(legend: Legend) -> NDArray[np.float64]:
+    """Return the inches from the upper left corner of a figure to that of its legend."""
+    box = legend.get_window_extent()
+    return np.array([box.x0, legend.figure.bbox.y1 - box.y1]) / legend.figure.dpi
 
 
 def _set_scale_keeping_zero(axes: Axes, value: Any, **options: Any) -> None:

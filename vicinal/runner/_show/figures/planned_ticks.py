@@ -23,12 +23,13 @@ class _PlannedTicks(FixedLocator):
     def __init__(self, axes: Axes, ticks: Sequence[float]) -> None:
         super().__init__(ticks)
         self._axes = axes
+        self._planned = self.locs
         self._limits = axes.get_xlim()
         self._formatter = axes.xaxis.get_major_formatter()
         self._earlier = axes.xaxis.get_major_locator()
 
     def __call__(self) -> Sequence[float]:
-        is_relabelled = self._axes.xaxis.get_major_formatter() is not self._formatter
-        if is_relabelled or self._axes.get_xlim() == self._limits:
-            return super().__call__()
-        return self._earlier()
+        if self._axes.xaxis.get_major_formatter() is self._formatter:
+            # ``set_xticklabels`` pairs its labels with ``locs``, so those must be the ticks last seen.
+            self.locs = self._planned if self._axes.get_xlim() == self._limits else self._earlier()
+        return super().__call__()
