@@ -46,6 +46,8 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.running.cell import MetricsRow
 
 _PANEL_INCHES = 3.4
+# Sweeps up to version 0.18 have stored this label for the trading post and max-min fairness.
+_FORMER_LABELS = {"error of amounts (relative)": "allocation error (relative)"}
 _HOW_TO_GET = {
     "rounds": "async agents have none, so use seconds",
     "messages": "they are counted only for a protocol function",
@@ -196,7 +198,8 @@ def _draw_recorded(
 def _find_common_label(rows: Sequence[MetricsRow]) -> str:
     """Return the kind of error that the runs measure. Those that ended know it best."""
     ended = [row for row in rows if row["error"] is None] or rows
-    first, *others = dict.fromkeys(str(row[CURVE_LABEL]) for row in ended)
+    labels = (str(row[CURVE_LABEL]) for row in ended)
+    first, *others = dict.fromkeys(_FORMER_LABELS.get(label, label) for label in labels)
     if others:
         raise UserError(f"curves: {explain_different_errors(first, others[0])}")
     return first
