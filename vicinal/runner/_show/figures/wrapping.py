@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import importlib
 import re
-import warnings
 from functools import lru_cache
+
+from vicinal.runner._show.figures.glyphs import hide_glyph_warnings
 
 LINE_SPACING = 1.25  # in font sizes
 _HINTING_FACTOR = 1.03  # a text may be this much wider in pixels than its outline
@@ -54,8 +55,7 @@ def _measure_character(character: str, family: tuple[str, ...]) -> float:
     from matplotlib.textpath import text_to_path
 
     font = FontProperties(family=list(family), size=1)
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", UserWarning)  # a missing glyph matters only if the text is drawn
+    with hide_glyph_warnings():  # a missing glyph matters only if the text is drawn
         between, bars = (
             text_to_path.get_text_width_height_descent(text, font, ismath=False)[0]
             for text in (f"|{character}|", "||")

@@ -13,6 +13,7 @@ from vicinal.runner._show.figures.canvas import create_empty_figure, label_y_axi
 from vicinal.runner._show.figures.convergence import STILL_RUNNING, draw_error_bands, explain_different_errors
 from vicinal.runner._show.figures.edits import prepare_for_edits
 from vicinal.runner._show.figures.figure import MAX_RUNS, add_figure_legend, note_thinning
+from vicinal.runner._show.figures.glyphs import hide_glyph_warnings, warn_of_missing_glyphs
 from vicinal.runner._show.figures.horizontal_axis import format_horizontal_axis, is_world_axis
 from vicinal.runner._show.figures.layout import fit_texts
 from vicinal.runner._sweep.options import CURVE_ERROR, CURVE_LABEL, CURVE_TOLERANCE
@@ -56,6 +57,7 @@ _HOW_TO_GET = {
 }
 
 
+@hide_glyph_warnings()
 def build_curve_figure(
     rows: Sequence[MetricsRow],
     keys: Sequence[str],
@@ -107,6 +109,7 @@ def build_curve_figure(
     labelled = zip(name_combinations(keys, list(groups)), groups.values(), strict=True)
     add_figure_legend(figure, panels, [_describe_runs(label, group, curves) for label, group in labelled])
     fit_texts(figure, panels, [inches] * count)
+    warn_of_missing_glyphs(figure)
     prepare_for_edits(figure, panels)
     return figure
 
