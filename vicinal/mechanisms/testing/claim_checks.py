@@ -217,12 +217,20 @@ class _CounterexampleSearch:
 
 def _run_scenario(loaded: LoadedScenario) -> _Outcome:
     from vicinal.runner import run
+    from vicinal.runner._request.notices import log_notice_of_checked_run
     from vicinal.runner.errors import RunFailed
 
     lockstep = loaded.spec.synchrony.mode == "rounds"
     with tempfile.TemporaryDirectory() as folder:
         try:
-            result = run(loaded, lockstep=lockstep, virtual=True, plot=False, out=f"{folder}/run")
+            result = run(
+                loaded,
+                lockstep=lockstep,
+                virtual=True,
+                plot=False,
+                out=f"{folder}/run",
+                warn=log_notice_of_checked_run,
+            )
         except RunFailed as error:
             return _Outcome({}, [], str(error))
     declared = loaded.family._declared_outcome

@@ -35,6 +35,7 @@ def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -
             named ``law: NAME`` and printed as ``check: NAME``.
     """
     from vicinal.runner import run
+    from vicinal.runner._request.notices import log_notice_of_checked_run
     from vicinal.topologies import LoadedScenario, load_scenario
 
     loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
@@ -46,6 +47,7 @@ def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -
             virtual=True,
             plot=False,
             out=f"{folder}/r",
+            warn=log_notice_of_checked_run,
         )
     findings += [
         _check_result_serialises(result),

@@ -64,6 +64,7 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
     """
     from vicinal.runner import run
     from vicinal.runner._check.run_checks import verify_run_directory
+    from vicinal.runner._request.notices import log_notice_of_checked_run
     from vicinal.runner.errors import RunFailed, UserError
     from vicinal.topologies import ScenarioError
     from vicinal.topologies._sections.overrides import make_reusable
@@ -79,7 +80,12 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
             out = Path(folder) / "run"
             try:
                 result = run(
-                    case.scenario(amount, money), overrides=overrides, lockstep=True, plot=False, out=out
+                    case.scenario(amount, money),
+                    overrides=overrides,
+                    lockstep=True,
+                    plot=False,
+                    out=out,
+                    warn=log_notice_of_checked_run,
                 )
             except (ScenarioError, UserError, RunFailed) as error:
                 worst["run passes"].count(f"{units}: {error}")
