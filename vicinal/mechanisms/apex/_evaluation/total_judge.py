@@ -45,7 +45,8 @@ def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
         drawn_names: agent -> the name of its alternative, item or partner; None for no partner.
         scores, welfare: each agent's score for its outcome, and their sum.
         tie: whether several outcomes have the highest total.
-        optimal_welfare, resolution: the highest total, and the largest effect of rounding on it.
+        optimal_welfare, resolution: the highest total, which the runner computes, and the largest effect of
+            rounding on it.
         infeasible, misreported: the agents whose outcome is impossible, or differs from a recomputation.
             These and ``optimal_welfare`` are None if an agent did not report.
         alarm: the first inconsistency that the agents found between their sums, or None.

@@ -34,9 +34,11 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' allocations with the max-min optimum, separately in each connected component.
 
     Returns:
-        allocation, optimal_allocation: agent -> [u_i], its bandwidth as reached and as centrally computed.
+        allocation, optimal_allocation: agent -> [u_i], its bandwidth as reached, and at the optimum that the
+            runner computes.
         off: the largest difference between a bandwidth and its optimum, in units of bandwidth.
-        welfare, optimal_welfare: the smallest bandwidth.
+        welfare, optimal_welfare: the smallest bandwidth as reached, and at the optimum that the runner
+            computes.
         gain: the largest gain from reporting one link more or fewer, in units of bandwidth.
         overshoot: the largest relative excess over a supply.
         unmet_condition: an agent that no full link holds back; absent if there is none.
