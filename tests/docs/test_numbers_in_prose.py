@@ -6,12 +6,14 @@ Each test runs the sentence's example, and looks for the result in the page.
 import math
 import subprocess
 import sys
+from pathlib import Path
 
 import networkx as nx
 import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
+from vicinal.runner._record.run_files.stored_code import load_for_display
 from vicinal.runner.errors import RunFailed
 
 PAIR = [(0, 1)]
@@ -112,6 +114,72 @@ def test_tied_agents_get_the_stated_shares(utility, sentence):
     assert sentence.format(*result.allocation["anna"], *result.allocation["ben"]) in read(
         "mechanisms/goods.md"
     )
+
+
+def test_anna_is_better_off_than_with_an_equal_share_by_the_stated_amounts():
+    utilities = {
+        "anna": lambda x, y: math.log(x) + 4 * math.log(y),
+        "ben": lambda x, y: 2 * math.log(x) + 2 * math.log(y),
+    }
+    result = run([("anna", "ben")], "private-goods", utilities=utilities, capacities=[6, 9])
+    equal, actual = utilities["anna"](3, 4.5), utilities["anna"](*result.allocation["anna"])
+    assert (
+        f"half of each good is worth {equal:.2f} to Anna. Her actual share is worth {actual:.2f}, "
+        f"which leaves {actual - result.taxes['anna']:.2f} after her tax"
+    ) in read("mechanisms/goods.md")
+
+
+def run_primitive(graph, name):
+    return run(graph, {"name": "consensus", "primitive": name}, private={i: float(i) for i in graph})
+
+
+@pytest.mark.parametrize("graph", [nx.path_graph(5), nx.star_graph(3)], ids=["path", "star"])
+def test_the_exact_primitives_take_the_stated_rounds(graph):
+    page, diameter = read("mechanisms/consensus.md"), nx.diameter(graph)
+    results = {name: run_primitive(graph, name) for name in ("minimum", "maximum", "set", "tree")}
+    assert {result.rounds - result.play_rounds for result in results.values()} == {2 * diameter + 2}
+    assert "spend their first 2 D + 2 rounds on finding the diameter" in page
+    assert run_primitive(graph, "diameter").rounds == 2 * diameter + 2
+    assert "the graph's diameter | 2 D + 2 |" in page
+    assert {results[name].rounds for name in ("minimum", "maximum", "set")} == {3 * diameter + 2}
+    assert "the exact extreme | 3 D + 2 |" in page
+    assert "sees all values | 3 D + 2 |" in page
+    height = nx.eccentricity(graph, 0)  # the first agent is the root
+    assert results["tree"].rounds <= 2 * diameter + 3 + 3 * height
+    assert "| at most 2 D + 3, plus 3 times the tree's height |" in page
+
+
+def test_a_tree_can_take_the_most_rounds_that_the_page_states():
+    assert run_primitive(nx.complete_graph(3), "tree").rounds == 2 * 1 + 3 + 3 * 1
+
+
+def test_a_minimum_takes_the_stated_rounds_at_diameter_four():
+    result = run_primitive(nx.path_graph(5), "minimum")
+    sentence = (
+        f"if D is 4, `minimum` takes {result.rounds - result.play_rounds} + {result.play_rounds} rounds"
+    )
+    assert sentence in read("mechanisms/consensus.md")
+
+
+def test_maxmin_takes_the_stated_rounds():
+    def count(links, needs):
+        result = run({"topology": {"links": "hub"}}, "maxmin", environment={"links": links, "needs": needs})
+        return result.components[0].diameter, result.rounds
+
+    assert count({"line": 4}, {"a": ["line"], "b": ["line"]}) == (2, 3 * 2 + 3)
+    needs = {"detour": ["north", "bridge", "south"], "express": ["north"], "local": ["south", "bridge"]}
+    diameter, rounds = count({"north": 10, "south": 4, "bridge": 6}, needs)
+    assert rounds == 3 * diameter + 3
+    sentence = f"exact after 3 D + 3 rounds. Here D is {diameter}, so that is {rounds}."
+    assert sentence in read("mechanisms/trading.md")
+
+
+def test_with_utilities_the_rules_of_fair_sharing_hold_all_types():
+    utilities = {0: {"theta": -0.25, "sigma": 12.345}, 1: {"theta": -0.25, "sigma": 5}}
+    result = run(PAIR, "peak-price", utilities=utilities, environment={"cost": 0.3})
+    rules = load_for_display(Path(result.run_dir)).parts("run")["1"].rules
+    assert "12.345" in repr(rules)
+    assert "every agent starts with the set of all types" in read("mechanisms/fair-sharing.md")
 
 
 @pytest.mark.extended("plays 300 rounds")
