@@ -95,6 +95,17 @@ def test_a_default_capacity_is_named_only_if_it_binds():
     assert run_market(players | {"s1": seller(1.0, capacity=1.0)}).notices == []
 
 
+def test_the_advice_on_default_capacities_works_for_drawn_players(tmp_path):
+    drawn = vicinal.run("two-sided-log-15", lockstep=True, plot=False, out=tmp_path / "run")
+    (notice,) = drawn.notices
+    assert "resolved.json" in notice
+    suppliers = drawn.numbers["at_default_capacity"]
+    capacities = {f"environment.players.{i}.capacity": 1.0 for i in suppliers}
+    listed = vicinal.run(tmp_path / "run/resolved.json", overrides=capacities, lockstep=True, plot=False)
+    assert listed.notices == []
+    assert listed.allocation == drawn.allocation
+
+
 def test_plauts_bids_follow_from_the_costs_in_the_result():
     needs = {"ann": ["north", "south"], "ben": ["north"], "cem": ["south"]}
     environment = {"kind": "bandwidth", "links": {"north": 17.0, "south": 7.0}, "needs": needs}
