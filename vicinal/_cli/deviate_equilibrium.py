@@ -22,6 +22,7 @@ from vicinal.runner._record.run_files import directory
 from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
 from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner._show.result_table import create_titled_table
+from vicinal.runner._show.terminal_text import print_lines, print_styled_table
 from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
@@ -63,11 +64,10 @@ def run_equilibrium_search(loaded: LoadedScenario, agents: list[str], arguments:
         standard_streams.write_json(data | {"directory": str(out)}, ensure_ascii=False)
         return 0
     console = Console(emoji=False, highlight=False, markup=False)
-    console.print(_summarise(equilibria), soft_wrap=True)
+    print_lines([_summarise(equilibria)], console)
     for equilibrium in equilibria:
         _print_equilibrium(equilibrium, equilibria, console)
-    for line in _list_remarks(equilibria, loaded):
-        console.print(line, soft_wrap=True)
+    print_lines(_list_remarks(equilibria, loaded), console)
     console.print(f"{'figure and numbers' if should_plot else 'numbers'}: {out}", soft_wrap=True)
     return 0
 
@@ -105,14 +105,12 @@ def _print_equilibrium(equilibrium: Equilibrium, equilibria: Equilibria, console
         )
         cells = (equilibria.names.get(agent, agent), *(format_value(value, digits=4) for value in values))
         table.add_row(*map(Text, cells))
-    console.print(table)
+    print_styled_table(table, console)
     gain = f"the largest further gain that was found is {equilibrium.remaining_gain:.2g}"
     if equilibrium.exact:
         gain += "; this is exact, since every report of the declared type was tried"
-    console.print(
-        gain if len(equilibria) == 1 else f"{_describe_welfare(equilibrium, equilibria)}; {gain}",
-        soft_wrap=True,
-    )
+    line = gain if len(equilibria) == 1 else f"{_describe_welfare(equilibrium, equilibria)}; {gain}"
+    print_lines([line], console)
 
 
 def _list_remarks(equilibria: Equilibria, loaded: LoadedScenario) -> list[str]:

@@ -110,6 +110,7 @@ def _record_series(folder: Path, turns: list[folders.Turn], arguments: argparse.
 
     from vicinal.runner._deploy.machines.recorder import announce_end_of_series, read_outcome
     from vicinal.runner._show.series_table import tabulate_series
+    from vicinal.runner._show.terminal_text import print_styled_table
 
     outcomes: dict[int, Result | str] = {}
     for seed, turn in zip(turns[0].seeds, turns, strict=True):
@@ -134,7 +135,7 @@ def _record_series(folder: Path, turns: list[folders.Turn], arguments: argparse.
         standard_streams.write_json({"series": turns[0].series, "runs": runs})
     else:
         sys.stdout.write(f"{turns[0].series}: {len(turns)} runs, {len(turns) - passed} failed\n")
-        Console(emoji=False).print(tabulate_series(outcomes))
+        print_styled_table(tabulate_series(outcomes), Console(emoji=False))
         sys.stdout.write(
             f"The runs are in {folder / folders.RUNS_FOLDER}, which `vicinal plot` draws together.\n"
         )

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from rich.console import Console
-    from rich.table import Table
 
     from vicinal.interface.reproduction import Claim, Reproduction
 
@@ -132,10 +131,10 @@ def print_comparison(lines: Sequence[Claim], drawn: Sequence[Path], console: Con
     own_expectations = [claim for claim in lines if claim.own_reference]
     notes: dict[str, int] = {}
     if published:
-        console.print(_build_table(published, "published", _PUBLISHED_WORDS, notes, console))
+        _print_claims(published, "published", _PUBLISHED_WORDS, notes, console)
     if own_expectations:
         console.print("vicinal's own expectations, which the source does not print", style="bold")
-        console.print(_build_table(own_expectations, "expected", _OWN_WORDS, notes, console))
+        _print_claims(own_expectations, "expected", _OWN_WORDS, notes, console)
     for note, k in notes.items():
         console.print(f"({k}) {note}", style="dim", highlight=False, markup=False)
     counts = Counter(claim.verdict for claim in published)
@@ -148,14 +147,14 @@ def print_comparison(lines: Sequence[Claim], drawn: Sequence[Path], console: Con
         console.print(f"figure: {path}", soft_wrap=True, highlight=False, markup=False)
 
 
-def _build_table(
+def _print_claims(
     claims: Sequence[Claim],
     heading: str,
     verdict_labels: Mapping[str, str],
     notes: dict[str, int],
     console: Console,
-) -> Table:
-    """Return a table of claims, and add their notes to ``notes``, each with the next free number.
+) -> None:
+    """Print a table of claims, and add their notes to ``notes``, each with the next free number.
 
     Args:
         heading: the title of the column of expected values.
@@ -164,6 +163,8 @@ def _build_table(
     from rich import box
     from rich.table import Table
     from rich.text import Text
+
+    from vicinal.runner._show.terminal_text import print_styled_table
 
     ascii_only = console.options.ascii_only
     table = Table(box=box.ASCII if ascii_only else box.SIMPLE_HEAD, pad_edge=False)
@@ -179,4 +180,4 @@ def _build_table(
         mark = _MARKS[claim.verdict][ascii_only]
         verdict = Text(f"{mark} {verdict_labels[claim.verdict]}{number}", style=_STYLES[claim.verdict])
         table.add_row(location, Text(claim.claim), Text(claim.published), Text(claim.ours), verdict)
-    return table
+    print_styled_table(table, console, keys=len(table.columns))  # a claim is read with its whole row

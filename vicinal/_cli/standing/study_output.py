@@ -6,8 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from rich.console import Console
+
 from vicinal.runner._show.outcome_text import OutcomeText, replace_control_characters
-from vicinal.runner._show.result_table import align_cells
+from vicinal.runner._show.terminal_text import lay_out_lines, lay_out_table
 
 if TYPE_CHECKING:
     from vicinal._standing.study.summary import StudySummary
@@ -46,7 +48,7 @@ def format_summary(summary: StudySummary, *, everybody: bool) -> str:
         f"{'✓' if check['passed'] else '✗'}   {check['name']:<9}  {replace_control_characters(check['text'])}"
         for check in summary["checks"]
     ]
-    return "".join(f"{line}\n" for line in lines)
+    return "".join(f"{line}\n" for line in lay_out_lines(lines, Console()))
 
 
 def _limit_rows(members: Mapping[str, Any], *, has_several_resources: bool) -> Iterator[dict[str, Any]]:
@@ -105,7 +107,7 @@ def _format_rows(rows: Sequence[Mapping[str, object]]) -> list[str]:
         rows=[[_format_cell(row.get(key)) for key in header] for row in rows],
         omitted=0,
     )
-    return [f"    {line}" for line in align_cells(table)]
+    return lay_out_table(table, Console(), keys=table.numeric.count(False))
 
 
 def _format_cell(value: object) -> str:
