@@ -1,0 +1,38 @@
+"""Keep a print from leaving a copy of the progress bar, also if another process draws the bar."""
+
+from __future__ import annotations
+
+from typing import Any, TextIO, cast
+
+from vicinal.runner._show.python_progress import can_redraw
+
+# Erase the line, and go to its start. A carriage return would flush the stream before the line is whole.
+_ERASE_LINE = "\x1b[2K\x1b[G"
+
+
+class _BarEraser:
+    """A stream that erases the terminal's line before it begins one. The bar then draws itself below."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+        self._begins_line = True
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+    def write(self, text: str) -> int:
+        if text:
+            self._stream.write(_ERASE_LINE + text if self._begins_line else text)
+            self._begins_line = text.endswith("\n")
+        return len(text)
+
+
+def add_bar_eraser(stream: TextIO) -> TextIO:
+    """Return a stream whose lines replace a progress bar, or ``stream`` itself if it can meet no bar."""
+    if not (hasattr(stream, "isatty") and stream.isatty()):
+        return stream
+    from rich.console import Console
+
+    console = Console(stderr=True)
+    understands_erasing = can_redraw(console) and not (console.legacy_windows or console.is_dumb_terminal)
+    return cast("TextIO", _BarEraser(stream)) if understands_erasing else stream
