@@ -174,7 +174,7 @@ def test_a_decision_ends_with_its_answer_in_a_terminal(scenario, answer):
     first, last = (line.strip() for line in lines if line.strip().startswith(answer))
     assert first == last == lines[-3]  # only the path of the record follows
     assert result.report().count(answer) == 1
-    failed = replace(result, converged=False)
+    failed = replace(result, stalled="no progress")
     assert not failed.passed
     lines = show(lambda console: print_result(failed, console), WIDE).splitlines()
     assert f"{first} (the run failed its checks)" in lines

@@ -1,13 +1,20 @@
-"""Keep a print from leaving a copy of the progress bar, also if another process draws the bar."""
+"""Keep stale copies of a progress bar out of a terminal, also if another process than the bar's prints."""
 
 from __future__ import annotations
 
-from typing import Any, TextIO, cast
+import os
+from typing import TYPE_CHECKING, Any, TextIO, cast
 
-from vicinal.runner._show.python_progress import can_redraw
+if TYPE_CHECKING:
+    from rich.console import Console
 
 # Erase the line, and go to its start. A carriage return would flush the stream before the line is whole.
 _ERASE_LINE = "\x1b[2K\x1b[G"
+
+
+def can_redraw(console: Console) -> bool:
+    """Return whether a display can erase itself. In a notebook, ``!vicinal`` has a terminal that cannot."""
+    return console.is_terminal and "JPY_PARENT_PID" not in os.environ
 
 
 class _BarEraser:
