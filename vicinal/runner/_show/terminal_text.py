@@ -127,7 +127,8 @@ def print_check_table(table: Table, console: Console) -> None:
 def _stays_whole(table: Table, console: Console) -> bool:
     """Return whether rich prints each word of a table in one piece."""
     printed = "".join(segment.text for segment in console.render(table))
-    return all(word in printed for row in _list_rows(table) for cell in row for word in cell.plain.split())
+    words = (word for row in _list_rows(table) for cell in row for word in cell.plain.split())
+    return "…" not in printed and all(word in printed for word in words)
 
 
 def _list_rows(table: Table) -> list[list[Text]]:
