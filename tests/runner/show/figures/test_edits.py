@@ -332,6 +332,7 @@ def test_the_line_of_a_predicted_rate_is_true_on_a_linear_scale(rate, rounds):
 
 
 def test_the_curves_fill_a_logarithmic_horizontal_axis_after_the_call_that_the_help_names():
+    assert "set_xlim(left=1)" in vicinal.plot.__doc__
     result = vicinal.run([(0, 1)], count_down, expected=0.0, lockstep=True, out=False)
     [axes] = result.plot("convergence").axes
     axes.set_xscale("log")
