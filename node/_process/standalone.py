@@ -84,6 +84,8 @@ def main(arguments: Sequence[str]) -> int:
         if options.lives is not None:
             start["life"] = increment_start_count(options.lives)
             start["began_file"] = f"{options.lives}-began"
+        if options.replaced_at is not None:
+            start["replaced_at"] = options.replaced_at
         return control_socket.run_event_loop(
             StandaloneHost(
                 start, options.alive, options.cuts, stay=options.stay, quiet=options.quiet
@@ -129,6 +131,12 @@ def _build_parser() -> argparse.ArgumentParser:
         metavar="FILE",
         type=Path,
         help="file that counts starts, so that a restarted agent can notify its neighbours",
+    )
+    parser.add_argument(
+        "--replaced-at",
+        metavar="SECONDS",
+        type=float,
+        help="Unix time at which this container, with empty stores, replaced a lost one",
     )
     parser.add_argument(
         "--faults",
@@ -271,8 +279,8 @@ class StandaloneHost:
         return []
 
     def _extend_report(self, *, is_final: bool) -> dict[str, object]:
-        """Return what a subclass adds to each agent's reports."""
-        return {}
+        """Return what the process adds to each agent's reports."""
+        return {"replaced_at": self._start["replaced_at"]} if "replaced_at" in self._start else {}
 
     def _may_exit(self) -> bool:
         """Return whether the process may exit once its results are published."""

@@ -95,6 +95,8 @@ class ReportCollector:
         self._async_rules = first.rules if has_async_agents(first.rules) else None
         self._keeps_arrays = keeps_arrays(first.rules)
         self._began = math.inf  # the monotonic time of the async agents' time zero, from their reports
+        self._began_unix = math.inf  # the earliest time zero that their statuses have stated
+        self._replaced_at: dict[str, float] = {}  # agent -> the Unix time at which it got a new pod
         self.roll = MembershipLog()
         self._progress = progress
         self._warn = warn
@@ -181,6 +183,16 @@ class ReportCollector:
             )
             self._warn(Notice("faults", text, advisory=True))
 
+    def warn_of_lost_stores(self) -> None:
+        """Name the async agents whose pod was replaced after the run had begun."""
+        if lost := sorted(agent for agent, at in self._replaced_at.items() if at > self._began_unix):
+            text = (
+                f"agent {abbreviate_agents(lost)} came back with an empty node.store, because its pod was "
+                "replaced during the run; it may have repeated or forgotten work, so repeat the run unless "
+                "your agents can recover from that"
+            )
+            self._warn(Notice("faults", text, advisory=True))
+
     def describe_stall(self, timeout: float = math.inf) -> str:
         """Describe which agents keep the run from finishing, after ``timeout`` seconds without progress."""
         if stuck := self.interruptions.describe_stuck_replay():
@@ -218,6 +230,8 @@ class ReportCollector:
             seconds = content.get("round", content.get("rounds", 1) - 1) * self._async_rules["tick"]
             self._began = min(self._began, time.monotonic() - seconds)
         self._snapshot_notices.give_new(content.get("snapshot_notices", {}))
+        if "replaced_at" in content:
+            self._replaced_at[agent] = content["replaced_at"]
         if "machine" in content:
             self.starts[agent] = str(content["machine"].get("start"))
         match kind:
@@ -308,6 +322,8 @@ class ReportCollector:
             )
         if agent_status.nonce or agent_status.state == DOWN:  # the nonce states the run's start
             self.unstarted_agents.discard(agent)
+        if agent_status.nonce and self._async_rules is not None:
+            self._note_start(agent, agent_status.nonce)
         if not self.unstarted_agents:
             self.all_started.set()
         if agent_status.state == DOWN:
@@ -315,6 +331,12 @@ class ReportCollector:
             self.on_last_will(agent)
         else:
             self._down.pop(agent, None)
+
+    def _note_start(self, agent: str, nonce: str) -> None:
+        try:
+            self._began_unix = min(self._began_unix, float(nonce))
+        except ValueError:
+            raise Malformed("status", f"{agent}: {nonce!r:.40} is not a time") from None
 
     def _update_counters(self, agent: str, counters: dict[str, Any]) -> None:
         """Save an agent's latest message counters, and count a restart if its process has been replaced since
