@@ -9,12 +9,14 @@ import shutil
 import signal
 import subprocess
 import uuid
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import yaml
 
 from tests.docs.blocks import DOCS
+from tests.ports import choose_free_port
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.test_docker import IN_PLAY, WAIT, RunningProject, until
 from tests.runner.launch import held, late_crash
@@ -32,6 +34,27 @@ pytestmark = [
 WITH_CHART = pytest.mark.skipif(
     not os.environ.get("NATS_CHART"), reason="needs a copy of the chart: NATS_CHART"
 )
+# Agents that go on until the test writes /tmp/end in their pod.
+WAITING_AGENTS = """
+import asyncio, pathlib, time
+from vicinal import Say
+
+END = pathlib.Path("/tmp/end")
+
+def in_rounds(config):
+    while not END.exists():
+        time.sleep(0.1)
+        yield Say(0)
+    raise KeyError("no such column")
+
+async def count_starts(node):
+    node.store["starts"] = node.store.get("starts", 0) + 1
+    await asyncio.sleep(0)
+    pathlib.Path(f"/tmp/start-{node.store['starts']}").touch()
+    while not END.exists():
+        await asyncio.sleep(0.1)
+    return node.store["starts"]
+"""
 
 
 def kubectl(namespace, *words):
@@ -69,16 +92,19 @@ def allow(lab, role):
     kubectl(lab, "create", "rolebinding", role, "--clusterrole", role, "--user", "user")
 
 
+def write(out, overrides=(), scenario=TREE, **wishes):
+    image = os.environ["VICINAL_NATS_IMAGE" if wishes.get("nats") else "VICINAL_BROKER_IMAGE"]
+    wished = DeployOptions(out, broker_image=image, **wishes)
+    return write_deployment(load_scenario(scenario, ["record.plot=false", *overrides]), wished, pytest.fail)
+
+
 @pytest.fixture
 def play(tmp_path):
+    """Return a function that starts play.sh in a new deployment, or in the one given as ``made``."""
     played = []
 
-    def started(change=lambda made: None, overrides=(), scenario=TREE, **wishes):
-        image = os.environ["VICINAL_NATS_IMAGE" if wishes.get("nats") else "VICINAL_BROKER_IMAGE"]
-        wished = DeployOptions(tmp_path / "a tree", broker_image=image, **wishes)
-        made = write_deployment(
-            load_scenario(scenario, ["record.plot=false", *overrides]), wished, pytest.fail
-        )
+    def started(change=lambda made: None, overrides=(), made=None, **wishes):
+        made = made or write(tmp_path / "a tree", overrides, **wishes)
         change(made)
         played.append(RunningProject(made))
         return played[-1]
@@ -112,8 +138,14 @@ def hold(made):
     agents.write_text(yaml.safe_dump(job))
 
 
+def write_waiting_scenario(folder, mechanism):
+    (folder / "waiting.py").write_text(WAITING_AGENTS)
+    (folder / "waiting.toml").write_text(f'topology.edges = [["a", "b"]]\nmechanism = {{ {mechanism} }}')
+    return folder / "waiting.toml"
+
+
 def wait_for_play(played):
-    until(lambda: "running: 7 agents" in (played.out / "result").read_text(), played.process)
+    until(lambda: "running: " in (played.out / "result").read_text(), played.process)
 
 
 def signal_child(namespace, pod, name):
@@ -165,6 +197,79 @@ def test_ctrl_c_keeps_the_record_and_what_others_have_in_the_namespace(play, lab
     assert left(lab) == ["secret/theirs"]
 
 
+def test_ctrl_c_cleans_up_although_it_also_ends_the_reader_of_a_pipe(lab, tmp_path):
+    allow(lab, "edit")
+    scenario = write_waiting_scenario(tmp_path, 'agent = "waiting:in_rounds"')
+    made = write(tmp_path / "out", scenario=scenario, namespace=lab, hosts=1)
+    with subprocess.Popen(
+        ["sh", made.out / "play.sh"],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        start_new_session=True,
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+    ) as script:
+        assert any(line.startswith(b"running: ") for line in script.stdout)
+        os.killpg(script.pid, signal.SIGINT)
+        script.stdout.close()
+        assert script.wait(WAIT) == 130
+    assert list(made.out.glob("runs/*/meta.json"))
+    assert left(lab) == []
+
+
+def test_after_a_kill_only_the_same_folder_goes_on_with_the_run(play, lab, tmp_path):
+    allow(lab, "edit")
+    scenario = write_function_scenario(tmp_path, [["a", "b"]])
+    own, other = (write(tmp_path / name, scenario=scenario, namespace=lab, hosts=1) for name in "ab")
+    killed = play(made=own)
+    until(lambda: "job.batch/recorder" in left(lab), killed.process)
+    os.killpg(killed.process.pid, signal.SIGKILL)
+    kubectl(lab, "wait", "--for=condition=Complete", f"--timeout={WAIT}s", "job/recorder")
+    before = left(lab)
+    line = refusal(play(made=other))
+    assert f"for the run {own.run}" in line
+    assert "delete its record" in line
+    assert left(lab) == before
+    played = play(made=own)
+    assert_lockstep_values(played, scenario)
+    assert "own: outcome" in (own.out / "result").read_text()
+    assert left(lab) == []
+
+
+@contextmanager
+def connection(port):
+    """Relay a port on loopback to the cluster. Leaving the block breaks all connections through it."""
+    admin = f"{os.environ['VICINAL_CLUSTER']}/kubeconfig"
+    command = ["kubectl", "--kubeconfig", admin, "proxy", f"--port={port}", "--reject-paths=^$"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as proxy:
+        try:
+            assert proxy.stdout.readline().startswith(b"Starting")
+            yield
+        finally:
+            proxy.kill()
+
+
+def test_an_error_is_printed_although_the_connection_was_broken_at_the_time(play, lab, tmp_path):
+    port, config = choose_free_port(), tmp_path / "kubeconfig"
+    settings = yaml.safe_load(config.read_text())
+    settings["clusters"][0]["cluster"] = {"server": f"http://127.0.0.1:{port}"}
+    settings["users"][0]["user"] = {}
+    config.write_text(yaml.safe_dump(settings))
+    scenario = write_waiting_scenario(tmp_path, 'agent = "waiting:in_rounds"')
+    with connection(port):
+        played = play(scenario=scenario, namespace=lab, hosts=1)
+        wait_for_play(played)
+    until(lambda: "waiting for the connection" in played.said, played.process)
+    kubectl(lab, "exec", "job/agents", "--", "touch", "/tmp/end")
+    kubectl(lab, "wait", "--for=condition=Failed", f"--timeout={WAIT}s", "job/recorder")
+    with connection(port):
+        assert played.process.wait(WAIT) == 1
+    printed = (played.out / "result").read_text()
+    assert "no such column" in printed
+    progress = [line for line in printed.splitlines() if line.startswith("running: ")]
+    assert len(progress) == len(set(progress))
+    assert left(lab) == []
+
+
 def test_a_lost_pod_that_is_not_to_be_replaced_ends_the_run(play, lab):
     allow(lab, "edit")
     played = play(hold, ["recovery.restart=false"], namespace=lab)
@@ -203,6 +308,36 @@ def test_a_quota_that_is_too_small_is_named(play, lab):
     assert left(lab) == []
 
 
+def limit_memory(lab, tmp_path, **limits):
+    limit = {"type": "Container", **{side: {"memory": size} for side, size in limits.items()}}
+    rule = {
+        "apiVersion": "v1",
+        "kind": "LimitRange",
+        "metadata": {"name": "rule"},
+        "spec": {"limits": [limit]},
+    }
+    (tmp_path / "rule.json").write_text(json.dumps(rule))
+    kubectl(lab, "create", "--filename", tmp_path / "rule.json")
+
+
+def test_the_option_that_a_refusal_names_meets_a_minimum_of_memory(play, lab, tmp_path):
+    allow(lab, "edit")
+    limit_memory(lab, tmp_path, min="250Mi")  # by default, only the agents have less
+    scenario = write_function_scenario(tmp_path, [["a", "b"]])
+    line = refusal(play(scenario=scenario, namespace=lab, hosts=1, memory=["200M"]))
+    assert re.search("minimum memory usage .* --memory SIZE", line), line
+    shutil.rmtree(tmp_path / "a tree")  # the recorder may have started, and left a run
+    assert_lockstep_values(play(scenario=scenario, namespace=lab, hosts=1, memory=["250M"]), scenario)
+
+
+def test_a_refused_broker_pod_is_reported_with_the_reason(play, lab, tmp_path):
+    allow(lab, "edit")
+    limit_memory(lab, tmp_path, max="2Gi")
+    played = play(namespace=lab, hosts=1, memory=["broker=3G"])
+    until(lambda: "--memory broker=SIZE" in played.said, played.process)
+    assert "maximum memory usage per Container is 2Gi" in played.said
+
+
 def test_a_pod_that_fits_no_node_is_named(play, lab):
     allow(lab, "edit")
     played = play(namespace=lab, hosts=1, memory=["broker=4096G"])
@@ -225,16 +360,56 @@ def test_convex_agents_solve_their_local_problems_in_pods(play):
     assert entry_point.main(["check", str(run_dir)]) == 0
 
 
-def test_async_agents_run_in_pods(play, tmp_path):
+def delay_one_pod(made):
+    """Let the second pod of agents start 45 s late. Under Compose, five agents would wait 35 s for it."""
+    agents = made.out / "agents.yaml"
+    job = yaml.safe_load(agents.read_text())
+    (agent,) = job["spec"]["template"]["spec"]["containers"]
+    agent["command"][:0] = ["sh", "-c", '[ "$SEAT" != 1 ] || sleep 45; exec "$@"', "-"]
+    agents.write_text(yaml.safe_dump(job))
+
+
+def test_async_agents_wait_for_a_late_pod(play, tmp_path):
     folder = shutil.copytree(DOCS / "examples" / "agents", tmp_path / "agents")
     scenario = folder / "counter.toml"
     scenario.write_text(scenario.read_text().partition("[faults]")[0])
-    played = play(scenario=scenario, overrides=["mechanism.duration=20"])
+    played = play(delay_one_pod, ["mechanism.duration=20"], scenario=scenario)
     assert played.process.wait(WAIT) == 0, played.said + (played.out / "result").read_text()
     (run_dir,) = (played.out / "runs").iterdir()
-    states = json.loads((run_dir / "result.json").read_text())["states"]
-    assert [state["total"] for state in states.values()] == [50] * 5
+    found = json.loads((run_dir / "result.json").read_text())
+    assert [state["total"] for state in found["states"].values()] == [50] * 5
+    assert "[faults]" not in (played.out / "result").read_text()  # the notice on late agents
     assert entry_point.main(["check", str(run_dir)]) == 0
+
+
+def test_a_notice_names_the_agent_of_a_replaced_pod_and_not_that_of_a_restarted_process(play, lab, tmp_path):
+    def find_running_pod(index):
+        selector = f"batch.kubernetes.io/job-completion-index={index}"
+        return kubectl(
+            lab, "get", "pods", "-l", selector, "--field-selector=status.phase=Running", "-o", "name"
+        )
+
+    def wait_for_start(index, number):
+        until(lambda: find_running_pod(index), played.process)
+        (pod,) = find_running_pod(index)
+        kubectl(lab, "exec", pod, "--", "sh", "-c", f"until [ -e /tmp/start-{number} ]; do sleep 0.1; done")
+        return pod
+
+    allow(lab, "edit")
+    scenario = write_waiting_scenario(tmp_path, 'agent = "waiting:count_starts", duration = 600')
+    played = play(scenario=scenario, overrides=["notices.strict=true"], namespace=lab)
+    signal_child(lab, wait_for_start(0, 1), "KILL")
+    kubectl(lab, "delete", wait_for_start(1, 1))
+    for pod in (wait_for_start(0, 2), wait_for_start(1, 1)):
+        kubectl(lab, "exec", pod, "--", "touch", "/tmp/end")
+    assert played.process.wait(WAIT) == 0, played.said + (played.out / "result").read_text()
+    (run_dir,) = (played.out / "runs").iterdir()
+    found = json.loads((run_dir / "result.json").read_text())
+    assert found["values"] == {"a": 2, "b": 1}  # both have started twice, but b has forgotten that
+    (notice,) = [text for text in found["notices"] if "node.store" in text]
+    assert notice.startswith("agent b came back")
+    assert "agent b came back" in (played.out / "result").read_text()
+    assert entry_point.main(["check", str(run_dir)]) == 0  # it is advisory in the stored run too
 
 
 def write_function_scenario(folder, edges):

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import shutil
 import socket
 import stat
+import subprocess
 
 import kubernetes_validate
 import pytest
@@ -163,6 +165,26 @@ def test_memory_limits_can_be_set(tmp_path):
     }
     found = {name: pod["containers"][0]["resources"]["limits"]["memory"] for name, pod in pods.items()}
     assert found == {"agents": "1536Mi", "recorder": "3072Mi", "broker": "300Mi"}
+
+
+def test_the_memory_option_reaches_the_init_container_and_the_reader(tmp_path):
+    made, _, objects = write_deployment(tmp_path, memory=["300M", "recorder=400M"])
+    (waiting,) = objects["Job", "agents"]["spec"]["template"]["spec"]["initContainers"]
+    (reader,) = yaml.safe_load((made.out / "reader.yaml").read_text())["spec"]["containers"]
+    assert [one["resources"]["requests"]["memory"] for one in (waiting, reader)] == ["300Mi", "400Mi"]
+
+
+def test_every_object_is_marked_with_its_run(tmp_path):
+    made, first, _ = write_deployment(tmp_path)
+    assert first["commonAnnotations"] == {"vicinal/run": made.run}
+
+
+@pytest.mark.skipif(shutil.which("shellcheck") is None, reason="needs shellcheck")
+@pytest.mark.extended("starts a linter")
+def test_the_script_passes_shellcheck(tmp_path):
+    script = write_deployment(tmp_path)[0].out / "play.sh"
+    done = subprocess.run(["shellcheck", script], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout
 
 
 def test_every_file_that_mosquitto_opens_is_mounted_without_a_symbolic_link(tmp_path):

@@ -6,7 +6,14 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose.memory_limits import OOM_KILL_TEST
-from vicinal.runner._deploy.compose.plan import AGENT_COMMAND, BROKER, PORT, SECRETS_PATH, STORE_PATH
+from vicinal.runner._deploy.compose.plan import (
+    AGENT_COMMAND,
+    BROKER,
+    CLUSTER_WAIT_SECONDS,
+    PORT,
+    SECRETS_PATH,
+    STORE_PATH,
+)
 from vicinal.runner._deploy.compose.services import (
     ALIVE_FILE,
     MOSQUITTO_CONF_PATH,
@@ -36,6 +43,10 @@ if TYPE_CHECKING:
 AGENTS = "agents"
 RECORDER = "recorder"
 RUNS = "runs"
+# The annotation that holds the run's id. play.sh tells its own objects from those of other runs by it.
+RUN_ANNOTATION = "vicinal/run"
+# The memory that is enough to copy a run directory.
+READER_MIB = 64
 # The maximum number of bytes to put in one Secret. Kubernetes limits a Secret's values to 1 MiB, and etcd
 # limits a request, which holds the values in base64, to 1.5 MiB.
 MAX_SECRET_BYTES = 900_000
@@ -50,7 +61,9 @@ _RESTART_COUNT_FILE = f"{STORE_PATH}/lives"
 # the container would not work, because the Job would then not count failed pods. That count tells the agents
 # in a replacement pod that they are rejoining a run; without it, they would wait forever in round 0. If the
 # process was killed for lack of memory, the script exits instead, so that the pod's status shows the cause.
+# A replacement pod has empty stores, so its agents tell the recorder when it started.
 _RESTART_SCRIPT = f"""echo "$LOST" > {_RESTART_COUNT_FILE}
+[ "$LOST" = 0 ] || set -- "$@" --replaced-at "`date +%s`"
 trap 'kill $!; wait $!; exit 143' TERM
 for _ in `seq {MAX_RESTARTS}`; do
     "$@" --lives {_RESTART_COUNT_FILE} &
@@ -92,7 +105,11 @@ def build_kubernetes_objects(
 
 
 def build_kustomization(
-    plan: DeploymentPlan, namespace: str, resources: Sequence[str], secrets: Mapping[str, Mapping[str, str]]
+    plan: DeploymentPlan,
+    namespace: str,
+    resources: Sequence[str],
+    secrets: Mapping[str, Mapping[str, str]],
+    run: str | None = None,
 ) -> KubernetesObject:
     """Return the contents of kustomization.yaml, the entry point for ``kubectl apply -k``.
 
@@ -101,6 +118,7 @@ def build_kustomization(
         namespace: the namespace of all objects.
         resources: the names of the manifest files.
         secrets: for each Secret, the file name of each key.
+        run: the run's id, with which every object is annotated. play.sh needs it.
     """
     return {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
@@ -108,6 +126,7 @@ def build_kustomization(
         "namespace": namespace,
         "resources": list(resources),
         "labels": [{"pairs": {**APP_LABELS, "app.kubernetes.io/instance": plan.name}}],
+        **({} if run is None else {"commonAnnotations": {RUN_ANNOTATION: run}}),
         "configMapGenerator": [] if plan.nats else [{"name": BROKER, "files": ["mosquitto.conf"]}],
         # With NATS, disable kustomize's hash suffix, because the Helm chart refers to Secrets by plain name.
         "generatorOptions": {"disableNameSuffixHash": plan.nats},
@@ -124,14 +143,14 @@ def restricted_namespace(name: str) -> KubernetesObject:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
 
 
-def run_copier_pod(image: str) -> KubernetesObject:
+def run_copier_pod(image: str, mebibytes: int = READER_MIB) -> KubernetesObject:
     """Return a pod for copying the run directory after the recorder's pod has ended."""
     container = {
         "name": "reader",
         **image_settings(image),
         "command": ["sleep", "3600"],
         "volumeMounts": [{"name": RUNS, "mountPath": "/runs", "readOnly": True}],
-        **resource_limits("1", 64),
+        **resource_limits("1", mebibytes),
     }
     template = unprivileged_pod_template(
         "reader", [container], [{"name": RUNS, "persistentVolumeClaim": {"claimName": RUNS}}], "Never"
@@ -162,6 +181,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
         "subPathExpr": "$(SEAT).json",
         "readOnly": True,
     }
+    resources = resource_limits("1" if max_agents > 1 else "500m", plan._limits.agent)
     container = {
         "name": "agent",
         **image_settings(image),
@@ -185,13 +205,14 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
         "livenessProbe": command_health_check(
             ["sh", "-c", f'test -n "$(find {ALIVE_FILE} -mmin -{alive_minutes:g})"'], 15
         ),
-        **resource_limits("1" if max_agents > 1 else "500m", plan._limits.agent),
+        **resources,
     }
     wait_container = {
         "name": "wait",
         **image_settings(image),
         "command": ["python", "-c", _WAIT_FOR_RECORDER_SCRIPT],
-        **resource_limits("100m", 64),
+        # The pod reserves no more for this, and --memory can then meet a namespace's minimum.
+        **resources,
     }
     volumes = [
         {
@@ -258,9 +279,8 @@ def _broker_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject]:
 
 def _recorder_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject]:
     files = f"{SECRETS_PATH}/scenario.json --access {SECRETS_PATH}/recorder.json".split()
-    # Give the recorder a long stall timeout (--patience), because cluster nodes may have to pull images
-    # before the agents can start.
-    command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY_FILE, "--patience", "900"]
+    patience = f"{CLUSTER_WAIT_SECONDS:g}"
+    command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY_FILE, "--patience", patience]
     container = {
         "name": RECORDER,
         **image_settings(image),
