@@ -145,7 +145,7 @@ def test_each_block_of_a_sweep_has_the_values_of_the_grid(command):
     for width in (80, 60):
         narrow = command(width, *sweep)
         assert_whole(narrow, wide, width)
-        blocks = narrow.split("\n\n")[:-1]
+        blocks = narrow.split("\n\n")[1:-1]  # between the title and the path
         assert len(blocks) > 1
         for block in blocks:
             keys = [line.split()[:2] for line in block.splitlines()[-4:]]
