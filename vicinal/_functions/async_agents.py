@@ -150,7 +150,7 @@ class AsyncAgents(BareProtocol):
         implied = ASYNC_AGENT_SETTINGS["recovery"]
         for key, value in spec.recovery.model_dump(exclude_unset=True).items():
             if key not in implied or value != implied[key]:
-                expected = f"no such key, {_BECAUSE}: agents always restart alone, with their store"
+                expected = f"no such key, {_BECAUSE}: agents always restart, and each restarts alone"
                 raise invalid(f"recovery.{key}", format_got(value), expected)
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
