@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -13,10 +14,10 @@ LARGE_ARRAY_BYTES = 1 << 16
 _EXT_32_HEADER_BYTES = 6
 _NIL_BYTES = 1
 FLOAT_BYTES = 9
-# MessagePack's header of a tuple with up to so many items is one byte.
-SHORT_TUPLE_ITEMS = 15
-SHORT_TUPLE_HEADER_BYTES = 1
-_VECTOR_SHAPE_BYTES = 5
+# MessagePack's header of a tuple or a dict with up to so many items is one byte.
+SHORT_ITEMS = 15
+SHORT_HEADER_BYTES = 1
+_FIXED_EXT_SIZES = (1, 2, 4, 8, 16)  # the header of an extension value of such a size has two bytes
 # Arrays are looked for in containers of up to this many items. Visiting long lists of numbers would be slow.
 _MAX_VISITED_ITEMS = 256
 _MAX_VISITED_DEPTH = 3
@@ -57,7 +58,16 @@ def measure_ascii(length: int) -> int:
     return length + (1 if length < 1 << 5 else 2 if length < 1 << 8 else 3 if length < 1 << 16 else 5)
 
 
-def measure_vector(length: int) -> int:
-    """Return the encoded size of a float64 array with one axis of this length."""
-    size = _VECTOR_SHAPE_BYTES + 8 * length
+def measure_header(items: int) -> int:
+    """Return the encoded size of a tuple or a dict with so many items, without the items."""
+    return SHORT_HEADER_BYTES if items <= SHORT_ITEMS else 3 if items < 1 << 16 else 5
+
+
+@lru_cache(maxsize=256)  # most messages of a run share a few shapes
+def measure_array(shape: tuple[int, ...], dtype: np.dtype[Any]) -> int:
+    """Return the encoded size of an array that a format with ``typed_arrays`` can carry."""
+    size = _arrays.measure_packed(np.empty(shape, dtype), typed=True)
+    assert size is not None
+    if size in _FIXED_EXT_SIZES:
+        return size + 2
     return size + (3 if size < 1 << 8 else 4 if size < LARGE_ARRAY_BYTES else _EXT_32_HEADER_BYTES)

@@ -3,16 +3,20 @@
 import copy
 
 import numpy as np
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from hypothesis.extra.numpy import array_shapes, arrays
 
-from tests.interface.drawn_functions import describe
+from tests.interface.drawn_functions import describe, spoil
 from vicinal._functions.ordinary_bodies import inspect_body
 from vicinal.broker import codec
-from vicinal.broker._body_size import measure_ascii, measure_integer, measure_vector
+from vicinal.broker._body_size import measure_array, measure_ascii, measure_header, measure_integer
 
 WIRE = codec.NativeFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)
+FLOAT32S = st.floats(-(2.0**38), 2.0**38, width=32)
+SHAPES = array_shapes(min_dims=0, max_dims=5, min_side=0, max_side=2)
 PARTS = st.one_of(
     st.none(),
     st.booleans(),
@@ -21,7 +25,16 @@ PARTS = st.one_of(
     FLOATS.map(np.float64),
     st.text("abc", max_size=40),
     st.lists(FLOATS, max_size=4).map(np.array),
+    FLOAT32S.map(np.float32),
+    arrays(np.float64, SHAPES, elements=FLOATS).map(np.transpose),
+    arrays(np.float32, SHAPES, elements=FLOAT32S).map(np.transpose),
 )
+KEYS = st.text("abc", max_size=40)
+
+
+def contain(items):
+    lists = st.lists(items, max_size=15)
+    return lists | lists.map(tuple) | st.dictionaries(KEYS, items, max_size=15)
 
 
 def measure(body):
@@ -35,14 +48,32 @@ def test_sizes_are_right_on_both_sides_of_each_change_of_header():
             assert measure_integer(value) == measure(value), value
     for length in (0, 31, 32, 255, 256, 65_535, 65_536):
         assert measure_ascii(length) == measure("x" * length)
-    for length in (0, 1, 31, 32, 8191, 8192):
-        assert measure_vector(length) == measure(np.zeros(length))
+    for length in (0, 1, 2, 3, 31, 32, 61, 62, 8191, 8192, 16_381, 16_382):
+        for array in (np.zeros(length), np.zeros(length, np.float32)):
+            assert measure_array(array.shape, array.dtype) == measure(array)
+    for items in (0, 15, 16, 65_535, 65_536):
+        assert measure_header(items) + items == measure((None,) * items)
 
 
-@given(PARTS | st.lists(PARTS, max_size=15).map(tuple))
+@given(PARTS | contain(PARTS | contain(PARTS)))
 def test_an_ordinary_body_has_the_size_and_the_types_that_the_codec_gives(body):
-    arriving, size, _ = inspect_body(body)
+    arriving, size, opener = inspect_body(body)
     decoded = codec.unpack(codec.encode_body(body, WIRE), typed_arrays=True)
     assert size == measure(body)
     # The codec's arrays are read-only until a receiver copies them.
-    assert describe(arriving) == describe(copy.deepcopy(decoded))
+    expected = describe(copy.deepcopy(decoded))
+    spoil(body)
+    spoil(arriving if opener is None else opener(arriving))
+    assert describe(arriving) == expected
+
+
+@pytest.mark.parametrize("entry", [np.nan, np.inf, -np.inf, 1.1e12, -1.1e12])
+def test_a_float32_that_may_be_a_sign_of_divergence_is_unusual(entry):
+    assert inspect_body(np.array([1, entry], np.float32)) is None
+    assert inspect_body(np.float32(entry)) is None
+
+
+def test_a_list_that_contains_itself_is_unusual():
+    body = []
+    body += [body] * 10
+    assert inspect_body(body) is None

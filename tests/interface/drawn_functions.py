@@ -41,6 +41,18 @@ ORDINARY_BODIES = [
     lambda x: (x, np.float64(x), 3, None, True),
     lambda x: ("step", x),
     lambda x: (np.full(3, x), 7, np.zeros(2)),
+    lambda x: [],
+    lambda x: [x, 1],
+    lambda x: [x, [np.ones(2)]],
+    lambda x: (x, (1, 2)),
+    lambda x: {"x": x, "y": np.ones(2)},
+    lambda x: {"x": x, "y": None},
+    lambda x: {"x": {"y": [np.float64(x)]}},
+    lambda x: np.full((2, 3), x).T,
+    lambda x: np.array(x),
+    lambda x: np.float32(x),
+    lambda x: np.full(int(5 * x), x, np.float32),
+    lambda x: np.arange(6, dtype=np.float32).reshape(2, 3).T,
 ]
 UNUSUAL_BODIES = [
     lambda x: math.inf,
@@ -50,17 +62,15 @@ UNUSUAL_BODIES = [
     lambda x: "Zürich",
     lambda x: b"\x00",
     lambda x: ("vicinal:note", x),
-    lambda x: [x, [np.ones(2)]],
-    lambda x: (x, (1, 2)),
     lambda x: tuple(range(16)),
-    lambda x: {"x": x, "y": np.ones(2)},
-    lambda x: {"x": x, "y": None},
+    lambda x: {"x": x, "größe": np.ones(2)},
+    lambda x: dict.fromkeys("abcdefghijklmnop", x),
     lambda x: {(0, 1): x, 2: [3]},
     lambda x: {1, 2},
-    lambda x: np.full((2, 3), x).T,
     lambda x: np.arange(3),
-    lambda x: np.float32(x),
-    lambda x: np.ones(2, np.float32),
+    lambda x: np.float16(x),
+    lambda x: np.full(2, 6e11, np.float32),
+    lambda x: np.ones(2, ">f4"),
     lambda x: np.full(40_000, x),
     lambda x: Offer(x, [1]),
     lambda x: Colour.RED,
@@ -204,7 +214,7 @@ def draw_links(draw):
 
 
 def draw_case(seed):
-    """Return the arguments of ``vicinal.run`` for a seed, apart from the function and the mode."""
+    """Return the graph, the function and the other arguments of ``vicinal.run``, apart from the mode."""
     draw = random.Random(seed)
     graph = draw_graph(draw)
     links = draw_links(draw) if draw.random() < 0.5 else None
@@ -223,7 +233,7 @@ def draw_case(seed):
     }
     if not rules["settles"] and not rules["kinds"] and draw.random() < 0.5:
         rules |= {"repeats": 0.9, "steady": 0.1}
-    return graph, {"rules": rules, "links": links, "seed": seed}
+    return graph, drawn_function, {"rules": rules, "links": links, "seed": seed}
 
 
 def read_table(folder, name):
@@ -234,11 +244,11 @@ def read_table(folder, name):
     )
 
 
-def observe_run(seed, folder, **mode):
+def observe_run(seed, folder, draw=draw_case, **mode):
     """Return all that a run of a seed's case shows, whether it ends or fails."""
-    graph, options = draw_case(seed)
+    graph, function, options = draw(seed)
     try:
-        result = vicinal.run(graph, drawn_function, out=folder, **options, **mode)
+        result = vicinal.run(graph, function, out=folder, **options, **mode)
     except vicinal.RunFailed as error:
         shown = {"error": re.sub("0x[0-9a-f]+", "", str(error)).replace(str(folder), "")}
     else:

@@ -28,14 +28,14 @@ LINKS = [None, {"loss": 0.0}, {"loss": 0.4}, {"up": 0.5}, {"delay": [0, 2], "up"
 def round_kinds(monkeypatch):
     """Count the loop's rounds: plain ones by their kind, and all others under None."""
     counts = Counter()
-    find_plain_kind = one_loop._LoopMembers._find_plain_kind
+    collect_messages = one_loop._LoopMembers.collect_messages
 
     def count(members):
-        kind = find_plain_kind(members)
-        counts[kind] += 1
-        return kind
+        messages = collect_messages(members)
+        counts[members._plain_kind] += 1
+        return messages
 
-    monkeypatch.setattr(one_loop._LoopMembers, "_find_plain_kind", count)
+    monkeypatch.setattr(one_loop._LoopMembers, "collect_messages", count)
     return counts
 
 
@@ -64,7 +64,7 @@ def list_later_rows(shown):
 def test_the_loop_equals_virtual_time(first_seed, tmp_path):
     compared = 0
     for seed in range(first_seed, first_seed + 12):
-        if draw_case(seed)[1]["rules"]["steady"]:  # only lockstep skips rounds
+        if draw_case(seed)[2]["rules"]["steady"]:  # only lockstep skips rounds
             continue
         in_loop = observe_run(seed, tmp_path / f"loop{seed}", lockstep=True)
         if "error" in in_loop:
@@ -82,7 +82,7 @@ def test_the_loop_equals_virtual_time(first_seed, tmp_path):
 @pytest.mark.parametrize("links", [None, {"loss": 0.2, "up": 0.7, "delay": [0, 2]}])
 def test_a_host_group_that_holds_a_whole_island_equals_lockstep(links, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))  # a dependency also installs `tests`
-    rules = draw_case(0)[1]["rules"] | {"direct": 0.3, "unusual": 0.1, "kinds": 0.2, "early": 0.3}
+    rules = draw_case(0)[2]["rules"] | {"direct": 0.3, "unusual": 0.1, "kinds": 0.2, "early": 0.3}
     rules |= {"settles": False, "mistake_step": -1, "steady": 0}
     run = partial(vicinal.run, nx.lollipop_graph(3, 2), drawn_function, rules=rules, links=links)
     grouped = run(hosts=1, overrides={"broker.connections": "group"})
@@ -100,7 +100,9 @@ def repeat_with_steady(config):
     return skipped
 
 
-@pytest.mark.parametrize(("bodies", "skipped"), [([1, 1], [0, 0, 3, 0]), ([1, 2], [0, 0, 0, 0])])
+@pytest.mark.parametrize(
+    ("bodies", "skipped"), [([1, 1], [0, 0, 3, 0]), ([1, 2], [0, 0, 0, 0]), ([[], []], [0, 0, 0, 0])]
+)
 def test_steady_skips_the_round_after_a_plain_one_only_if_nothing_has_changed(bodies, skipped):
     result = vicinal.run([(0, 1)], repeat_with_steady, rules={"bodies": bodies}, lockstep=True)
     assert result.values == {0: skipped, 1: skipped}

@@ -29,6 +29,7 @@ class RoundMail:
         openers: sender -> what makes a receiver's copy of its broadcast, unless all can share it.
         inboxes: receiver -> sender -> its direct message.
         settling_parts: id -> the agent's part of ``all_settled``, if that is undecided.
+        actions, readings: the messages to a world by sender, and those from it by receiver.
     """
 
     def __init__(self) -> None:
@@ -40,6 +41,8 @@ class RoundMail:
         self.openers: dict[Any, Opener] = {}
         self.inboxes: dict[str, dict[Any, Any]] = defaultdict(dict)
         self.settling_parts: dict[str, tuple[int, object]] = {}
+        self.actions: Mapping[Any, tuple[Any]] = {}
+        self.readings: Mapping[str, tuple[Any]] = {}
         self._decoded_senders: set[Any] = set()  # whose direct messages have passed the codec
 
     def post_decoded(self, sender: Any, body: Any, direct: Mapping[str, Any]) -> None:
