@@ -14,7 +14,7 @@ import pytest
 import vicinal
 from tests.mechanisms import test_market_scales as markets
 from tests.mechanisms.convex import instances
-from tests.mechanisms.convex.test_own_sizes import market, small_beside_large
+from tests.mechanisms.convex.test_own_sizes import small_beside_large
 from tests.mechanisms.dynamic.test_own_conditions import revealing_rewards
 from tests.mechanisms.vcg.test_own_sizes import public_good
 from vicinal.interface._coarse_answers import Tolerance, advise_tolerance, compute_quiet_error
@@ -78,8 +78,7 @@ def run_network_market(**settings):
 
 
 def run_clearing(**settings):
-    large, small = market("large", 1e3, 1e3), market("small", 1e-3, 1e-3)
-    return run(instances.scenario({key: large[key] | small[key] for key in ("agents", "limits")}), **settings)
+    return run(instances.scenario(small_beside_large(0.06)), **settings)
 
 
 def run_vcg(**settings):

@@ -39,7 +39,13 @@ def measure_error(result, name, power, money):
     )
 
 
-def test_a_small_market_beside_a_large_one_gets_a_notice_with_a_cure():
+def test_a_small_market_beside_a_large_one_is_right():
+    result = clear(market("large", 1e3, 1e3), market("small", 1e-3, 1e-3))
+    assert (result.passed, result.numbers.get("coarse_answers")) == (True, None)
+    assert measure_error(result, "small", 1e-3, 1e-3) < 1e-3
+
+
+def test_an_unsettled_small_market_beside_a_large_one_gets_a_notice_with_a_cure(earlier_search):
     markets = market("large", 1e3, 1e3), market("small", 1e-3, 1e-3)
     result = clear(*markets)
     (sentence,) = result.coarse_answers
@@ -155,8 +161,15 @@ def test_the_price_of_an_exponential_cost_is_its_marginal_cost(high, load):
     assert result.limit_prices["balance"][0] == pytest.approx(np.exp(load), rel=1e-5)
 
 
+@pytest.mark.extended("compiles a model")
+def test_the_price_of_a_very_steep_cost_is_right():
+    result = clear(exponential_plant(20, 11.0))
+    assert (result.passed, result.numbers.get("coarse_answers")) == (True, None)
+    assert result.limit_prices["balance"][0] == pytest.approx(np.exp(11), rel=1e-3)
+
+
 @pytest.mark.extended("compiles a model, and clears twice")
-def test_the_price_of_a_very_steep_cost_gets_a_notice_with_a_cure():
+def test_an_unsettled_price_of_a_very_steep_cost_gets_a_notice_with_a_cure(earlier_search):
     environment = exponential_plant(20, 11.0)
     result = clear(environment)
     (sentence,) = result.coarse_answers

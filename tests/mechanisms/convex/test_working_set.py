@@ -14,7 +14,8 @@ from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.test_protocol import trace
 from tests.runner.launch.stage import strike_in_rounds
 from vicinal.mechanisms.convex._protocol import working_set
-from vicinal.mechanisms.convex._protocol.price_search import SharedLimits
+from vicinal.mechanisms.convex._protocol.price_search import CommonScales, SharedLimits
+from vicinal.mechanisms.convex._protocol.working_set_steps import CommonFacts
 from vicinal.mechanisms.convex._scenario import search_choice
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -111,6 +112,19 @@ def test_a_skipped_overload_fails_the_run(monkeypatch, owner, name, fault):
     result = run(SMALL)
     assert not result.passed
     assert "feasibility" in result.verdict
+
+
+def test_a_row_leaves_the_working_set_only_once(monkeypatch):
+    # Three limits of 10 are overloaded in turn. Two rows crowd this set, so idle ones then leave it.
+    monkeypatch.setattr(working_set, "MAX_COUPLED_PRICES", 3)
+    limits = SharedLimits(("a", "b", "c"), np.full((3, 1), -10.0), np.full((3, 1), 10.0))
+    facts = CommonFacts(CommonScales(np.ones((3, 1)), 1.0, 1.0, 1.0), np.ones(3), 0.0, is_coupled=True)
+    rows, sets = working_set._WorkingSet(limits, facts), []
+    for loads in ([11, 0, 0], [10, 11, 0], [0, 10, 11], [11, 10, 0], [0, 0, 11]):
+        rows.add_fullest_rows(np.array(loads, float)[:, None])
+        sets.append(rows.list_rows().tolist())
+    # The first row is idle again in the end, but stays. The second is idle for the first time, and leaves.
+    assert sets == [[0], [0, 1], [1, 2], [0, 1], [0, 2]]
 
 
 class TestTheFallback:

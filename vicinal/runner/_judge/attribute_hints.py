@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from difflib import get_close_matches
 
 from vicinal.interface.suggestions import did_you_mean
 
+_TYPO_SIMILARITY = 0.8  # about one wrong letter in five
 # What the results of other agents, a ``Snapshot`` or a sweep's columns call a thing -> its other names.
 _SYNONYMS = {
     "tax taxes payment payments": ("payment", "taxes", "payments"),
@@ -46,3 +48,12 @@ def explain_attribute(name: str, known: Collection[str]) -> str:
     if name == "welfare" and "allocation" in known:
         return f"{hint}; a mechanism of your own gets it if it defines `optimum`"
     return hint
+
+
+def explain_unsolved(name: str, numbers: Collection[str], status: str, reason: str | None) -> str:
+    """Return the end of the error for a number that a run without a solution lacks. The name is probably
+    right, so only a close one of the run's ``numbers`` is suggested.
+    """
+    closest = get_close_matches(name, numbers, cutoff=_TYPO_SIMILARITY)
+    cause = f"; the run is {status}, so it lacks the numbers of a solution"
+    return did_you_mean(name, closest) + cause + (f": {reason}" if reason else "")

@@ -135,6 +135,8 @@ def _tabulate_devices(agent: str, private_input: ClearingInput, z: Array) -> Ite
         if household:
             yield f"use.{label}", program.use(variables)
         if kind == "battery":
-            yield f"stored.{label}", next(batteries).stored_energy(z)
+            # The next plan must be able to start from it. The check `batteries` measures the overrun.
+            battery = next(batteries)
+            yield f"stored.{label}", battery.stored_energy(z).clip(0.0, battery.capacity)
         elif kind == "heat-pump":
             yield f"temperature.{label}", variables[private_input["periods"] :]

@@ -1,0 +1,71 @@
+"""Test the numbers that sentences state about convex agents. Each test runs a sentence's example."""
+
+import pytest
+
+from tests.docs.test_numbers_in_prose import read, run
+from tests.standing.adapters.support import START, decide, make_network
+from tests.standing.adapters.test_horizon import HOUR, car, garage
+
+BALANCE = {"limits": {"balance": {"equal": 0}}}
+
+
+def plant(cost, high):
+    return {"device": "generator", "linear": cost, "high": high}
+
+
+def load(power):
+    return {"device": "load", "power": power}
+
+
+def test_the_repair_of_a_full_battery_costs_what_it_could_earn_by_waste():
+    # It could charge 5 kW and discharge 0.81 of that, which leaves 0.95 kWh at 0.10.
+    battery = {"device": "battery", "capacity": 10, "start": 10, "power": 5, "efficiency": 0.9}
+    environment = {"tariff": -0.1, "limits": {"cable": {"upper": 20}}}
+    result = run([("a", "b")], "clearing", utilities={"a": battery, "b": load(0)}, environment=environment)
+    assert (result.passed, result.allocation["a"]) == (True, pytest.approx([0], abs=1e-6))
+    assert f"would earn {-result.optimal_cost:.3f} in an hour" in read("mechanisms/convex.md")
+    assert f"stays idle, and `repair_cost` is {result.repair_cost:.3f}." in read("mechanisms/convex.md")
+
+
+@pytest.mark.extended("clears four times")
+def test_payments_depend_on_the_search_where_schedules_tie():
+    devices = {"small": plant(20, 30), "large": plant(20, 100), "town": load(50)}
+    bills, revenues = [], []
+    for search in ("newton", "admm"):
+        mechanism = {"name": "clearing", "prices": search}
+        bills.append(run("convex-street-3", overrides={"mechanism": mechanism}).bills["car"])
+        result = run({"town": ["small", "large"]}, mechanism, utilities=devices, environment=BALANCE)
+        revenues.append(-result.taxes["small"])
+    newton, admm = (bill["congestion_payment"] for bill in bills)
+    (total,) = {f"{bill['total']:.2f}" for bill in bills}
+    page = read("mechanisms/convex.md")
+    assert f'pays {newton:.3f} for congestion with `"newton"` and {admm:.3f} with `"admm"`' in page
+    assert f"its bill stays {total}." in page
+    assert "the smaller one receives {:.0f} or {:.0f}.".format(*revenues) in page
+
+
+def test_an_indispensable_house_is_paid_the_cap_for_what_the_other_lacks():
+    environment = {"price_cap": 100, "limits": {"cable": {"upper": 10}}}
+    problem = {"utilities": {"a": load(2), "b": load(7)}, "environment": environment}
+    result = run([("a", "b")], {"name": "clearing", "payments": "vcg"}, **problem)
+    assert (result.taxes["a"], *result.limit_prices["cable"]) == pytest.approx((-200, 0), abs=1e-4)
+    assert f"a cap of 100 gives a deficit of {-result.imbalance:.0f}." in read(
+        "mechanisms/truthful-payments.md"
+    )
+
+
+def test_a_standing_network_counts_the_limits_of_a_car_against_its_need():
+    inputs = {"a": car(20, 3, measured=START - 3 * HOUR), "b": load(0)}
+    proposals, _ = decide(garage({"a": 6, "b": 6}, periods=3), inputs, lambda member, number: (4.0,))
+    needed = proposals["a"].result["energy"]
+    assert f"a limit of 4 kW, this car thus needs {needed:g} kWh." in read("operation/standing-mechanisms.md")
+
+
+def test_a_standing_network_keeps_the_search_that_ends_before_prices_settle():
+    devices = {"a": plant(20, 5000), "b": plant(30, 100), "c": plant(90, 100), "d": load(5099.98)}
+    section = {"kind": "convex", "periods": 1, **BALANCE}
+    proposals, _ = decide(make_network(section, "clearing", None, "abcd", interval=HOUR, guard=1), devices)
+    (standing,) = proposals["d"].result["price"]
+    single = run({"d": [*"abc"]}, "clearing", utilities=devices, environment=BALANCE)
+    (right,) = single.limit_prices["balance"]
+    assert f"pays {standing:.2f} instead of {right:.4g}." in read("operation/standing-mechanisms.md")

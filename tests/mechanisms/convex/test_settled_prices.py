@@ -1,0 +1,314 @@
+"""Test prices beside limits and devices that are nearly full, where the tolerance alone lets wrong ones pass.
+
+Each problem is built from its prices, so no expected number comes from a solver.
+"""
+
+from dataclasses import replace
+from typing import NamedTuple
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.runner.launch.stage import strike_in_rounds
+from vicinal.mechanisms.convex._evaluation import nearest_optimum
+from vicinal.mechanisms.convex._protocol import agent, newton, price_search
+from vicinal.mechanisms.convex._protocol.convex_program import ConvexProgram
+from vicinal.mechanisms.convex._protocol.price_search import WorkingSetFull
+from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO
+
+SETTLING = ["newton", "working-set"]
+SEARCHES = [*SETTLING, "admm"]
+BALANCE = {"balance": {"equal": 0}}
+
+
+class Problem(NamedTuple):
+    """Devices and an environment, with the right prices of its limits, one after the other."""
+
+    devices: dict
+    environment: dict
+    prices: list
+
+
+def plant(cost, high, **more):
+    return {"device": "generator", "linear": cost, "high": high, **more}
+
+
+def load(power):
+    return {"device": "load", "power": power}
+
+
+def three_buses(room=0.01):
+    """The first line is full, so the town's next unit comes from the city, for 10 + 40."""
+    devices = {"plant": plant(10, 500), "town": load(20), "city": [load(5000), plant(50, 8000)]}
+    first, second = {"upper": 100, "agents": ["town", "city"]}, {"upper": 80 + room, "agents": ["city"]}
+    return Problem(devices, {"limits": BALANCE | {"first": first, "second": second}}, [10, 40, 0])
+
+
+def merit_order(spare=0.02, large=5000):
+    """The second plant has capacity to ``spare``, so its cost is the price."""
+    devices = {"large": plant(20, large), "second": plant(30, 100), "peak": plant(90, 100)}
+    return Problem(devices | {"town": load(large + 100 - spare)}, {"limits": BALANCE}, [30])
+
+
+def barely_used_hour(rest=0.001):
+    """The cars need the ``rest`` in the third hour, so the prices raise the first two tariffs to its 0.3."""
+    car = {"device": "vehicle", "power": 22}
+    devices = {"car": car | {"energy": 30}, "van": car | {"energy": 30 + rest}, "works": load(970)}
+    environment = {"periods": 4, "tariff": [0.1, 0.2, 0.3, 0.4], "limits": {"cable": {"upper": 1000}}}
+    return Problem(devices, environment, [0.2, 0.1, 0, 0])
+
+
+def tie(quadratic=0.05, line=None, large=5000):
+    """Two plants are full. Prices from the second one's last marginal cost up to 60 support that."""
+    second = plant(30, 100, quadratic=quadratic)
+    devices = {"large": plant(20, large), "second": second, "peak": plant(60, 100), "town": load(large + 100)}
+    limits = BALANCE | ({"line": line} if line else {})
+    return Problem(devices, {"limits": limits}, [30 + 200 * quadratic, 0][: len(limits)])
+
+
+def shedding():
+    """The third plant is 0.01 below its capacity, so its cost is the price."""
+    devices = {"a": plant(10, 70), "b": plant(13, 140), "c": plant(15, 90)}
+    return Problem(devices | {"town": [load(299.99), plant(10_000, 300)]}, {"limits": BALANCE}, [15])
+
+
+def run(problem, search="newton", overrides=None, **options):
+    *others, last = problem.devices
+    return vicinal.run(
+        {last: others},
+        {"name": "clearing", "prices": search},
+        utilities=problem.devices,
+        environment=problem.environment,
+        overrides=overrides or {},
+        **(options or {"lockstep": True, "out": False}),
+    )
+
+
+def list_prices(result):
+    return [price for name in sorted(result.limit_prices) for price in result.limit_prices[name]]
+
+
+def is_right(result, problem):
+    """Return whether each price is within 0.1 % of its own size, or of the largest if it should be 0."""
+    right = np.array(problem.prices)
+    sizes = np.where(right == 0, right.max(), right)
+    return bool((np.abs(list_prices(result) - right) <= 1e-3 * sizes).all())
+
+
+def list_coarse_answers(result):
+    assert result.passed, result.verdict
+    return [notice for notice in result.notices if notice.name == "coarse-answer"]
+
+
+def follow_advice(problem, search, notice):
+    return run(problem, search, {"stopping.tolerance": float(notice.rpartition("= ")[2])})
+
+
+class TestTheSearch:
+    @pytest.mark.parametrize("search", SETTLING)
+    @pytest.mark.parametrize("build", [three_buses, merit_order, barely_used_hour, tie])
+    def test_prices_beside_a_bound_are_right(self, build, search):
+        result = run(build(), search)
+        assert is_right(result, build()), result.limit_prices
+        assert (list_coarse_answers(result), result.price_choice) == ([], NEAREST_ZERO)
+
+    @pytest.mark.extended(but=["0", "1", "6"])
+    @pytest.mark.parametrize("seed", range(36))
+    def test_seeded_prices_that_pass_are_right_or_get_a_notice(self, seed):
+        rng = np.random.default_rng(seed)
+        room, large = 10 ** rng.uniform(-3, 0), round(10 ** rng.uniform(2, 4))
+        tied = tie(room / 10, large=large)
+        problem = [three_buses(room), merit_order(room, large), barely_used_hour(room), tied][seed % 4]
+        search = SEARCHES[seed % 3]
+        result = run(problem, search)
+        if problem is tied:  # any price up to the idle plant's cost is valid
+            problem = tied._replace(prices=np.clip(list_prices(result), tied.prices, 60))
+        assert is_right(result, problem) or not result.passed or list_coarse_answers(result)
+        assert search == "admm" or (result.passed and is_right(result, problem))
+
+    @pytest.mark.extended(but=["0-0.001-line0", "0-0.001-line1"])
+    @pytest.mark.parametrize("line", [{"agents": ["town"]}, {"agents": ["second", "peak", "town"]}])
+    @pytest.mark.parametrize("room", [0.001, 0.003])
+    @pytest.mark.parametrize("quadratic", [0, 0.05])
+    def test_a_line_with_room_beside_a_tie_has_the_price_zero_exactly(self, quadratic, room, line):
+        flow = 5100 if line["agents"] == ["town"] else 5000
+        problem = tie(quadratic, line | {"upper": flow + room})
+        result = run(problem)
+        assert is_right(result, problem), result.limit_prices
+        assert result.limit_prices["line"] == [0]
+
+    def test_a_town_beside_a_nearly_full_line_pays_nothing_for_it(self):
+        assert run(three_buses()).limit_prices["second"] == [0]
+
+    @pytest.mark.parametrize("search", SETTLING)
+    @pytest.mark.parametrize(
+        "problem",
+        [
+            three_buses(room=20),
+            merit_order(spare=50, large=200),
+            merit_order(spare=50, large=200)._replace(
+                environment={"limits": BALANCE | {"mega": {"upper": 1e-3, "coefficients": {"town": 1e-6}}}}
+            ),
+            three_buses(room=20)._replace(
+                environment={
+                    "limits": three_buses(room=20).environment["limits"]
+                    | {"kilo": {"upper": 1e8, "coefficients": {"city": 1e3, "plant": 1e3}}}
+                }
+            ),
+            Problem({"a": plant(20, 50), "b": plant(30, 1e7), "town": load(80)}, {"limits": BALANCE}, [30]),
+        ],
+        ids=["line", "plant", "a large unit", "a small unit", "wide bound"],
+    )
+    def test_a_run_with_ample_room_keeps_its_bits_and_rounds(self, request, problem, search):
+        now = run(problem, search)
+        request.getfixturevalue("earlier_search")
+        before = run(problem, search)
+        assert list_coarse_answers(now) == []
+        for key in ("rounds", "allocation", "limit_prices", "taxes"):
+            assert getattr(now, key) == getattr(before, key)
+
+    @pytest.mark.parametrize(
+        ("build", "rounds", "price"),
+        [(three_buses, 55, 10), (merit_order, 108, 30.16), (tie, 128, 39.69)],
+    )
+    def test_the_rules_of_earlier_stores_take_the_rounds_of_version_0_18(
+        self, earlier_search, build, rounds, price
+    ):
+        # A store replays only if the agents send the same sequence of sums. These numbers are that version's.
+        result = run(build())
+        assert (result.rounds, round(result.limit_prices["balance"][0], 2)) == (rounds, price)
+
+    def test_it_takes_at_most_eight_more_steps(self, monkeypatch):
+        monkeypatch.setattr(price_search, "has_settled", lambda state, limits: True)
+        steps = run(merit_order()).steps
+        monkeypatch.setattr(price_search, "has_settled", lambda state, limits: False)
+        result = run(merit_order())
+        assert (result.passed, result.steps) == (True, steps + 8)
+
+    @pytest.mark.parametrize("failure", [FloatingPointError, WorkingSetFull])
+    def test_the_last_optimal_state_stands_if_a_further_step_fails(self, monkeypatch, failure):
+        run_corrector = newton._InteriorPoint.run_corrector
+
+        def fail_once_optimal(self):
+            if self.is_optimal:
+                raise failure
+            yield from run_corrector(self)
+
+        monkeypatch.setattr(newton._InteriorPoint, "run_corrector", fail_once_optimal)
+        result = run(merit_order())
+        assert result.limit_prices["balance"] == pytest.approx([30.16], abs=0.01)
+        assert len(list_coarse_answers(result)) == 1
+
+    @pytest.mark.extended("masks its sums")
+    @pytest.mark.parametrize(
+        "problem",
+        [three_buses(0.005), three_buses(0.1), merit_order(), barely_used_hour(), tie(), shedding()],
+    )
+    def test_masked_sums_give_right_prices_or_a_notice(self, problem):
+        ring = list(zip(problem.devices, np.roll(list(problem.devices), 1).tolist(), strict=True))
+        settings = {"overrides": {"privacy.sums": "masked"}, "lockstep": True, "out": False}
+        result = vicinal.run(
+            ring, "clearing", utilities=problem.devices, environment=problem.environment, **settings
+        )
+        assert list_coarse_answers(result) or is_right(result, problem), result.limit_prices
+
+    @pytest.mark.processes
+    @pytest.mark.extended("starts other programs")
+    def test_processes_give_the_bits_of_lockstep_also_if_the_root_crashes(self, monkeypatch):
+        strike_in_rounds(monkeypatch)
+        # This run takes further steps, and further proposals. The root is the agent with the smallest id.
+        problem = tie(line={"upper": 5000.001, "agents": ["second", "peak", "town"]})
+        crash = {"event": [{"kind": "crash", "agents": ["large"], "at": 20, "down": 0.1}]}
+        expected = run(problem)
+        for overrides, restarts in (({}, 0), ({"faults": crash, "recovery.restart": True}, 1)):
+            result = run(problem, overrides=overrides, plot=False)
+            assert (result.mode, result.passed, result.restarts) == ("processes", True, restarts)
+            for key in ("allocation", "limit_prices", "taxes", "steps"):
+                assert getattr(result, key) == getattr(expected, key)
+
+
+def plant_prices(monkeypatch, prices):
+    """Let the agents end with these prices, whatever they have found."""
+
+    def choose(task, solution):
+        yield from ()
+        return replace(solution, price=np.reshape(prices, solution.price.shape) * 1.0)
+
+    monkeypatch.setattr(agent, "_choose_prices", choose)
+
+
+class TestTheJudge:
+    @pytest.mark.parametrize("search", SEARCHES)
+    @pytest.mark.parametrize(
+        ("problem", "wrong"),
+        [
+            (three_buses(0.005), [10, 39.8, 0.2]),
+            (merit_order(), [30.1]),
+            (barely_used_hour(), [0.199, 0.099, 0, 0]),
+            (tie(), [39.8]),
+        ],
+        ids=["line", "plant", "hour", "tie"],
+    )
+    def test_a_planted_price_gets_the_notice(self, monkeypatch, problem, wrong, search):
+        plant_prices(monkeypatch, wrong)
+        notices = list_coarse_answers(run(problem, search))
+        assert notices
+        assert all("price of the limit" in notice and notice.advisory for notice in notices)
+
+    @pytest.mark.parametrize("search", SEARCHES)
+    def test_a_limit_with_room_may_have_no_price_even_if_no_other_has_one(self, monkeypatch, search):
+        # The car's need fills the cheap hour but for 1 Wh. At any price up to 0.1 it would still charge then.
+        problem = barely_used_hour()._replace(
+            devices={"car": {"device": "vehicle", "energy": 29.999, "power": 29.999}, "works": load(970)}
+        )
+        assert list_coarse_answers(run(problem, search)) == []
+        plant_prices(monkeypatch, [0.02, 0, 0, 0])
+        (notice,) = list_coarse_answers(run(problem, search))
+        assert notice.startswith("the price of the limit cable is off by ")
+        assert float(notice.split("off by ")[1].split(",")[0]) == pytest.approx(0.02, rel=0.01)
+
+    def test_a_cheap_period_is_held_against_its_own_price(self, monkeypatch):
+        # The error of 0.02 is 1 % of the night's price, but below 0.1 % of the day's.
+        devices = {"cheap": plant(2, 100), "dear": plant(100, 5000), "town": load([99.99, 3000])}
+        plant_prices(monkeypatch, [2.02, 100])
+        (notice,) = list_coarse_answers(run(Problem(devices, {"periods": 2, "limits": BALANCE}, [2, 100])))
+        assert "is off by 0.02, although its own size is only 2." in notice
+
+    @pytest.mark.extended("clears twice")
+    @pytest.mark.parametrize("problem", [shedding(), three_buses(0.005)], ids=["plant", "line"])
+    def test_admm_gets_a_notice_whose_advice_works(self, problem):
+        result = run(problem, "admm")
+        (notice,) = list_coarse_answers(result)
+        assert not is_right(result, problem)
+        cured = follow_advice(problem, "admm", notice)
+        assert (list_coarse_answers(cured), is_right(cured, problem)) == ([], True)
+
+    @pytest.mark.parametrize("build", [three_buses, merit_order, barely_used_hour])
+    def test_the_advice_cures_the_earlier_search_too(self, earlier_search, build):
+        notice, *_ = list_coarse_answers(run(build()))
+        cured = follow_advice(build(), "newton", notice)
+        assert (list_coarse_answers(cured), is_right(cured, build())) == ([], True)
+
+    def test_an_unsolved_program_leaves_the_test_of_free_shifts(self, monkeypatch):
+        # The use z is from 0 to 1, and the optimum is between them. So only the optimal price supports it.
+        nothing, bounds = np.zeros((0, 1)), np.array([[1.0], [-1.0]])
+        program = ConvexProgram(
+            P=np.zeros((1, 1)),
+            q=np.array([-3.0]),
+            r=0.0,
+            A=nothing,
+            b=np.zeros(0),
+            G=bounds,
+            h=np.array([1.0, 0.0]),
+            U=np.ones((1, 1)),
+            u=np.zeros(1),
+        )
+        optimum = nearest_optimum.AgentOptimum(program, np.array([0.5]), np.array([3.0]), np.zeros(2), 1.0)
+        prepare = nearest_optimum.prepare_conic_solver
+
+        def prepare_failure(*problem):
+            return lambda linear: prepare(*problem)(linear)._replace(z=0 * linear, status="NumericalError")
+
+        monkeypatch.setattr(nearest_optimum, "prepare_conic_solver", prepare_failure)
+        assert optimum.measure_price_error(np.array([4.0]), negligible=0.0) == pytest.approx([1])
