@@ -35,16 +35,17 @@ _FORMULA = re.compile(r"\$(?![\s)\]/,])[^$]+(?<![\s(\[/])\$(?!\d)")
 
 def prepare_for_edits(figure: Figure, panels: Sequence[Axes]) -> None:
     """Let the author add curves, and change titles, labels and scales. Call this after ``fit_texts``."""
-    from matplotlib import cycler, rcParams, rcParamsDefault
+    from matplotlib import rcParams, rcParamsDefault
 
     if figure.legends:
         legend = figure.legends[0]
         vars(figure)["suptitle"] = partial(_set_title_above_legend, figure, legend, _locate_legend(legend))
-    cycle = rcParams["axes.prop_cycle"]
-    if cycle == rcParamsDefault["axes.prop_cycle"]:
-        cycle = cycler(color=_SPARE_COLOURS)
+    has_own_cycle = rcParams["axes.prop_cycle"] != rcParamsDefault["axes.prop_cycle"]
     for axes in panels:
-        axes.set_prop_cycle(cycle)
+        if has_own_cycle:
+            axes.set_prop_cycle(None)  # it begins again
+        else:
+            axes.set_prop_cycle(color=_SPARE_COLOURS)
         if axes.axison:
             clip = partial(_clip_marks, [line for line in axes.lines if not line.get_clip_on()])
             axes.callbacks.connect("xlim_changed", clip)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+import numpy as np
 from matplotlib.ticker import FixedLocator
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ class _PlannedTicks(FixedLocator):
     def __init__(self, axes: Axes, ticks: Sequence[float]) -> None:
         super().__init__(ticks)
         self._axes = axes
-        self._planned = self.locs
+        self._planned = ticks
         self._limits = axes.get_xlim()
         self._formatter = axes.xaxis.get_major_formatter()
         self._earlier = axes.xaxis.get_major_locator()
@@ -31,5 +32,6 @@ class _PlannedTicks(FixedLocator):
     def __call__(self) -> Sequence[float]:
         if self._axes.xaxis.get_major_formatter() is self._formatter:
             # ``set_xticklabels`` pairs its labels with ``locs``, so those must be the ticks last seen.
-            self.locs = self._planned if self._axes.get_xlim() == self._limits else self._earlier()
+            is_planned = self._axes.get_xlim() == self._limits
+            self.locs = np.asarray(self._planned if is_planned else self._earlier())
         return super().__call__()
