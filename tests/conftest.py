@@ -18,6 +18,7 @@ from tests.compiling import pytest_collection  # noqa: F401 (a hook)
 from tests.parts import pytest_itemcollected, pytest_pycollect_makeitem  # noqa: F401 (hooks)
 
 # Make the output independent of the user's colour and terminal size settings.
+os.environ.pop("JPY_PARENT_PID", None)  # or tests that a notebook starts would draw no progress
 for name in ("FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "TTY_INTERACTIVE", "COLUMNS", "LINES"):
     os.environ.pop(name, None)
 

@@ -1,0 +1,41 @@
+"""The terminal's panel for the progress of a run, above which agents in other processes can print."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING
+
+from rich.console import Group
+from rich.control import Control
+from rich.live import Live
+from rich.segment import ControlType, Segment, SegmentLines, Segments
+
+from vicinal.broker._system.terminal import ERASE_PROGRESS
+
+if TYPE_CHECKING:
+    from rich.console import Console, ConsoleRenderable
+
+
+class _Panel(Live):
+    """A display that leaves the cursor at its top, from where any process can erase it.
+
+    rich leaves the cursor at the bottom, and counts lines to get back. After another process has printed, it
+    would erase that print instead of the display.
+    """
+
+    def process_renderables(self, renderables: list[ConsoleRenderable]) -> list[ConsoleRenderable]:
+        if not self.console.is_interactive:
+            return renderables
+        erase = Segments([Segment(ERASE_PROGRESS, control=[(ControlType.ERASE_IN_LINE, 2)])])
+        lines = self.console.render_lines(self.renderable, pad=False)[: self.console.height - 1]
+        return [erase, *renderables, SegmentLines(lines, new_lines=True), Control.move(y=-len(lines))]
+
+    def stop(self) -> None:
+        self.update(Group())
+        super().stop()
+
+
+def create_panel(console: Console) -> Live:
+    """Return a display that is drawn on request, and vanishes when it stops."""
+    kind = Live if sys.platform == "win32" else _Panel  # there, agents do not erase
+    return kind(Group(), console=console, auto_refresh=False, transient=True)
