@@ -63,6 +63,12 @@ def measure_header(items: int) -> int:
     return SHORT_HEADER_BYTES if items <= SHORT_ITEMS else 3 if items < 1 << 16 else 5
 
 
+@lru_cache(maxsize=256)
+def measure_vector(length: int) -> int:
+    """Do as ``measure_array`` for a float64 array with one axis, but faster."""
+    return measure_array((length,), _arrays.FLOAT64)
+
+
 @lru_cache(maxsize=256)  # most messages of a run share a few shapes
 def measure_array(shape: tuple[int, ...], dtype: np.dtype[Any]) -> int:
     """Return the encoded size of an array that a format with ``typed_arrays`` can carry."""

@@ -11,7 +11,13 @@ from hypothesis.extra.numpy import array_shapes, arrays
 from tests.interface.drawn_functions import describe, spoil
 from vicinal._functions.ordinary_bodies import inspect_body
 from vicinal.broker import codec
-from vicinal.broker._body_size import measure_array, measure_ascii, measure_header, measure_integer
+from vicinal.broker._body_size import (
+    measure_array,
+    measure_ascii,
+    measure_header,
+    measure_integer,
+    measure_vector,
+)
 
 WIRE = codec.NativeFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)
@@ -51,6 +57,7 @@ def test_sizes_are_right_on_both_sides_of_each_change_of_header():
     for length in (0, 1, 2, 3, 31, 32, 61, 62, 8191, 8192, 16_381, 16_382):
         for array in (np.zeros(length), np.zeros(length, np.float32)):
             assert measure_array(array.shape, array.dtype) == measure(array)
+        assert measure_vector(length) == measure(np.zeros(length))
     for items in (0, 15, 16, 65_535, 65_536):
         assert measure_header(items) + items == measure((None,) * items)
 
