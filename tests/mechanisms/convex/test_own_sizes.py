@@ -200,3 +200,16 @@ def test_a_vehicle_shows_the_error_of_a_price_but_not_a_common_shift():
     optimum = AgentOptimum(program, np.ones(2), np.array([3.0, 3.0]), np.zeros(4), 1.0)
     assert optimum.measure_price_error(np.array([4.0, 6.0]), negligible=0.0) == pytest.approx([-1, 1])
     assert optimum.measure_price_error(np.array([5.0, 5.0]), negligible=0.0) == pytest.approx([0, 0])
+
+
+def test_a_barely_used_plant_that_sets_the_price_gets_a_notice_with_a_cure():
+    # The third plant is content with any output, but the others leave it the last 500.
+    plants = {"a": (0, 2.15e7), "b": (700, 2.6e5), "c": (2470, 9e4), "d": (2590, 1.6e5)}
+    agents = {i: {"device": "generator", "linear": cost, "high": high} for i, (cost, high) in plants.items()}
+    environment = balance(**agents, town={"device": "load", "power": 2.15e7 + 2.6e5 + 500})
+    result = clear(environment)
+    (sentence,) = result.coarse_answers
+    assert sentence.startswith(
+        f"c's use of the limit balance is off by {abs(result.allocation['c'][0] + 500):.3g},"
+    )
+    assert follow_advice(environment, sentence).allocation["c"] == pytest.approx([-500], rel=1e-3)

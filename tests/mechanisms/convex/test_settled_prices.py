@@ -67,6 +67,20 @@ def tie(quadratic=0.05, line=None, large=5000):
     return Problem(devices, {"limits": limits}, [30 + 200 * quadratic, 0][: len(limits)])
 
 
+def street_in_two_units():
+    """The cable has room, and so has a further limit, which is in W instead of kW."""
+    car = {"device": "vehicle", "power": 11}
+    devices = {
+        "a": car | {"energy": 5},
+        "b": car | {"energy": 7, "quadratic": 0.01},
+        "c": car | {"energy": 7},
+    }
+    devices["house"] = load([1.9, 4.2, 3.3, 1.4, 2.7, 2.9, 1.6, 3.9])
+    limits = {"cable": {"upper": 20.5}, "garage": {"upper": 25_500, "coefficients": {"a": 1000, "b": 1000}}}
+    tariff = [0.31, 0.19, 0.1, 0.39, 0.19, 0.19, 0.37, 0.28]
+    return Problem(devices, {"periods": 8, "tariff": tariff, "limits": limits}, [0] * 16)
+
+
 def shedding():
     """The third plant is 0.01 below its capacity, so its cost is the price."""
     devices = {"a": plant(10, 70), "b": plant(13, 140), "c": plant(15, 90)}
@@ -150,12 +164,7 @@ class TestTheSearch:
             merit_order(spare=50, large=200)._replace(
                 environment={"limits": BALANCE | {"mega": {"upper": 1e-3, "coefficients": {"town": 1e-6}}}}
             ),
-            three_buses(room=20)._replace(
-                environment={
-                    "limits": three_buses(room=20).environment["limits"]
-                    | {"kilo": {"upper": 1e8, "coefficients": {"city": 1e3, "plant": 1e3}}}
-                }
-            ),
+            street_in_two_units(),
             Problem({"a": plant(20, 50), "b": plant(30, 1e7), "town": load(80)}, {"limits": BALANCE}, [30]),
         ],
         ids=["line", "plant", "a large unit", "a small unit", "wide bound"],
