@@ -22,7 +22,7 @@ PARTS = {
     "experiments": "experiments",
     "own": "own_protocol",
     "trace": "trace_cost",
-    "world": "world_steps",
+    "world": "worlds",
     "data": "real_data",
     "scale": "scale",
     "groups": "host_groups",

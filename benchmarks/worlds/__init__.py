@@ -1,0 +1,1 @@
+"""Control studies with a world, in vicinal, in mosaik and in a plain loop."""
