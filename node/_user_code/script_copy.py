@@ -12,7 +12,12 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from vicinal.node._user_code.script_objects import copied_cell_labels, copied_namespaces, script_objects
+from vicinal.node._user_code.script_objects import (
+    common_namespaces,
+    copied_cell_labels,
+    copied_namespaces,
+    script_objects,
+)
 from vicinal.node._user_code.source_files import ModuleChanged
 
 PYTHON_VERSION = f"{sys.implementation.name} {sys.version_info.major}.{sys.version_info.minor}"
@@ -78,8 +83,11 @@ class ScriptCopy:
 
     def install(self) -> None:
         """Load a copy of objects by their ``__main__:name``, and let ``import_object`` find them."""
-        for copy in (self, *(ScriptCopy(**data) for data in self.private.values())):
-            _installed.update(copy.load())
+        first_namespace = len(copied_namespaces)
+        _installed.update(self.load())
+        common_namespaces.extend(copied_namespaces[first_namespace:])
+        for data in self.private.values():
+            _installed.update(ScriptCopy(**data).load())
         script_objects.update(_installed)
 
     @contextmanager

@@ -155,12 +155,13 @@ def test_a_global_list_of_texts_or_whole_numbers_is_named_only_if_it_changes(scr
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-def test_a_list_that_a_utility_changes_is_named(script):
+@pytest.mark.parametrize("hosts", [None, 1])
+def test_a_utility_may_count_its_calls_in_a_list_in_a_strict_run(script, hosts):
     main = script("CALLS = [0]\ndef utility(x):\n    CALLS[0] += 1\n    return np.log(1 + x)")
-    notices = []
-    utilities = dict.fromkeys("ab", main.utility)
-    vicinal.run(PAIR, "summary", utilities=utilities, capacities=[2], warn=notices.append)
-    assert [re.search("copy of (.*);", notice)[1] for notice in notices] == ["CALLS"]
+    problem = {"utilities": dict.fromkeys("ab", main.utility), "capacities": [2]}
+    result = vicinal.run(PAIR, "summary", **problem, hosts=hosts, overrides={"notices.strict": True})
+    assert result.passed
+    assert not result.notices
 
 
 @pytest.mark.parametrize(
