@@ -40,6 +40,13 @@ def test_a_name_beside_a_formula_gives_at_most_one_notice(caplog, name, count):
     assert len(caplog.messages) == count
 
 
+def test_a_formula_in_computer_modern_falls_back_on_no_font(caplog):
+    with matplotlib.rc_context({"mathtext.fontset": "cm"}):
+        build_figure([build_run(scenario=NAME, numbers={"error": 1e-3})], ["x"])
+    [notice] = caplog.messages
+    assert "boxes for の, ⬥, which" in notice
+
+
 def test_both_cures_draw_every_character(caplog):
     runs = [build_run(scenario=NAME)]
     draw_and_save_figure(runs, ["x"], "boxes.pdf")

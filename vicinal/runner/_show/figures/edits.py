@@ -39,7 +39,8 @@ def prepare_for_edits(figure: Figure, panels: Sequence[Axes]) -> None:
 
     if figure.legends:
         legend = figure.legends[0]
-        vars(figure)["suptitle"] = partial(_set_title_above_legend, figure, legend, _locate_legend(legend))
+        place = _locate_legend(legend)
+        vars(figure)["suptitle"] = partial(_set_title_above_legend, figure, legend, own_place=place)
     has_own_cycle = rcParams["axes.prop_cycle"] != rcParamsDefault["axes.prop_cycle"]
     for axes in panels:
         if has_own_cycle:
@@ -113,20 +114,29 @@ def _replace_title(axes: Axes, own_text: str, /, *arguments: Any, **options: Any
 
 
 def _set_title_above_legend(
-    figure: Figure, legend: Legend, own_place: NDArray[np.float64], /, *arguments: Any, **options: Any
+    figure: Figure,
+    legend: Legend,
+    /,
+    *arguments: Any,
+    own_place: NDArray[np.float64] | None = None,
+    **options: Any,
 ) -> Text:
     """Do as ``Figure.suptitle``, and move the legend below it. The layout would give both the same row.
 
     A legend that is no longer at its ``own_place`` stays where the author has put it.
     """
     from matplotlib.layout_engine import ConstrainedLayoutEngine
+    from matplotlib.transforms import ScaledTranslation
 
+    if own_place is None:  # in a pickle of version 0.18
+        own_place = _locate_legend(legend)
     title = type(figure).suptitle(figure, *arguments, **options)
     engine = figure.get_layout_engine()
     is_in_place = legend in figure.legends and np.allclose(_locate_legend(legend), own_place, atol=MARGIN / 2)
     if is_in_place and isinstance(engine, ConstrainedLayoutEngine):
         inches = title.get_window_extent().height / figure.dpi + MARGIN
-        legend.set_bbox_to_anchor((0, 0, 1, 1 - inches / figure.get_figheight()))
+        lowered = figure.transFigure + ScaledTranslation(0, -inches, figure.dpi_scale_trans)
+        legend.set_bbox_to_anchor((0, 0, 1, 1), lowered)
         engine.set(rect=(0, 0, 1, 1 - (measure_legend(legend) + MARGIN) / figure.get_figheight()))
         own_place[:] = _locate_legend(legend)
     return title

@@ -59,7 +59,8 @@ def _list_missing(text: Text) -> list[str]:
             paths.append(findfont(FontProperties(family=[family]), fallback_to_default=False))
     paths = paths or [findfont(FALLBACK_FONT)]
     if text.get_parse_math() and is_math_text(text.get_text()):
-        paths[1:] = [findfont("STIXGeneral")]  # a text with a formula falls back on this one alone
+        # A text with a formula falls back on one font alone, and with Computer Modern on none.
+        paths[1:] = [] if text.get_math_fontfamily() == "cm" else [findfont("STIXGeneral")]
     characters = (character for character in text.get_text() if character.isprintable())
     return [character for character in characters if not any(_has_glyphs(path, character) for path in paths)]
 
