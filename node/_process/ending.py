@@ -19,7 +19,6 @@ from types import FrameType
 from typing import NoReturn
 
 from vicinal.broker._system import children
-from vicinal.broker._system.terminal import make_erasing
 from vicinal.node._process.import_cleanup import leave_cleanup_to_caller
 from vicinal.node._process.last_words import print_line_by_line, report_crashes
 from vicinal.node._process.unclosed_files import complete_files, skip_frozen_objects
@@ -42,7 +41,6 @@ class _Interrupted(SystemExit):
 def prepare_process(crash_file: str | None = None) -> None:
     """Prepare any process in which agents run for their prints, crashes and child processes."""
     print_line_by_line()
-    sys.stdout, sys.stderr = make_erasing(sys.stdout), make_erasing(sys.stderr)
     report_crashes(crash_file)
     if hasattr(os, "register_at_fork"):
         # A child that is terminated at once must not get the signal before it has its own handler.

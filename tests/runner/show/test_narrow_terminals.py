@@ -116,10 +116,10 @@ def test_keys_that_are_wider_than_the_terminal_lose_nothing():
     assert " ".join(lines).split() == [*rows[0], *rows[1]]
 
 
-@pytest.mark.parametrize("has_colours", [False, True])
-def test_a_pipe_keeps_whole_rows(monkeypatch, has_colours):
-    if has_colours:
-        monkeypatch.setenv("FORCE_COLOR", "1")
+@pytest.mark.parametrize("variable", [None, "FORCE_COLOR", "TTY_COMPATIBLE"])
+def test_a_pipe_keeps_whole_rows(monkeypatch, variable):
+    if variable:
+        monkeypatch.setenv(variable, "1")
     table = make_table(("agent", "a", "b"), ("x", "1" * 30, "2" * 30))
     assert lay_out_table(table, Console(file=io.StringIO(), width=40))[1:] == [
         f"    x      {'1' * 30}  {'2' * 30}"

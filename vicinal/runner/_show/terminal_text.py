@@ -26,8 +26,9 @@ _GAP = 2  # between two columns
 
 
 def is_screen(console: Console) -> bool:
-    """Return whether a console has a limited width. With FORCE_COLOR, rich takes a pipe for a terminal."""
-    return console.file.isatty() if "FORCE_COLOR" in os.environ else console.is_terminal
+    """Return whether a console has a limited width. Two variables make rich take a pipe for a terminal."""
+    is_forced = "FORCE_COLOR" in os.environ or "TTY_COMPATIBLE" in os.environ
+    return console.file.isatty() if is_forced else console.is_terminal
 
 
 def print_lines(lines: Iterable[str], console: Console, *, indent: int = 0, style: str = "") -> None:

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
+from vicinal.broker._system.terminal import announce_progress
 from vicinal.runner._show.python_progress import show_finished_runs
 
 QUIET_SECONDS = 5.0  # a plain choice
@@ -29,7 +30,7 @@ def show_sweep_progress(
     from vicinal.runner._show.progress_counter import ProgressCounter
 
     counter = ProgressCounter(Console(stderr=True, emoji=False), what, total)
-    with contextlib.ExitStack() as stack:
+    with announce_progress(), contextlib.ExitStack() as stack:
         # One run may take long, so the display cannot wait for the next count.
         timer = threading.Timer(began + QUIET_SECONDS - time.monotonic(), stack.enter_context, (counter,))
         timer.daemon = True
