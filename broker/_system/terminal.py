@@ -69,8 +69,9 @@ class _ErasingBuffer(io.BufferedIOBase):
         self._terminal = terminal
         self._unwritten = bytearray()
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._terminal, name)
+    @property
+    def name(self) -> str:
+        return self._terminal.name
 
     def fileno(self) -> int:
         return self._terminal.fileno()

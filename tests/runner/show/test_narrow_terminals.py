@@ -57,7 +57,7 @@ def assert_whole(narrow, wide, width):
 def command(monkeypatch, capsys, tmp_path):
     """Return a function that gives the output of a command in a terminal of some width."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("TTY_COMPATIBLE", "1")
+    monkeypatch.setattr(Console, "is_terminal", True)
     monkeypatch.setenv("TERM", "xterm")
 
     def run(width, *arguments):
