@@ -6,7 +6,7 @@ from tests.docs.blocks import DOCS, navigation
 
 # The books are tabs of the site. Every written page outside the other two counts towards the first.
 FIRST_BOOK = "Manual"
-BUDGETS = {FIRST_BOOK: 36_150, "Mechanisms": 26_290, "Applications": 12_760}
+BUDGETS = {FIRST_BOOK: 35_960, "Mechanisms": 26_430, "Applications": 12_810}
 
 
 def list_pages(book):
