@@ -119,6 +119,19 @@ def follow_advice(problem, search, notice):
     return run(problem, search, {"stopping.tolerance": float(notice.rpartition("= ")[2])})
 
 
+@pytest.mark.parametrize(("dear", "room"), [(1000, 0.01), (3000, 0.01), (3000, 2)])
+def test_a_cheap_towns_price_is_not_held_against_that_of_a_dear_city(dear, room):
+    """The first line has room, so the town pays the plant's 10. Only the city is behind the full one."""
+    devices = {"plant": plant(10, 5000), "town": load(20), "city": [load(1000), plant(dear, 5000)]}
+    first, second = {"upper": 150 + room, "agents": ["town", "city"]}, {"upper": 130, "agents": ["city"]}
+    problem = Problem(devices, {"limits": BALANCE | {"first": first, "second": second}}, [10, 0, dear - 10])
+    result = run(problem)
+    if notices := list_coarse_answers(result):
+        result = follow_advice(problem, "newton", notices[0])
+    assert not list_coarse_answers(result)
+    assert sum(list_prices(result)[:2]) == pytest.approx(10, rel=1e-3)
+
+
 class TestTheSearch:
     @pytest.mark.parametrize("search", SETTLING)
     @pytest.mark.parametrize("build", [three_buses, merit_order, barely_used_hour, tie])
