@@ -6,7 +6,7 @@ from tests.docs.blocks import DOCS, navigation
 
 # The books are tabs of the site. Every written page outside the other two counts towards the first.
 FIRST_BOOK = "Manual"
-BUDGETS = {FIRST_BOOK: 35_960, "Mechanisms": 26_430, "Applications": 12_810}
+BUDGETS = {FIRST_BOOK: 35_950, "Mechanisms": 26_450, "Applications": 12_800}
 
 
 def list_pages(book):

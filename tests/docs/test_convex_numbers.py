@@ -39,9 +39,9 @@ def test_payments_depend_on_the_search_where_schedules_tie():
     newton, admm = (bill["congestion_payment"] for bill in bills)
     (total,) = {f"{bill['total']:.2f}" for bill in bills}
     page = read("mechanisms/convex.md")
-    assert f'pays {newton:.3f} for congestion with `"newton"` and {admm:.3f} with `"admm"`' in page
-    assert f"its bill stays {total}." in page
-    assert "the smaller one receives {:.0f} or {:.0f}.".format(*revenues) in page
+    assert f'pays {newton:.3f} for congestion, but {admm:.3f} with `mechanism.prices = "admm"`' in page
+    assert f"Its bill stays {total}." in page
+    assert "the smaller one sells for {:.0f} or for {:.0f}.".format(*revenues) in page
 
 
 def test_an_indispensable_house_is_paid_the_cap_for_what_the_other_lacks():
@@ -68,4 +68,4 @@ def test_a_standing_network_keeps_the_search_that_ends_before_prices_settle():
     (standing,) = proposals["d"].result["price"]
     single = run({"d": [*"abc"]}, "clearing", utilities=devices, environment=BALANCE)
     (right,) = single.limit_prices["balance"]
-    assert f"pays {standing:.2f} instead of {right:.4g}." in read("operation/standing-mechanisms.md")
+    assert f"the price is {standing:.2f} instead of {right:.4g}." in read("operation/standing-mechanisms.md")
