@@ -290,6 +290,18 @@ class TestTheJudge:
         assert notice.startswith("the price of the limit cable is off by ")
         assert float(notice.split("off by ")[1].split(",")[0]) == pytest.approx(0.02, rel=0.01)
 
+    def test_a_lines_unique_price_is_held_against_its_own_size(self, monkeypatch):
+        # Both plants are marginal, so the line's price is 1020 - 1000. The error of 0.5 is 2.5 % of that, but
+        # below 0.1 % of what the city pays for a unit.
+        devices = {"plant": plant(1000, 500), "city": [load(200), plant(1020, 200)]}
+        devices["works"] = [load(100_000), plant(900, 100_000)]  # its turnover lets the checks pass
+        limits = BALANCE | {"line": {"upper": 100, "agents": ["city"]}}
+        problem = Problem(devices, {"limits": limits}, [1000, 20])
+        assert list_coarse_answers(run(problem)) == []
+        plant_prices(monkeypatch, [1000, 20.5])
+        (notice,) = list_coarse_answers(run(problem))
+        assert notice.startswith("the unique price of the limit line is off by 0.5,")
+
     def test_a_cheap_period_is_held_against_its_own_price(self, monkeypatch):
         # The error of 0.02 is 1 % of the night's price, but below 0.1 % of the day's.
         devices = {"cheap": plant(2, 100), "dear": plant(100, 5000), "town": load([99.99, 3000])}
