@@ -7,7 +7,7 @@ import io
 import os
 import sys
 from collections.abc import Iterator
-from typing import Any, BinaryIO, TextIO
+from typing import Any, BinaryIO, TextIO, cast
 
 ERASE_PROGRESS = "\x1b[2K\x1b[G\x1b[J"  # the cursor's line, and all below it
 
@@ -55,7 +55,9 @@ def make_erasing(stream: TextIO) -> TextIO:
         return stream
     stream.flush()
     buffer: Any = _ErasingBuffer(stream.buffer)
-    return io.TextIOWrapper(buffer, stream.encoding, stream.errors, line_buffering=True)
+    erasing: Any = io.TextIOWrapper(buffer, stream.encoding, stream.errors, line_buffering=True)
+    erasing.mode = getattr(stream, "mode", "w")
+    return cast("TextIO", erasing)
 
 
 class _ErasingBuffer(io.BufferedIOBase):
@@ -68,10 +70,12 @@ class _ErasingBuffer(io.BufferedIOBase):
     def __init__(self, terminal: BinaryIO) -> None:
         self._terminal = terminal
         self._unwritten = bytearray()
+        self._users_bar = b""  # its last state, which a line break must keep
 
-    @property
-    def name(self) -> str:
-        return self._terminal.name
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):  # through one of these, a freed stream would warn that the terminal is open
+            raise AttributeError(name)
+        return getattr(self._terminal, name)
 
     def fileno(self) -> int:
         return self._terminal.fileno()
@@ -89,13 +93,19 @@ class _ErasingBuffer(io.BufferedIOBase):
     def flush(self) -> None:
         # A line break flushes the stream by itself, and the print may then go on with the rest.
         end = self._unwritten.rfind(b"\n") + 1 or len(self._unwritten)
-        data = self._unwritten[:end]
+        data = bytes(self._unwritten[:end])
         del self._unwritten[:end]
         if not data:
             return
         if self.isatty():  # an agent may have redirected the descriptor, to capture a solver's output
-            is_finished = data.endswith((b"\n", b"\r")) or data.startswith(b"\r")
-            data[:0] = ERASE_PROGRESS.encode()
-            data += b"" if is_finished else b"\n"
+            data = ERASE_PROGRESS.encode() + self._complete_line(data)
         self._terminal.write(data)
         self._terminal.flush()
+
+    def _complete_line(self, data: bytes) -> bytes:
+        """Return what must stand on the screen after the line has been erased."""
+        if data.startswith(b"\n"):
+            data = self._users_bar + data
+        is_bar = not data.endswith(b"\n") and (data.startswith(b"\r") or data.endswith(b"\r"))
+        self._users_bar = data if is_bar else b""
+        return data if is_bar or data.endswith(b"\n") else data + b"\n"

@@ -100,6 +100,7 @@ def agent(config):
         file.seek(0)
         assert file.read() == b"42.5\\n"
     assert isinstance(sys.stdout, io.TextIOWrapper)
+    assert (sys.stdout.mode, type(sys.stdout.buffer.raw)) == ("w", io.FileIO)
 
 if __name__ == "__main__":
     {call}
@@ -133,3 +134,27 @@ def test_a_print_of_several_lines_gets_no_further_line_break(monkeypatch):
         while not data.endswith(b"three\r\n"):
             data += shown.read(1000)
     assert data.decode().replace(ERASE_PROGRESS, "") == "one\r\ntwo three\r\n"
+
+
+OWN_STREAM = """
+import io, sys, vicinal
+
+def agent(config):
+    if config.agent == 0:
+        sys.stdout = io.TextIOWrapper({buffer}, encoding="utf-8", line_buffering=True)
+        for step in range(3):
+            print(f"\\rstep {{step}}", end="", flush=True)
+        print()
+    yield vicinal.Say(1)
+
+{call}
+print("the end")
+"""
+
+
+@pytest.mark.extended("starts real processes")
+@pytest.mark.processes
+@pytest.mark.parametrize("buffer", ["sys.stdout.buffer", "sys.stdout.detach()"])
+def test_an_agents_own_stream_and_the_last_state_of_its_bar_survive_a_sweep(tmp_path, buffer):
+    data = run_in_terminal(tmp_path, OWN_STREAM.format(buffer=buffer, call=CALLS["sweep"]))
+    assert list_own_lines(data) == ["step 2", "the end"]
