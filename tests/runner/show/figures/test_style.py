@@ -26,8 +26,7 @@ from vicinal.runner.errors import UserError
 def test_a_style_has_the_chosen_width_and_font(width, size, expected):
     style = make_figure_style(width, "serif", size)
     assert (style.width, style.rc_params["font.size"]) == expected
-    assert style.rc_params["font.family"] == "serif, DejaVu Sans"
-    assert style.rc_params["mathtext.fontset"] == "stix"
+    assert (style.rc_params["font.family"], style.rc_params["mathtext.fontset"]) == ("serif", "stix")
     assert style.dpi >= make_figure_style().dpi
 
 
