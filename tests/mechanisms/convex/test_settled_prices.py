@@ -289,6 +289,7 @@ class TestTheJudge:
         (notice,) = list_coarse_answers(run(problem, search))
         assert notice.startswith("the price of the limit cable is off by ")
         assert float(notice.split("off by ")[1].split(",")[0]) == pytest.approx(0.02, rel=0.01)
+        assert float(notice.split("is only ")[1].split(". ")[0]) < 1e-5
 
     def test_a_lines_unique_price_is_held_against_its_own_size(self, monkeypatch):
         # Both plants are marginal, so the line's price is 1020 - 1000. The error of 0.5 is 2.5 % of that, but
@@ -301,13 +302,16 @@ class TestTheJudge:
         plant_prices(monkeypatch, [1000, 20.5])
         (notice,) = list_coarse_answers(run(problem))
         assert notice.startswith("the unique price of the limit line is off by 0.5,")
+        assert "its own size is only 20. " in notice
 
-    def test_a_cheap_period_is_held_against_its_own_price(self, monkeypatch):
-        # The error of 0.02 is 1 % of the night's price, but below 0.1 % of the day's.
-        devices = {"cheap": plant(2, 100), "dear": plant(100, 5000), "town": load([99.99, 3000])}
-        plant_prices(monkeypatch, [2.02, 100])
-        (notice,) = list_coarse_answers(run(Problem(devices, {"periods": 2, "limits": BALANCE}, [2, 100])))
-        assert "is off by 0.02, although its own size is only 2." in notice
+    @pytest.mark.parametrize("night", [2, 0.5, 0.25])
+    def test_a_cheap_period_is_held_against_its_own_price(self, monkeypatch, night):
+        # The error of 0.02 is 1 % of the night's price or more, but below 0.1 % of the day's.
+        devices = {"cheap": plant(night, 100), "dear": plant(100, 5000), "town": load([99.99, 3000])}
+        problem = Problem(devices, {"periods": 2, "limits": BALANCE}, [night, 100])
+        plant_prices(monkeypatch, [night + 0.02, 100])
+        (notice,) = list_coarse_answers(run(problem))
+        assert f"is off by 0.02, although its own size is only {night}. " in notice
 
     @pytest.mark.extended("clears twice")
     @pytest.mark.parametrize("problem", [shedding(), three_buses(0.005)], ids=["plant", "line"])
