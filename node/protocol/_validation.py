@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import reprlib
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -11,6 +10,7 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.node._user_code.native import unpack_body
 from vicinal.node.protocol._contract import format_round
+from vicinal.node.protocol._short_repr import ShortRepr
 from vicinal.node.protocol._stopping import is_settling
 from vicinal.node.protocol.errors import AgentError
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.protocol import Say
 
-_SHORT = reprlib.Repr()
+_SHORT = ShortRepr()
 _SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 4, 70, 70
 
 

@@ -227,15 +227,17 @@ def test_infinity_after_a_huge_number_fails_the_run():
     assert "It sends 1e256 and then infinity" in read("reference/protocol-functions.md")
 
 
-def test_an_integer_that_is_squared_again_and_again_stays_finite():
+@pytest.mark.extended("squares integers of a MiB")
+def test_an_integer_that_is_squared_again_and_again_goes_on_until_its_message_is_too_large():
     def square(config):
         number = 10
-        for _ in range(10):
-            heard = yield vicinal.Say(number)
+        while True:
+            yield vicinal.Say(number)
             number *= number
-        return len(str(*heard.broadcasts.values()))
 
-    assert run(PAIR, square).values == {0: 513, 1: 513}  # the digits of 1e512, which no float holds
+    # Round k sends 10**(2**k). At 3.32 bits for a digit, round 22 is the first with over 2**23 bits, a MiB.
+    with pytest.raises(RunFailed, match=r"^agent 0, round 22: .* exceeds the limit .* of 13,933,177 bits"):
+        run(PAIR, square)
     assert "The integer 10 never overflows" in read("reference/protocol-functions.md")
 
 

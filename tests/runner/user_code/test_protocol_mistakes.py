@@ -150,3 +150,20 @@ def test_the_lockstep_loop_explains_what_it_cannot_step():
         lockstep.run({"a": forgets_say_later(None)}, {"a": []})
     with pytest.raises(TypeError, match="the protocol is 3; expected a generator"):
         lockstep.run({"a": has_no_yield(None)}, {"a": []})
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda number: number,
+        lambda number: Say([number], accepts=lambda body, sender: False),
+        lambda number: Say([number] * 500),
+    ],
+    ids=["no Say", "rejected", "too large"],
+)
+def test_an_error_can_show_an_integer_that_python_refuses_to_print(make):
+    def send(config):
+        yield make(1 << 20_000)  # it has 6,021 digits, and Python prints at most 4,300
+
+    with pytest.raises(vicinal.RunFailed, match=r"^agent a, round 0: .*<an integer of 20,001 bits>"):
+        vicinal.run(PAIR, send, lockstep=True, out=False)
