@@ -289,7 +289,7 @@ class TestTheJudge:
         (notice,) = list_coarse_answers(run(problem, search))
         assert notice.startswith("the price of the limit cable is off by ")
         assert float(notice.split("off by ")[1].split(",")[0]) == pytest.approx(0.02, rel=0.01)
-        assert float(notice.split("is only ")[1].split(". ")[0]) < 1e-5
+        assert "its own size is only 0. " in notice
 
     def test_a_lines_unique_price_is_held_against_its_own_size(self, monkeypatch):
         # Both plants are marginal, so the line's price is 1020 - 1000. The error of 0.5 is 2.5 % of that, but
