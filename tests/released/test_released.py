@@ -25,7 +25,7 @@ from vicinal.topologies import load_scenario
 HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
-NEWEST = HERE / "189ec75b"
+NEWEST = HERE / "8b1a1265"
 CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST)]
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
