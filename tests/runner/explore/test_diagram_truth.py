@@ -393,3 +393,17 @@ def test_a_dropped_message_is_not_blamed_on_a_receiver_that_has_returned(loss, r
     cuts = [{"kind": "cut", "at": 0, "links": [[0, 1]], "lasts": 1}] * loss
     failure = fail([(0, 1)], agent, faults={"event": cuts}, trace=True, eventually=[lambda net: False])
     assert reason in "".join(failure._traced.trace)
+    assert ("its receiver had returned" in failure.diagram) == (not loss)
+
+
+@pytest.mark.parametrize("returns_at", [0, 0.15], ids=["before it is sent", "while it travels"])
+def test_a_diagram_says_that_a_message_was_unused_because_its_receiver_had_returned(returns_at):
+    async def agent(node):
+        await asyncio.sleep(0.1 if node.id == 0 else returns_at)
+        if node.id == 0:
+            node.send(1, "late")
+            await asyncio.sleep(1)
+
+    failure = fail([(0, 1)], agent, faults={"latency": 0.1}, eventually=[lambda net: False])
+    (text,) = [text for text in list_texts(failure) if text.startswith("'late'")]
+    assert text.endswith("(unused: its receiver had returned)")

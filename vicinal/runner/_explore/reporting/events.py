@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 DELIVERED = "delivered"
 LOST = "lost"
+UNUSED = "unused"  # the kind of a kept entry whose message is lost only because its receiver has returned
 HELD = "hold"
 RELEASE = "release"
 _DESCRIPTION_CHARS = 160
@@ -58,6 +59,9 @@ def to_event(entry: Entry, crashes: Crashes) -> TraceEvent:
     time, kind, agent, sender, data, sent = entry
     if kind == HELD:  # it has not arrived yet, so it is a note beside its sender
         return TraceEvent(time, kind, sender, None, f"{describe(data)} to {agent}")
+    if kind == UNUSED:
+        event = to_event((time, LOST, agent, sender, data, sent), crashes)
+        return annotate(event, "unused: its receiver had returned")
     event = TraceEvent(time, kind, agent, sender, describe(data))
     if sent is not None and any(sent < crash <= time for crash in crashes.get(sender, ())):
         return annotate(event, f"sent at {sent:.3f}, before the crash")

@@ -414,7 +414,8 @@ class World:
     def _lose(self, sender: AgentId, receiver: AgentId, payload: bytes, *, is_dropped: bool) -> None:
         segment = self.tcp.find_segment(payload)
         if segment is None:
-            self.trace.add(self.clock.now, LOST, receiver, sender, payload)
+            is_unused = not is_dropped and receiver in self.snapshot.results
+            self.trace.add(self.clock.now, LOST, receiver, sender, payload, is_unused=is_unused)
             self._trace_loss(sender, receiver, payload, is_dropped=is_dropped)
             return
         if self.tcp.is_news(receiver, segment):
@@ -449,7 +450,8 @@ class World:
         kind = LOST if incarnation is None else DELIVERED
         segment = self.tcp.find_segment(payload)
         if segment is None:
-            self.trace.add(self.clock.now, kind, member.id, sender, payload, sent)
+            is_unused = incarnation is None and member.id in self.snapshot.results
+            self.trace.add(self.clock.now, kind, member.id, sender, payload, sent, is_unused=is_unused)
         elif self.tcp.is_news(member.id, segment):
             waits = kind == DELIVERED and self.tcp.is_early(member.id, segment)
             remark = "waits for an earlier segment" if waits else ""
