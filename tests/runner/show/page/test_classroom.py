@@ -1,10 +1,13 @@
 """Tests in Chromium that the page shows textbook protocols truly: final values, fates, edges and captions."""
 
 import asyncio
+import io
 import itertools
 import math
+import re
 
 import networkx as nx
+import numpy as np
 import pytest
 
 import vicinal
@@ -262,6 +265,67 @@ def test_a_held_message_keeps_its_head_and_its_caption(agents, is_crowd, show, p
     assert page.locator("svg .message.held").count() == 1
     assert (page.locator("svg .message").count() == 1) == is_crowd  # among more than 70 arrows
     assert "stale" in page.locator(".caption").all_text_contents()
+
+
+def test_a_lost_message_has_a_caption_where_the_others_have_no_room(show, page):
+    async def window(node):
+        if node.id == "receiver":
+            async for _, (_, number) in node:
+                node.send("sender", ("ack", number))
+        for number in range(8):  # a window of four frames
+            if number >= 4:
+                await node.receive()
+            node.send("receiver", ("data", number))
+        await asyncio.sleep(1)
+
+    options = {"virtual": True, "duration": 1, "trace": True, "seed": 1, "fifo": True, "plot": False}
+    show(vicinal.run([("sender", "receiver")], window, faults={"latency": 0.1, "loss": 0.15}, **options))
+    page.select_option(".view", "time")
+    page.evaluate("document.activeElement.blur()")
+    page.keyboard.press("End")
+    (lost,) = page.locator("svg .message.lost title").all_text_contents()
+    captions = page.locator(".caption")
+    captions.filter(has_text=" ".join(re.findall(r"\w+", lost))).wait_for()
+    assert captions.count() < page.locator("svg .message").count()
+
+
+def test_many_lost_messages_do_not_cost_a_held_one_its_caption(show, page):
+    async def agent(node):
+        for count in range(100):
+            await asyncio.sleep(0.001)
+            if node.id == 0:
+                node.send(1, "beat")
+            if node.id == 1 and count == 50:
+                node.send(2, "stale")
+        await asyncio.sleep(1)
+
+    cut = {"kind": "cut", "at": 0, "links": [[0, 1]], "lasts": 0.4}
+    hold = {"kind": "hold", "at": 0, "links": [[1, 2]], "lasts": 0.4}
+    options = {"faults": {"event": [cut, hold]}, "duration": 1, "eventually": [lambda net: False]}
+    with pytest.raises(vicinal.Failure) as caught:
+        vicinal.Simulation(nx.path_graph(3), agent, **options).run()
+    show(caught.value)
+    assert "stale" in page.locator(".caption").all_text_contents()
+
+
+def test_the_arrows_of_a_dense_graph_leave_its_agents_in_sight(show, page):
+    from matplotlib.image import imread
+
+    def talk(config):
+        for _ in range(2):
+            yield vicinal.Say(1, record={"opinion": config.agent / 50})
+
+    def take_picture():
+        return imread(io.BytesIO(page.locator("#graph canvas").screenshot()))[..., :3]
+
+    show(vicinal.run(nx.complete_graph(50), talk, lockstep=True, trace=True, plot=False))
+    with_arrows = take_picture()
+    page.locator("input[type=checkbox]:visible").first.uncheck()
+    without_arrows = take_picture()
+    is_agent = np.ptp(without_arrows, axis=2) > 0.2  # only the agents have a colour
+    has_changed = np.abs(with_arrows - without_arrows).max(axis=2) > 0.15
+    assert has_changed[~is_agent].mean() > 0.1
+    assert has_changed[is_agent].mean() < 0.1  # their rims blend with what lies below
 
 
 async def keep_log(node):
