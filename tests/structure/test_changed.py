@@ -1,11 +1,13 @@
 """Test that `make test-changed` finds the tests of a source file."""
 
 import re
+import sys
 
 import pytest
 
 from tests.changed import ELSEWHERE, ROOT, find_tests, plan_sessions
 from tests.missing_packages import find_missing_package
+from vicinal.mechanisms.testing import undetected_alterations
 
 # These folders test the same source as their parent, and run with it.
 PART_OF_PARENT = {"docs/libraries", "mechanisms/goods/reference", "runner/judge/oracles"}
@@ -95,6 +97,13 @@ def test_only_an_absent_library_excuses_a_test(module, expected):
     error = ValueError("this needs an extra")
     error.__cause__ = ModuleNotFoundError(name=module)
     assert find_missing_package(error) == expected
+
+
+def test_a_test_of_altered_outcomes_is_excused_without_cvxpy(monkeypatch):
+    monkeypatch.setitem(sys.modules, "cvxpy", None)
+    with pytest.raises(ValueError, match="cannot be checked") as caught:
+        undetected_alterations(ROOT / "tests/released/9cfebd59/runs/adaptive")
+    assert find_missing_package(caught.value) == "cvxpy"
 
 
 def test_a_module_without_a_namesake_has_one_session_and_an_untested_file_none():
