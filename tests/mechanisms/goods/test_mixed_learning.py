@@ -225,7 +225,7 @@ def share_between_two(utility, capacities, **environment):
 
 @pytest.mark.parametrize(
     ("utility", "capacities", "remedy"),
-    [(want_three, [100], '"at_most": True'), (want_three_of_each, [4, 100], "the utility 0")],
+    [(want_three, [100], '"at_most": True'), (want_three_of_each, [4, 100], "changes the taxes")],
 )
 def test_handing_out_more_than_is_wanted_gets_a_notice(utility, capacities, remedy):
     result = share_between_two(utility, capacities)
