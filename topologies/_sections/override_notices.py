@@ -13,9 +13,8 @@ from vicinal.interface.suggestions import closest_name
 from vicinal.node._user_code.native_data import open_tuple
 
 if TYPE_CHECKING:
+    from vicinal.topologies._sections.dropped_entries import KeyPath
     from vicinal.topologies._sections.key_paths import Place
-
-KeyPath = tuple[str | int, ...]
 
 RULES = ("mechanism", "rules")
 # Validation refuses text in the wrong place everywhere but below these keys.
