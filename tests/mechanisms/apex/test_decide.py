@@ -12,6 +12,7 @@ import pytest
 from tests.mechanisms.apex.test_fairness import judged, play, verdicts
 from vicinal._cli import decide_command
 from vicinal._cli.entry_point import _build_parser, main
+from vicinal._cli.scenario_arguments import print_notes
 from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.market import AssignmentMarket, solve_round
@@ -178,3 +179,18 @@ def test_errors_name_the_options_for_encoding_and_decimal_mark(capsys):
     environment = load("vote t.csv --encoding=cp1251 --decimal=,").spec.environment
     assert environment.alternatives == ("Tea", "Кофе")
     assert environment.scores == {"Ada": (3, 1250), "Ben": (-5, 4)}
+
+
+@pytest.mark.parametrize("code", ["\x1b[31m", "\x9b31m", "\x1b]0;title\x07"])
+def test_a_tables_escape_codes_do_not_reach_the_terminal_through_a_notice(capsys, code):
+    Path("red.csv").write_text(f"Name,{code}Tea,Soup\nAda,9,1\nBen,7,2\nCy,1,0\n", "utf-8")
+    print_notes(load("vote red.csv"))
+    said = capsys.readouterr().err
+    assert "Tea" in said
+    assert said.replace("\n", "").isprintable()
+
+
+def test_a_voters_escape_codes_do_not_reach_the_terminal_through_the_question_on_ranks(capsys):
+    Path("blink.csv").write_text("Name,Tea,Soup\nA\x1b[5mda,1,2\nBen,2,1\n", "utf-8")
+    assert main(["decide", "vote", "blink.csv"]) == 2
+    assert "A [5mda has 1" in capsys.readouterr().err

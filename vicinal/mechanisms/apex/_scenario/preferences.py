@@ -19,6 +19,7 @@ from vicinal.mechanisms.apex._forms.table_options import NO_NAMES, TableOptions
 from vicinal.mechanisms.apex._scenario import size_limits
 from vicinal.mechanisms.apex._scenario.sections import MAX_ALTERNATIVES
 from vicinal.topologies._files.graph_data import format_count
+from vicinal.topologies._files.naming import replace_control_characters
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
@@ -321,7 +322,8 @@ def _check_scores(
         expected = "--cells ranks if 1 is best, and otherwise neither --ranks nor --only-ranked"
         raise invalid(path.name, "is read as scores", expected)
     if arguments.cells is None and (k := find_row_like_ranks(rows, ties=0)) is not None:
-        example = f"{agents[k]} has 1 for {format_for_error(names[rows[k].index(1)])}"
+        agent = replace_control_characters(agents[k])
+        example = f"{agent} has 1 for {format_for_error(names[rows[k].index(1)])}"
         got = f"the rows count 1, 2, ..., so they may hold ranks or scores ({example})"
         raise invalid(path.name, got, "--cells ranks if 1 is best, or --cells scores if 1 is worst")
     doubtful = arguments.cells is None and find_row_like_ranks(rows) is not None
