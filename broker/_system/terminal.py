@@ -1,4 +1,9 @@
-"""Let a print replace the progress display in a terminal, also if another process draws that display."""
+"""Let a print replace the progress display in a terminal, also if another process draws that display.
+
+This handling of streams is final: ``sys.stdout`` and ``sys.stderr`` are wrapped, and nothing else. Whatever
+reaches the terminal in another way may write over the progress. That includes a stream of the user's own
+class, and a handler of ``logging`` that was made earlier. The cure for those is to show no progress.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +11,27 @@ import contextlib
 import io
 import os
 import sys
+import threading
 from collections.abc import Iterator
 from typing import Any, BinaryIO, TextIO, cast
 
 ERASE_PROGRESS = "\x1b[2K\x1b[G\x1b[J"  # the cursor's line, and all below it
 
-_displays = 0  # how many of them this process shows, or is about to show
-# A stream closes its buffer when it is freed, although the user's own stream may still write to that buffer.
-_replaced_streams: list[TextIO] = []
+_lock = threading.RLock()  # displays in several threads may begin and end in any order
+_displays = 0  # how many of them this process or its parent shows, or is about to show
+_shown_here = 0  # how many of them this process has on the terminal
+# While it has any: the name in ``sys``, the plain stream and the erasing one, for each that was replaced.
+_replaced: list[tuple[str, TextIO, TextIO]] = []
+
+
+class StreamWrapper:
+    """A stream that passes its text on to another. ``make_erasing`` keeps it on the outside."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._stream, name)
 
 
 def is_started_by_notebook() -> bool:
@@ -25,11 +43,13 @@ def is_started_by_notebook() -> bool:
 def announce_progress() -> Iterator[None]:
     """Mark the block in which a progress display may be on the terminal."""
     global _displays
-    _displays += 1
+    with _lock:
+        _displays += 1
     try:
         yield
     finally:
-        _displays -= 1
+        with _lock:
+            _displays -= 1
 
 
 def is_progress_announced() -> bool:
@@ -39,9 +59,50 @@ def is_progress_announced() -> bool:
 
 def print_above_progress() -> None:
     """Let all further prints of this process replace the progress that its parent draws."""
+    global _displays
+    _displays += 1
     sys.stdout = make_erasing(sys.stdout)
     sys.stderr = make_erasing(sys.stderr)
-    _replaced_streams.extend((sys.stdout, sys.stderr))
+
+
+@contextlib.contextmanager
+def share_terminal(stream: TextIO) -> Iterator[TextIO]:
+    """Let this process's prints replace the progress that it draws on ``stream`` during the block.
+
+    Yield the stream on which to draw, which erases nothing. The last block to end restores the streams.
+    """
+    global _shown_here
+    with _lock:
+        _shown_here += 1
+    try:
+        with _lock:
+            if _shown_here == 1:
+                _replace_streams()
+            own = next((plain for _, plain, erasing in _replaced if erasing is stream), stream)
+        with announce_progress():
+            yield own
+    finally:
+        with _lock:
+            _shown_here -= 1
+            if not _shown_here:
+                _restore_streams()
+
+
+def _replace_streams() -> None:
+    for name in ("stdout", "stderr"):
+        plain = getattr(sys, name)
+        if (erasing := make_erasing(plain)) is not plain:
+            _replaced.append((name, plain, erasing))
+            setattr(sys, name, erasing)
+
+
+def _restore_streams() -> None:
+    while _replaced:
+        name, plain, erasing = _replaced.pop()
+        setattr(sys, name, plain)
+        # An agent may have detached the buffer, or the user may have closed the terminal.
+        with contextlib.suppress(ValueError, OSError):
+            erasing.flush()
 
 
 def make_erasing(stream: TextIO) -> TextIO:
@@ -51,7 +112,10 @@ def make_erasing(stream: TextIO) -> TextIO:
     """
     if sys.platform == "win32" or os.environ.get("TERM") in ("dumb", "unknown") or is_started_by_notebook():
         return stream
-    if not isinstance(stream, io.TextIOWrapper) or not stream.isatty():
+    if isinstance(stream, StreamWrapper):
+        inner = make_erasing(stream._stream)
+        return stream if inner is stream._stream else type(stream)(inner)
+    if not isinstance(stream, io.TextIOWrapper) or not _is_plain_terminal(stream):
         return stream
     stream.flush()
     buffer: Any = _ErasingBuffer(stream.buffer)
@@ -60,11 +124,19 @@ def make_erasing(stream: TextIO) -> TextIO:
     return cast("TextIO", erasing)
 
 
+def _is_plain_terminal(stream: TextIO) -> bool:
+    try:
+        return stream.isatty() and not isinstance(stream.buffer, _ErasingBuffer)
+    except ValueError:  # it is closed or detached
+        return False
+
+
 class _ErasingBuffer(io.BufferedIOBase):
     """A buffer that erases the progress when it is flushed. The progress then draws itself below.
 
     It ends an unfinished line, which the progress or another process would erase. The exception is a bar of
-    the user's, which returns to the start of its line.
+    the user's, which returns to the start of its line. Once the progress has ended, it changes nothing,
+    because a handler of ``logging`` that an agent has made still writes to it.
     """
 
     def __init__(self, terminal: BinaryIO) -> None:
@@ -90,6 +162,10 @@ class _ErasingBuffer(io.BufferedIOBase):
         self._unwritten += data
         return len(data)
 
+    def close(self) -> None:
+        """Only flush. A freed stream closes its buffer, although the user's own stream may share that."""
+        self.flush()
+
     def flush(self) -> None:
         # A line break flushes the stream by itself, and the print may then go on with the rest.
         end = self._unwritten.rfind(b"\n") + 1 or len(self._unwritten)
@@ -97,7 +173,8 @@ class _ErasingBuffer(io.BufferedIOBase):
         del self._unwritten[:end]
         if not data:
             return
-        if self.isatty():  # an agent may have redirected the descriptor, to capture a solver's output
+        # An agent may have redirected the descriptor, to capture a solver's output.
+        if is_progress_announced() and self.isatty():
             data = ERASE_PROGRESS.encode() + self._complete_line(data)
         self._terminal.write(data)
         self._terminal.flush()

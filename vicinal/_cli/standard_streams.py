@@ -15,6 +15,7 @@ from contextvars import ContextVar
 from typing import TextIO, cast
 
 from vicinal._cli.ascii_fallback import replace_unencodable
+from vicinal.broker._system.terminal import StreamWrapper
 
 # Standard output, while it is reserved for the command's result.
 _reserved_output: ContextVar[TextIO | None] = ContextVar("reserved_output", default=None)
@@ -115,11 +116,8 @@ def _redirect_to_null(stream: TextIO) -> None:
             os.close(null_descriptor)
 
 
-class _LossyStream:
+class _LossyStream(StreamWrapper):
     """A text stream wrapper that discards output after a write error, and delegates all other operations."""
-
-    def __init__(self, stream: TextIO) -> None:
-        self._stream = stream
 
     def write(self, text: str) -> int:
         try:
@@ -143,9 +141,6 @@ class _LossyStream:
     def _on_write_error(self, error: OSError) -> None:
         """Discard buffered and future output after a write error."""
         _redirect_to_null(self._stream)
-
-    def __getattr__(self, name: str) -> object:
-        return getattr(self._stream, name)
 
 
 class _RaisingStream(_LossyStream):

@@ -1,16 +1,18 @@
-"""The terminal's panel for the progress of a run, above which agents in other processes can print."""
+"""The terminal's panel for the progress of a run, and how any display lets prints appear above it."""
 
 from __future__ import annotations
 
+import contextlib
 import sys
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, TextIO, cast
 
 from rich.console import Group
 from rich.control import Control
 from rich.live import Live
 from rich.segment import ControlType, Segment, SegmentLines, Segments
 
-from vicinal.broker._system.terminal import ERASE_PROGRESS
+from vicinal.broker._system.terminal import ERASE_PROGRESS, share_terminal
 
 if TYPE_CHECKING:
     from rich.console import Console, ConsoleRenderable
@@ -38,4 +40,25 @@ class _Panel(Live):
 def create_panel(console: Console) -> Live:
     """Return a display that is drawn on request, and vanishes when it stops."""
     kind = Live if sys.platform == "win32" else _Panel  # there, agents do not erase
-    return kind(Group(), console=console, auto_refresh=False, transient=True)
+    return kind(Group(), console=console, auto_refresh=False, transient=True, **choose_redirection())
+
+
+def choose_redirection() -> dict[str, Any]:
+    """Return the options of a display that keep rich from sending all prints to its own stream.
+
+    On Windows no print erases the progress, so rich must place those that go to a terminal.
+    """
+    return {
+        f"redirect_{name}": sys.platform == "win32" and stream is not None and stream.isatty()
+        for name, stream in (("stdout", sys.stdout), ("stderr", sys.stderr))
+    }
+
+
+@contextlib.contextmanager
+def keep_prints(console: Console) -> Iterator[None]:
+    """Let prints appear above a display that begins and ends within the block, as those of agents do."""
+    if sys.platform == "win32":
+        console._markup = console._emoji = False  # rich would read a flushed print as markup
+    with share_terminal(cast("TextIO", console.file)) as plain:
+        console.file = plain
+        yield
