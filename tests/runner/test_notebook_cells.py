@@ -129,6 +129,23 @@ def test_a_figure_appears_once_unless_it_was_saved(run_cell, code, count):
     assert run_cell("pass") == []
 
 
+SAVING_LOOP = """
+import gc, io, weakref
+saved = []
+for _ in range(2):
+    figure = result.plot("prices")
+    figure.savefig(io.BytesIO(), dpi=20)
+    saved.append(weakref.ref(figure))
+del figure
+gc.collect()
+print([figure() for figure in saved])
+"""
+
+
+def test_a_cell_frees_the_figures_that_it_has_saved(run_cell):
+    assert "".join(output.text for output in run_cell(SAVING_LOOP)) == "[None, None]\n"
+
+
 def test_the_page_says_what_to_do_without_scripts(run_cell, folder):
     (html,) = list_data(run_cell('_ = vicinal.run("star-9", lockstep=True, page=True, out="p")'), "text/html")
     assert "trusted notebook" in html.partition("</iframe>")[2]

@@ -47,7 +47,7 @@ def plot_deviation_gains(report: DeviationReport, path: Path, look: FigureStyle 
     naive = [math.fsum(p.naive.values()) for p in report.points] if report.naive else []
     look = look or FigureStyle()
     inches = (look.width, 5.6 * look.height_factor)
-    with figure_saved_on_exit(path, inches, look.drawing_params, look.dpi) as figure:
+    with figure_saved_on_exit(path, inches, look.rc_params, look.dpi) as figure:
         above, below = figure.subplots(2, 1, sharex=True, height_ratios=(2.4, 1))
         for axes in (above, below):
             axes.axhline(0.0, color="#777777", linewidth=0.8)

@@ -53,7 +53,7 @@ def plot_plays(equilibria: Mapping[str, Any], path: Path, style: FigureStyle | N
     style = style or FigureStyle()
     inches = (style.width, _PANEL_INCHES * (len(parts) + 1) * style.height_factor)
     # Names and reports are the user's text, in which a dollar sign starts no formula.
-    settings = style.drawing_params | {"text.parse_math": False}
+    settings = style.rc_params | {"text.parse_math": False}
     with figure_saved_on_exit(path, inches, settings, style.dpi) as figure:
         *report_panels, gain_panel = figure.subplots(len(parts) + 1, 1, sharex=True, squeeze=False)[:, 0]
         for axes, part in zip(report_panels, parts, strict=True):

@@ -13,7 +13,7 @@ from vicinal.runner._show.figures.canvas import create_empty_figure, label_y_axi
 from vicinal.runner._show.figures.convergence import STILL_RUNNING, draw_error_bands, explain_different_errors
 from vicinal.runner._show.figures.edits import prepare_for_edits
 from vicinal.runner._show.figures.figure import MAX_RUNS, add_figure_legend, note_thinning
-from vicinal.runner._show.figures.glyphs import hide_glyph_warnings, warn_of_missing_glyphs
+from vicinal.runner._show.figures.glyphs import warn_of_missing_glyphs
 from vicinal.runner._show.figures.horizontal_axis import format_horizontal_axis, is_world_axis
 from vicinal.runner._show.figures.layout import fit_texts
 from vicinal.runner._sweep.options import CURVE_ERROR, CURVE_LABEL, CURVE_TOLERANCE
@@ -57,7 +57,6 @@ _HOW_TO_GET = {
 }
 
 
-@hide_glyph_warnings()
 def build_curve_figure(
     rows: Sequence[MetricsRow],
     keys: Sequence[str],
@@ -66,7 +65,7 @@ def build_curve_figure(
     metrics: Sequence[str] = (),
     center: str = "median",
 ) -> Figure:
-    """Return a figure with a panel for each curve and axis. Call this inside the style's ``rc_context``.
+    """Return a figure with a panel for each curve and axis. Call this inside ``use_style``.
 
     Args:
         rows: the sweep's rows.
