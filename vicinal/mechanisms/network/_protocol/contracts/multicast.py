@@ -49,7 +49,14 @@ def group_loads(
     link: LinkConstraint, groups: Mapping[str, Sequence[AgentId]], demands: Mapping[AgentId, float]
 ) -> dict[str, float]:
     """Return each multicast group's load on the link: the largest coefficient times demand of any member."""
-    return {k: max(link.coefficients[j] * demands[j] for j in members) for k, members in groups.items()}
+    loads = {}
+    for group, members in groups.items():
+        largest = None
+        for j in members:  # much quicker than ``max`` with a generator, as most groups are small
+            load = link.coefficients[j] * demands[j]
+            if largest is None or load > largest:
+                largest = loads[group] = load
+    return loads
 
 
 def max_scaling_factor(link: LinkConstraint, loads: Mapping[str, float]) -> float:
