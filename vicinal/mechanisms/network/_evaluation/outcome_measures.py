@@ -143,6 +143,24 @@ def allocation_money_scale(contract: NetworkContract, x: float) -> float:
     return max(abs(contract.valuation.value(x)), x * contract.valuation.slope(x)) if x > 0.0 else 0.0
 
 
+def list_money_scales(
+    contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]
+) -> dict[AgentId, float]:
+    """Return ``allocation_money_scale`` of each of these amounts.
+
+    Where all agents are satiated, every value and slope may be 0, and rounding would look like a large error.
+    An amount is then worth at least what its agent would lose with a tenth less.
+    """
+    scales = {i: allocation_money_scale(contracts[i], x) for i, x in amounts.items()}
+    losses = {
+        i: contracts[i].valuation.value(x) - contracts[i].valuation.value(0.9 * x) if x > 0.0 else 0.0
+        for i, x in amounts.items()
+    }
+    if math.fsum(losses.values()) > math.fsum(scales.values()):
+        return {i: max(scale, losses[i]) for i, scale in scales.items()}
+    return scales
+
+
 def unit_values(
     contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum, prices: Mapping[AgentId, float]
 ) -> dict[AgentId, float]:

@@ -183,7 +183,7 @@ def _check_efficiency(
     tolerance = _guaranteed_accuracy(run, largest)
     flaw = find_unmet_condition(contracts, network_results(run.results), tolerance, largest)
     if welfare_loss > gap + 2e-12 * math.fsum(
-        outcome_measures.allocation_money_scale(contract, optimal[i]) for i, contract in contracts.items()
+        outcome_measures.list_money_scales(contracts, optimal).values()
     ):
         flaw = f"the agents bounded the welfare loss by {gap:.2e}, but it is {welfare_loss:.2e}"
     return measured(
