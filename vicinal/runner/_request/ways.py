@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple, ParamSpec, TypeVar
 
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._request.advised_keys import find_keys_named
 
 _Arguments = ParamSpec("_Arguments")
 _Returned = TypeVar("_Returned")
@@ -144,17 +145,28 @@ def refuse_unknown_keywords(
     """
     for name in given:
         if name not in known and name not in hidden:
-            hint = explain_keyword(call, name) or did_you_mean(name, known) or _list_choices(call, known)
+            hint = explain_keyword(call, name) or _explain_unknown_keyword(call, name, known)
             raise TypeError(f"{call}() has no argument {name!r}{hint}")
 
 
-def _list_choices(call: str, known: Iterable[str]) -> str:
-    """Return the end of the error for a keyword that resembles nothing."""
+def _explain_unknown_keyword(call: str, name: str, known: Collection[str]) -> str:
+    """Return the end of the error for a keyword that no call has.
+
+    The key of a scenario is no misspelling, unless it is the singular of a keyword, as ``capacity`` is.
+    """
+    is_singular = f"{name}s" in known or f"{name.removesuffix('y')}ies" in known
+    keys = [] if is_singular else find_keys_named(name)
+    if not keys and (suggestion := did_you_mean(name, known)):
+        return suggestion
+    examples = " or ".join(f'overrides={{"{key}": ...}}' for key in keys)
     if call in _RUNS.split():
+        examples = examples or 'overrides={"stopping.tolerance": 1e-3}'
         return (
-            '; give the keys of a scenario as in overrides={"stopping.tolerance": 1e-3}, and the parameters '
-            "of your own protocol as rules="
+            f"; give the keys of a scenario as in {examples}, and the parameters of your own protocol as "
+            "rules="
         )
+    if keys and "overrides" in known:
+        return f"; give the keys of a scenario as in {examples}"
     return f"; expected one of {', '.join(sorted(known))}"
 
 
