@@ -9,6 +9,7 @@ from importlib import metadata
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+from vicinal.broker._spelling import choose_spelling
 from vicinal.runner._deploy.compose.missing_packages import (
     list_image_packages,
     list_installed_dependencies,
@@ -97,11 +98,14 @@ def _pin_origin(package: str) -> str | None:
     parts = urlsplit(origin["url"])
     url = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
     if parts.scheme not in ("https", "http") or parts.query:  # a query may hold a token
+        remedy = choose_spelling(
+            command=f'give --requirements a file with the line "{package} @ https://...", or "{package}"',
+            python=f'pass requirements=["{package} @ https://..."], or ["{package}"]',
+        )
         raise UserError(
             f"{package} was installed from {url}, which the build of the images cannot fetch, and on PyPI "
-            f'that name may be someone else\'s; pass requirements=["{package} @ https://..."], or '
-            f'["{package}"] if the package on PyPI is the right one, or put its modules beside your script. '
-            "The command takes such lines in a file, with --requirements"
+            f"that name may be someone else's; {remedy} if the package on PyPI is the right one, or put its "
+            "modules beside your script"
         )
     platform = parts.path.removesuffix(".whl").rpartition("-")[2]
     if parts.path.endswith(".whl") and platform.startswith(("macosx", "win")):

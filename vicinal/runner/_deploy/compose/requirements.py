@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import choose_spelling
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ def read_requirements(path: Path, warn: Callable[[str], None]) -> str:
         raise UserError(f"--requirements {path}: expected pip's format, with one package on each line")
     kept = []
     for number, line in _read_logical_lines(path):
-        where = f"--requirements {path}, line {number}"
+        where = choose_spelling(command=f"--requirements {path}, line {number}", python="requirements")
         # The messages do not quote the line, because a URL may hold a password.
         if _NAMES_VICINAL.search(line) and not line.startswith("--"):
             warn(f"{where}: vicinal is left out, because the images get a copy of the installed one")

@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import choose_spelling, spell_option
 from vicinal.runner._deploy.project_writer import read_variable
 
 if TYPE_CHECKING:
@@ -36,9 +37,8 @@ def _list_lost_values(env: Path, variables: Mapping[str, str | None]) -> list[st
     notices = []
     image = read_variable(env, "VICINAL_BROKER_IMAGE")
     if image and variables["VICINAL_BROKER_IMAGE"] is None:
-        notices.append(
-            f"{env}: removed VICINAL_BROKER_IMAGE={image}; to keep it, pass --broker-image {image}"
-        )
+        remedy = choose_spelling(command=f"pass --broker-image {image}", python="write that line again")
+        notices.append(f"{env}: removed VICINAL_BROKER_IMAGE={image}; to keep it, {remedy}")
     user = read_variable(env, "VICINAL_USER")
     new_user = variables.get("VICINAL_USER", user)
     if user and new_user is None:
@@ -53,7 +53,7 @@ def _list_other_projects(out: Path) -> list[str]:
     if not selected:
         return [
             f"{out / name}: `docker compose` now reads the generated compose.yaml instead; pass it "
-            f"`--file {name}`, or give vicinal's project a folder of its own with --out"
+            f"`--file {name}`, or give vicinal's project a folder of its own with {spell_option('out')}"
             for name in _HIDDEN_FILES
             if (out / name).is_file()
         ]
