@@ -138,7 +138,7 @@ def test_a_finished_trace_counts_the_messages_that_only_their_receivers_reported
         ({"overrides": {"record.trace": "yes"}}, "record.trace"),
         ({"overrides": {"record.trace": -1}}, "record.trace"),
         ({"trace": True, "overrides": {"record.every": 0}}, "record.every = 0"),
-        ({"trace": True, "overrides": "record.agents=3"}, "set it to 4"),
+        ({"trace": True, "overrides": "record.agents=3"}, "set record.agents = 4"),
     ],
 )
 def test_a_refusal_names_its_one_cause(options, cause):
