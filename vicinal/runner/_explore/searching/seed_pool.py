@@ -17,7 +17,12 @@ from vicinal.runner._explore.errors import is_verdict
 from vicinal.runner._explore.searching.explorer import Explorer
 from vicinal.runner._explore.searching.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
 from vicinal.runner._scripts.main_guard import is_script_unguarded
-from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes, report_progress
+from vicinal.runner._threads.pool_worker import (
+    find_pool_obstacle,
+    is_stopping,
+    map_in_processes,
+    report_progress,
+)
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.exploration_summary import Exploration
@@ -77,6 +82,8 @@ def search_seeds(
     for copies_script in (False, True) if schedule.jobs > 1 else ():
         began = time.monotonic()
         try:
+            if reason := find_pool_obstacle():
+                raise NeedsOneProcess(reason)
             task = SearchTask(setup, options, copies_script=copies_script)
             with contextlib.closing(_search_in_workers(setup, task, schedule, on_progress)) as outcomes:
                 for outcome in outcomes:
