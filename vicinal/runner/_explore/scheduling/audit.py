@@ -56,6 +56,12 @@ def needs_audit(setup: Setup) -> bool:
     return setup.intercept and sys.getprofile() is None
 
 
+def can_audit() -> bool:
+    """Return False under a profiler written in C, such as cProfile before 3.12, which cannot be restored."""
+    profiler = sys.getprofile()
+    return profiler is None or callable(profiler)
+
+
 def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
     """Call ``loop.run_ready``. The first call that the seed does not control sets ``loop.error``."""
 
@@ -70,8 +76,7 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
             loop.error = OutsideSimulation(description + locate_agent_code())
 
     previous = sys.getprofile()
-    if previous is not None and not callable(previous):
-        # A profiler written in C, such as cProfile before Python 3.12, could not be restored afterwards.
+    if not can_audit():
         raise RuntimeError("the audit cannot run under a profiler; profile a Simulation without `audit`")
     loop.is_audited = True
     sys.setprofile(profile)

@@ -8,8 +8,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.node._async.linearizability import Undecided
+from vicinal.node._notice import Notice
 from vicinal.node.protocol._evidence import Evidence
 from vicinal.runner._explore.errors import Failure, Nondeterministic
+from vicinal.runner._explore.scheduling.audit import can_audit
 from vicinal.runner._explore.scheduling.running_thread import RAN_PROGRAM
 from vicinal.runner._explore.scheduling.watchdog import StepTooLong
 from vicinal.runner._explore.searching.shrinking import shrink_failure
@@ -38,6 +40,12 @@ _BYTES_DIFFER = (
     "two runs of a seed differ in the bytes that sockets carry, and in nothing else. That is usual with TLS, "
     "SSH and WebSockets: a failure still replays, but with another digest. If nothing is encrypted or "
     "masked, look for state that outlasts a run"
+)
+_NOT_AUDITED = Notice(
+    "not-checked",
+    "under this profiler, the search skips its audit, which finds real clocks, global random numbers and "
+    "threads in the agents; search once without the profiler",
+    advisory=True,
 )
 
 
@@ -116,8 +124,10 @@ def _run_to_end(world: World) -> World:
 
 
 def _repeat(world: World) -> World:
+    if not can_audit():
+        notice_once(world.setup, "audit", _NOT_AUDITED)
     silent = replace(world.setup, warn=lambda text: None)
-    return _run_to_end(World(silent, world.seed, world.faults, audit=True, is_compared=True))
+    return _run_to_end(World(silent, world.seed, world.faults, audit=can_audit(), is_compared=True))
 
 
 def _require_repeatable(first: World, *, is_compared: bool) -> None:
