@@ -172,7 +172,7 @@ def test_a_notebook_shows_every_part_of_a_result():
 
 def test_a_notebook_leaves_out_the_parts_that_a_result_lacks():
     html = result_showing()._repr_html_()
-    assert (html.count("<p>"), html.count("<table>")) == (1, 1)
+    assert (html.count("<p>"), html.count("<table")) == (1, 1)
 
 
 @pytest.mark.parametrize("library", ["pyarrow", "polars"])

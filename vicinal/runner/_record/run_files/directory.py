@@ -20,7 +20,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
 
-from vicinal.broker._spelling import spell_option
+from vicinal.broker._spelling import choose_spelling, spell_option
 from vicinal.interface.suggestions import closest_name
 from vicinal.node._notice import name_of
 from vicinal.runner._record.run_files.files import encode_json_fast, replace_atomically, write_file_atomically
@@ -68,8 +68,18 @@ def create_run_directory(out: Path | None, run: str) -> Path:
             raise UserError(
                 f"run directory {directory} exists already; choose another {spell_option('out')}"
             ) from None
-        raise UserError(f"run directory {directory} cannot be made: {error.strerror}") from None
+        raise UserError(
+            f"run directory {directory} cannot be made: {error.strerror}; {advise_writable_out()}"
+        ) from None
     return directory
+
+
+def advise_writable_out() -> str:
+    """Return the remedy for a folder of a run or sweep that cannot be written."""
+    return choose_spelling(
+        command="choose a writable folder with --out",
+        python="choose a writable folder with out=, or a temporary one with out=False",
+    )
 
 
 @contextlib.contextmanager

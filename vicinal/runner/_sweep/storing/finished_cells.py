@@ -25,6 +25,7 @@ from vicinal.broker._spelling import spell_option
 from vicinal.broker._system.portability import lock_file
 from vicinal.node._arrays.array_file import NAME_PATTERN
 from vicinal.runner._record.measurements.arrow import to_arrow_file
+from vicinal.runner._record.run_files.directory import advise_writable_out
 from vicinal.runner._record.run_files.files import replace_atomically
 from vicinal.runner._scripts.sources import list_names_in_targets
 from vicinal.runner._sweep.options import (
@@ -355,7 +356,7 @@ class FinishedCells:
             self._file = stack.enter_context((directory / CELLS_FILE).open("a+b"))
         except OSError as error:
             raise UserError(
-                f"{directory}: cannot be used ({error.strerror}); expected a writable directory"
+                f"{directory}: cannot be used ({error.strerror}); {advise_writable_out()}"
             ) from None
         try:
             stack.enter_context(lock_file(directory / CELLS_FILE))
