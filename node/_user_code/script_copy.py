@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
+from vicinal.node._user_code.given_code import get_given_objects, keep_given_code
 from vicinal.node._user_code.script_objects import (
     common_namespaces,
     copied_cell_labels,
@@ -92,18 +93,15 @@ class ScriptCopy:
 
     @contextmanager
     def install_temporarily(self) -> Iterator[None]:
-        """Install new objects for the ``with`` block. Nothing that it changes in them outlasts it."""
-        with ExitStack() as undo:
+        """Give the ``with`` block new objects. Nothing that it changes in them outlasts it."""
+        with ExitStack() as undo, keep_given_code():
             first_namespace = len(copied_namespaces)
-            objects = self.load(undo)
-            originals = {path: script_objects[path] for path in objects if path in script_objects}
-            script_objects.update(objects)
+            objects = get_given_objects()
+            objects.update(self.load(undo))
             try:
                 yield
             finally:
-                for path in objects:
-                    del script_objects[path]
-                script_objects.update(originals)
+                objects.clear()  # the context of a finished task must not keep them alive
                 del copied_namespaces[first_namespace:]
 
 

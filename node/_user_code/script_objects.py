@@ -8,6 +8,8 @@ from __future__ import annotations
 from typing import Any
 from weakref import WeakValueDictionary
 
+from vicinal.node._user_code.given_code import get_given_objects
+
 SCRIPT_PREFIX = "__main__:"
 
 # By ``__main__:name``: in the runner the objects that have no name of their own, and in other processes the
@@ -22,5 +24,6 @@ copied_cell_labels: dict[str, str] = {}
 
 
 def find_script_path(target: object) -> str | None:
-    """Return the name of an object in ``script_objects``, or None if it is not there."""
-    return next((path for path, known in list(script_objects.items()) if known is target), None)
+    """Return the ``__main__:name`` of an object in the current call or in ``script_objects``, or None."""
+    given = [entry for entry in get_given_objects().items() if entry[0].startswith(SCRIPT_PREFIX)]
+    return next((path for path, known in (*given, *list(script_objects.items())) if known is target), None)

@@ -16,8 +16,7 @@ from types import ModuleType
 
 from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
 from vicinal.interface import plugins
-from vicinal.interface._importable import RELOADED_MARKER
-from vicinal.node.protocol.imports import import_object
+from vicinal.node.protocol.imports import RELOADED_MARKER, import_object
 from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
@@ -155,8 +154,7 @@ def _reload(name: str, modules: dict[str, ModuleType]) -> None:
             # Also remove the module from its parent package's attributes. Otherwise `from parent import
             # child` would not import it again.
             delattr(sys.modules[parent], child)
-    plugins.load_mechanism.cache_clear()
-    plugins.environment.cache_clear()
+    plugins.forget_instances()
     sys.meta_path.insert(0, finder := Finder())
     try:
         import_object(name)

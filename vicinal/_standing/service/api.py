@@ -20,6 +20,7 @@ from vicinal._standing.service.addresses import StrPath, home_broker_address
 from vicinal._standing.service.agent_service import AgentService, OwnerFiles, OwnerSettings
 from vicinal._standing.service.credentials import read_login
 from vicinal._standing.service.state_folder import LEDGER_FILE, file_version, lock_folder
+from vicinal.node._user_code.given_code import keep_given_code
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
@@ -210,6 +211,7 @@ async def join(
     settings = OwnerSettings(login.member, login, on_schedule, device, home, Path(state), charger, files)
     version = file_version(Path(network))
     async with contextlib.AsyncExitStack() as stack:
+        stack.enter_context(keep_given_code())
         with as_user_error(ScenarioError, LedgerError):
             loaded = load_network(Path(network))
             mechanism = loaded.pool(login.member, input)

@@ -15,6 +15,7 @@ from vicinal.node._notice import Notice
 from vicinal.node._shared_state.contents import list_parts
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.classes import FOREIGN, find_class
+from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
 from vicinal.node.protocol.imports import ask_for_guard, import_object
@@ -67,7 +68,7 @@ def collect_code(
     functions = [path for path in objects if path not in classes]
     _refuse_all_inputs(AgentCode(functions, list(classes.values())), input_tables)
 
-    writer = ModuleWriter()
+    writer = ModuleWriter(objects.values())
     renamed = _rename_script_paths(sections, module, writer)
     foreign = FOREIGN if loaded._native else []
     if foreign or any(path.startswith(SCRIPT_PREFIX) for path in classes):
@@ -118,7 +119,7 @@ def _choose_module_name(out: Path) -> str:
 
 
 def _find_object(path: str) -> Any:
-    return find_class(path) or import_object(path)
+    return import_object(path) if path in get_given_objects() else find_class(path) or import_object(path)
 
 
 def _list_script_paths(part: object) -> Iterator[str]:

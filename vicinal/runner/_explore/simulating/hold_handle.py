@@ -29,12 +29,13 @@ class Hold:
     def messages(self) -> list[HeldMessage]:
         """What it has caught, in the order of sending. The messages stay listed after the release."""
         nodes = self._world.setup.nodes.by_id if self._world.setup.nodes else {}
-        return [
-            HeldMessage(
-                nodes.get(x.sender, x.sender), nodes.get(x.receiver, x.receiver), x.read_body(), x.sent
-            )
-            for x in self._trap.caught
-        ]
+        with self._world.code.use():
+            return [
+                HeldMessage(
+                    nodes.get(x.sender, x.sender), nodes.get(x.receiver, x.receiver), x.read_body(), x.sent
+                )
+                for x in self._trap.caught
+            ]
 
     def release(self) -> None:
         """Send the messages on with their ordinary delay, even through a partition, and catch no more.

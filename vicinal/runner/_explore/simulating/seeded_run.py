@@ -20,6 +20,8 @@ from vicinal.node._async.history import History
 from vicinal.node._async.native_snapshot import NativeSnapshot
 from vicinal.node._async.plain_values import list_converted_types
 from vicinal.node._async.port import describe_flood
+from vicinal.node._user_code.classes import prefer_successors
+from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode
 from vicinal.node._user_code.native_data import restore_types
 from vicinal.node.protocol._evidence import NO_FAULT_STRUCK, Evidence
 from vicinal.node.protocol._wire_format import wire_format_of
@@ -84,6 +86,7 @@ class World:
         is_compared: whether its trace will be compared with that of another run.
         on_note: called with the time, kind, agent and text of every traced event that is not a message.
     Attributes:
+        code: that of the call which makes this run. A ``Simulation`` is a call that lasts until it closes.
         members: agent id -> its counters, measurements and store.
         snapshot: what conditions see. It remains readable after a failure.
         events: the scheduled faults, including those of the storm.
@@ -115,6 +118,8 @@ class World:
         on_note: Callable[[float, str, AgentId | None, str], None] | None = None,
     ) -> None:
         self.setup = setup
+        self.code = GIVEN_CODE.get() or GivenCode()
+        self._is_own_call = GIVEN_CODE.get() is None
         self.seed = seed
         self.faults = faults
         self.clock = VirtualClock()
@@ -157,8 +162,9 @@ class World:
         self._last_arrivals: dict[tuple[AgentId, AgentId], float] = {}
         if faults.drift:
             self._draw_clock_rates()
-        self._schedule_faults()
-        self._schedule_starts()
+        with self.code.use():  # each agent copies the context
+            self._schedule_faults()
+            self._schedule_starts()
 
     def _draw_clock_rates(self) -> None:
         for name in self.members:
@@ -265,6 +271,7 @@ class World:
     def _hosting_agents(self) -> Iterator[None]:
         """Return the context that any code of an agent needs, also that of its ``finally`` blocks."""
         with (
+            self.code.use(),
             pass_on_interruptions(self.clock),
             self.collector.controlling(),
             virtual_loops(),
@@ -300,6 +307,8 @@ class World:
             return  # it was restarted early, and has returned since
         if member.starts:
             self.note("restart", member.id)
+            if self._is_own_call:  # between two steps, a test may define a class again to try an upgrade
+                prefer_successors(self.code)
         member.incarnation = Incarnation(self, member.config, member.starts, member.stored)
         member.starts += 1
         if self.tracer is not None:

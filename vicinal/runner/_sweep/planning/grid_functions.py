@@ -42,7 +42,7 @@ class NamedGrid:
         """Return the name of a function that is a value of this scenario key."""
         if is_local_function(function):
             self.script_code.append(function)
-            plugins.load_mechanism.cache_clear()  # a notebook may have redefined a class
+            plugins.forget_instances()  # a notebook may have changed a class
         path = assign_import_path(function, _label_partial(function) if key in FUNCTION_KEYS else None)
         if (folder := find_import_root(path)) is not None:
             self.code_folders.append(folder)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface import plugins
 from vicinal.node._process.unclosed_archives import free_archives_last
-from vicinal.node._user_code.script_objects import script_objects
+from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.source_files import is_users_module
 from vicinal.runner._scripts.copying import copy_script_code, list_needed_classes
 from vicinal.runner._sweep.options import DIFFERENCES_KEY
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 # Python frees cycles by their number of objects, so copies with more data than this would pile up.
 _LARGE_COPY_BYTES = 2**20
 
-# Sweeps in several threads share the names of a script's code, and its classes.
+# Sweeps in several threads share a script's classes, whose attributes each run resets.
 _script_lock = threading.RLock()
 
 
@@ -93,9 +93,9 @@ class WorkerCode:
                 discard = stack.enter_context(free_archives_last())
                 with as_user_error(ValueError):
                     stack.enter_context(self.script.install_temporarily())
-                _forget_plugins()
-                stack.callback(_forget_plugins)
-                stack.callback(lambda: discard(script_objects.values()))
+                plugins.forget_instances()
+                stack.callback(plugins.forget_instances)
+                stack.callback(lambda: discard(get_given_objects().values()))
             if self.uncompared:
                 self._compare_variables()
             yield {DIFFERENCES_KEY: [*self.differences]} if self.differences else {}
@@ -110,12 +110,6 @@ class WorkerCode:
         self.uncompared = [variables for variables, labels in answers if labels is None]
         found = [label for _, labels in answers for label in labels or ()]
         self.differences = list(dict.fromkeys([*self.differences, *found]))
-
-
-def _forget_plugins() -> None:
-    """Drop the cached instances of plugins, whose classes may be a script's."""
-    plugins.load_mechanism.cache_clear()
-    plugins.environment.cache_clear()
 
 
 def _copy_script(variants: Sequence[LoadedScenario], classes: Sequence[type] = ()) -> ScriptCopy | None:

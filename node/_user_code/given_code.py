@@ -1,0 +1,69 @@
+"""The rule that a call of vicinal uses the functions and classes that it was given, until it ends.
+
+Scenarios and messages hold only their names. But a name may come to mean something else during a call: a loop
+defines a function again, and Streamlit runs the whole script again for each visitor. So each call has its own
+table of names, which follows it into its tasks and threads, and is read before any table of the process.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+
+from vicinal.broker._context_blocks import set_in_block
+
+if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
+_Arguments = ParamSpec("_Arguments")
+_Returned = TypeVar("_Returned")
+
+
+class GivenCode:
+    """What the names of one call stand for. A call within another one begins with the names of that.
+
+    Attributes:
+        objects: its functions and classes, by ``module:name``.
+        message_classes: the declared classes that it has sent or copied, by their names in messages.
+    """
+
+    def __init__(self, outer: GivenCode | None = None) -> None:
+        self.objects: dict[str, Any] = dict(outer.objects) if outer else {}
+        self.message_classes: dict[str, type] = dict(outer.message_classes) if outer else {}
+
+    def __reduce__(self) -> tuple[type[GivenCode], tuple[()]]:
+        """Leave the code out of the pickle of a result, since most of it has no name in another process."""
+        return GivenCode, ()
+
+    def use(self) -> AbstractContextManager[None]:
+        """Return a context in which these names hold."""
+        return set_in_block(GIVEN_CODE, self)
+
+
+GIVEN_CODE: ContextVar[GivenCode | None] = ContextVar("given_code", default=None)
+
+
+def keep_given_code() -> AbstractContextManager[None]:
+    """Return the context of a new call."""
+    return GivenCode(GIVEN_CODE.get()).use()
+
+
+def keeps_given_code(function: Callable[_Arguments, _Returned]) -> Callable[_Arguments, _Returned]:
+    """Run each call of a public function within ``keep_given_code``. It must be no coroutine function."""
+
+    @functools.wraps(function)
+    def call(*arguments: _Arguments.args, **keywords: _Arguments.kwargs) -> _Returned:
+        with keep_given_code():
+            return function(*arguments, **keywords)
+
+    vars(call)["__signature__"] = inspect.signature(function)  # getfullargspec ignores __wrapped__
+    return call
+
+
+def get_given_objects() -> dict[str, Any]:
+    """Return the ``objects`` of the current call. Outside a call, return a new, empty table."""
+    code = GIVEN_CODE.get()
+    return {} if code is None else code.objects
