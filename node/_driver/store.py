@@ -22,6 +22,8 @@ from vicinal.broker.codec import Malformed
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from vicinal.node.protocol._cost_spans import CostSpans
+
 # The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
 VERSION = 3
 # The version of a snapshot file that also holds ``StoredState.sent``.
@@ -71,7 +73,7 @@ class StoredState:
     absent: tuple[str, ...] = ()
     log: list[tuple[bytes, ...]] = field(default_factory=list)
     sent: bytes | None = None
-    costs: bytes | bytearray = b""
+    costs: bytes | CostSpans = b""
 
 
 class Store(Protocol):
@@ -256,10 +258,10 @@ class DiskStore:
             case _:
                 return None
 
-    def _append_costs(self, costs: bytes | bytearray) -> tuple[int, int]:
+    def _append_costs(self, costs: bytes | CostSpans) -> tuple[int, int]:
         """Write the costs that are new since the last snapshot, and return the length and CRC-32 of all."""
         length, checksum = self._saved_costs
-        if new := bytes(costs[length:]):
+        if new := costs[length:]:
             fd = os.open(self.directory / "costs", os.O_WRONLY | os.O_CREAT | O_BINARY, 0o600)
             try:
                 os.lseek(fd, length, os.SEEK_SET)  # a crash may have left more, which no snapshot counts on

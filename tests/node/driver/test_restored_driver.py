@@ -214,6 +214,14 @@ def test_the_costs_survive_restarts_and_a_crash_before_their_snapshot(tmp_path):
     assert play_on_disk(tmp_path, 0) == list_varying_costs(45)
 
 
+def test_costs_that_were_compressed_survive_restarts(tmp_path, monkeypatch):
+    monkeypatch.setattr("vicinal.node.protocol._cost_spans._BLOCK_BYTES", 4 * 24)  # four spans
+    play_on_disk(tmp_path, 25)
+    assert play_on_disk(tmp_path, 20) == list_varying_costs(45)
+    # The file has the plain spans until the snapshot of round 40, as earlier versions wrote them.
+    assert (tmp_path / "costs").read_bytes() == np.array(list_varying_costs(40), "<i8").tobytes()
+
+
 def test_a_snapshot_that_holds_its_own_costs_resumes(tmp_path):
     spans = np.array(list_varying_costs(10), "<i8").tobytes()
     with closing(DiskStore(tmp_path, "b", sync=False)) as disk:

@@ -5,7 +5,7 @@ The costs have a file of their own, so that they are neither among the recorded 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import chain
@@ -34,6 +34,9 @@ if TYPE_CHECKING:
 
     from vicinal.interface._record import Integers
 
+    # Yields pieces of the columns of the rounds, the messages and the bytes, anew at each call.
+    ReadPieces = Callable[[], Iterable[Iterable[Integers]]]
+
 COSTS_FILE = "costs.parquet"
 # The file's name in a run that stores a data file of the user under the usual name.
 _OTHER_COSTS_FILE = "vicinal-costs.parquet"
@@ -45,6 +48,8 @@ _RUN_KEY = b"vicinal.run"
 _COLUMNS = ["agent", "round", "messages", "bytes"]
 # The rows that are written or summed at a time. They take about 25 MB meanwhile.
 _PIECE_ROWS = 250_000
+# The totals of a run have a row for each round up to this one, which takes 8 MB.
+_LAST_TOTAL_ROUND = 250_000
 
 
 @dataclass(frozen=True)
@@ -82,16 +87,37 @@ class Costs:
 
         The round itself counts, because a row of the record holds the state after that round's messages.
         """
-        order = np.argsort(self.round, kind="stable")
-        row_counts = np.searchsorted(self.round[order], rounds, side="right")
-        total_messages = np.concatenate([[0], np.cumsum(self.messages[order])])
-        total_bytes = np.concatenate([[0], np.cumsum(self.bytes[order])])
-        return total_messages[row_counts], total_bytes[row_counts]
+        return _sum_until(rounds, self.round, self.messages, self.bytes)
+
+
+@dataclass(frozen=True)
+class _LongRunTotals(Costs):
+    """Totals whose last row also holds all later rounds. To tell those apart, the costs are read again."""
+
+    read_pieces: ReadPieces
+
+    def sent_until(self, rounds: Integers) -> tuple[Integers, Integers]:
+        if np.all(rounds < self.round[-1]):
+            return super().sent_until(rounds)
+        totals = np.zeros((2, *np.shape(rounds)), np.int64)
+        for columns in self.read_pieces():
+            totals += _sum_until(rounds, *columns)
+        return totals[0], totals[1]
+
+
+def _sum_until(
+    last_rounds: Integers, rounds: Integers, messages: Integers, sizes: Integers
+) -> tuple[Integers, Integers]:
+    order = np.argsort(rounds, kind="stable")
+    row_counts = np.searchsorted(rounds[order], last_rounds, side="right")
+    total_messages = np.concatenate([[0], np.cumsum(messages[order])])
+    total_bytes = np.concatenate([[0], np.cumsum(sizes[order])])
+    return total_messages[row_counts], total_bytes[row_counts]
 
 
 def write_costs_by_agent(directory: Path, rows_by_agent: Iterable[tuple[str, Integers]]) -> None:
-    """Write ``costs.parquet`` into a run directory atomically, from each agent's rows by ascending id. Only a
-    few rows are in memory at a time.
+    """Write ``costs.parquet`` into a run directory atomically, from each agent's rows by ascending id. An
+    agent's rows may come in several pieces. Only a few rows are in memory at a time.
 
     Raises:
         RecordError: if the file cannot be written.
@@ -103,7 +129,7 @@ def _group_agents(rows_by_agent: Iterable[tuple[str, Integers]]) -> Iterator[Cos
     group: dict[str, Integers] = {}
     row_count = 0
     for agent, rows in rows_by_agent:
-        if row_count >= _PIECE_ROWS:
+        if row_count >= _PIECE_ROWS or agent in group:
             yield Costs.from_rows(group)
             group = {}
             row_count = 0
@@ -156,32 +182,39 @@ def read_costs(directory: Path) -> Costs | None:
 
 
 def read_total_costs(directory: Path) -> Costs | None:
-    """Do as ``read_costs``, but add up the agents, so that a large run takes little memory.
+    """Do as ``read_costs``, but add up the agents, so that a large or long run takes little memory.
 
-    The result has one row for each round from 0, and one agent, whose id is empty.
+    The result has one agent, whose id is empty, and one row for each round from 0. The last row of a very
+    long run also holds all later rounds, but ``sent_until`` is exact for those too.
     """
     path = _locate_costs(directory)
-    if not path.is_file():
-        return None
+    return _add_by_round(lambda: _read_pieces(path)) if path.is_file() else None
+
+
+def _read_pieces(path: Path) -> Iterator[list[Integers]]:
     with _open_costs(path) as file:
-        batches = file.iter_batches(_PIECE_ROWS, columns=_COLUMNS[1:], use_threads=False)
-        return _add_by_round(map(column_to_numpy, batch.columns) for batch in batches)
+        for group in range(file.num_row_groups):  # one reader for all groups would keep what it has read
+            for batch in file.iter_batches(_PIECE_ROWS, [group], _COLUMNS[1:], use_threads=False):
+                yield list(map(column_to_numpy, batch.columns))
 
 
-def add_up_costs(rows_by_agent: Iterable[tuple[str, Integers]]) -> Costs:
-    """Return what ``read_total_costs`` would after ``write_costs_by_agent``, without the file."""
-    return _add_by_round((piece.round, piece.messages, piece.bytes) for piece in _group_agents(rows_by_agent))
+def add_up_costs(split_rows: Callable[[], Iterable[tuple[str, Integers]]]) -> Costs:
+    """Return what ``read_total_costs`` would after ``write_costs_by_agent`` of these rows, without a file."""
+    return _add_by_round(lambda: ((x.round, x.messages, x.bytes) for x in _group_agents(split_rows())))
 
 
-def _add_by_round(pieces: Iterable[Iterable[Integers]]) -> Costs:
-    """Add up pieces that each have the columns of the rounds, the messages and the bytes."""
+def _add_by_round(read_pieces: ReadPieces) -> Costs:
     totals = np.zeros((2, 0), np.int64)
-    for rounds, *counts in pieces:
-        totals = np.pad(totals, ((0, 0), (0, max(0, rounds.max(initial=-1) + 1 - totals.shape[1]))))
+    for rounds, *counts in read_pieces():
+        rows = np.minimum(rounds, _LAST_TOTAL_ROUND)
+        totals = np.pad(totals, ((0, 0), (0, max(0, rows.max(initial=-1) + 1 - totals.shape[1]))))
         for total, count in zip(totals, counts, strict=True):
-            np.add.at(total, rounds, count)
+            np.add.at(total, rows, count)
     rounds = np.arange(totals.shape[1], dtype=np.int64)
-    return Costs(("",), np.zeros_like(rounds), rounds, totals[0], totals[1])
+    columns = (np.zeros_like(rounds), rounds, totals[0], totals[1])
+    if len(rounds) > _LAST_TOTAL_ROUND:
+        return _LongRunTotals(("",), *columns, read_pieces)
+    return Costs(("",), *columns)
 
 
 def has_costs(directory: Path) -> bool:

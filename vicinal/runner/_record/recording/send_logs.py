@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._spelling import spell_option
+from vicinal.node.protocol._cost_spans import split_packed_rows
 from vicinal.node.protocol._send_log import find_first_stray_message, unpack_costs
 from vicinal.runner._record.measurements.costs import add_up_costs, write_costs_by_agent
 from vicinal.runner._record.measurements.parquet import RecordError
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from vicinal.runner._record.recording.temporary_record import TemporaryRecord
 
 _REPORT_KEYS = ("costs", "stray_message", "snapshot_notices")
+# Many agents have the same costs. Up to this many rounds, their rows are small enough to be cached.
+_MAX_CACHED_ROUNDS = 10_000
 
 
 def save_logged_costs(
@@ -33,11 +36,14 @@ def save_logged_costs(
     """
     if directory is None or not (agents := [i for i in sorted(logs) if logs[i].has_costs]):
         return
-    rows = ((i, logs[i].list_costs()) for i in agents)
+
+    def split_rows() -> Iterator[tuple[str, Integers]]:
+        return ((i, rows) for i in agents for rows in logs[i].split_costs())
+
     if temporary is None:
-        _write_rows(rows, directory, warn)
+        _write_rows(split_rows(), directory, warn)
     else:
-        temporary.costs = add_up_costs(rows)
+        temporary.costs = add_up_costs(split_rows)
 
 
 def take_reported_logs(
@@ -69,19 +75,22 @@ def _read_stray_message(report: Mapping[str, Any]) -> tuple[int, str] | None:
 
 
 def _unpack_reported_costs(reports: Reports) -> Iterator[tuple[str, Integers]]:
-    """Yield each agent's rows. Raise RecordError if they are missing or malformed."""
-    unpack = functools.lru_cache(maxsize=16)(unpack_costs)  # many agents have the same costs
+    """Yield each agent's rows, in pieces. Raise RecordError if they are missing or malformed."""
+    unpack = functools.lru_cache(maxsize=16)(unpack_costs)
     for agent, report in sorted(reports.items()):
         if report.get("costs") is None:
             raise RecordError(
-                f"the report of agent {agent} had no room for them; "
+                f"those of agent {agent} are too long for the room in its report; "
                 f"{spell_option('virtual', True)} would give them"
             )
+        packed, rounds = str(report["costs"]), report["rounds"]
         try:
-            rows = unpack(str(report["costs"]), report["rounds"])
+            if rounds <= _MAX_CACHED_ROUNDS:
+                yield agent, unpack(packed, rounds)
+            else:
+                yield from ((agent, rows) for rows in split_packed_rows(packed, rounds))
         except ValueError as error:
             raise RecordError(f"those of agent {agent} are malformed: {error}") from None
-        yield agent, rows
 
 
 def _write_rows(rows: Iterable[tuple[str, Integers]], directory: Path, warn: Callable[[str], None]) -> None:
