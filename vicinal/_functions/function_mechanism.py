@@ -299,8 +299,9 @@ class BareProtocol(Mechanism):
             lost_messages: with ``links``, the messages that were lost on their way to a running agent.
             overtaken_messages: those that the function never saw because it did not read ``heard.arrivals``.
             final_errors: each agent's error, with long estimates.
-            rounds_to_tolerance, bytes_to_tolerance, seconds_to_tolerance: None if the check fails. The
-                first two need synchronous rounds, and the seconds are None in lockstep.
+            rounds_to_tolerance, bytes_to_tolerance, seconds_to_tolerance: None if the check fails, or if
+                writing the record has failed. The first two need synchronous rounds, and the seconds are None
+                in lockstep.
             proven_rounds_to_tolerance: the later round from which the count is certain, if the record has
                 gaps.
             observed_rate: the factor by which the error changes in a round, from a least-squares fit of

@@ -14,7 +14,10 @@ from tests.runner.launch import table
 from vicinal.broker.access import recorder_grant
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address
+from vicinal.node._notice import name_of
+from vicinal.runner._record.recording.failed_record import has_failed_record
 from vicinal.runner._record.recording.recorder_process import RecorderProcess
+from vicinal.runner._record.run_files.stored_notices import restore_cases
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -115,3 +118,16 @@ async def test_agents_resend_what_a_late_recorder_missed(tmp_path, monkeypatch):
         await mine.stop()
     # Expect just one more warning: the final telemetry batch is missing, because no agent published anything.
     assert warnings == [late, "the record is incomplete: the last batch of n1 did not arrive"]
+    assert not has_failed_record(warnings)
+
+
+@pytest.mark.extended("starts real processes")
+async def test_recorder_that_cannot_write_gives_a_notice_that_a_stored_run_keeps(silent, tmp_path):
+    warnings: list[str] = []
+    mine = scribe(silent, tmp_path / "absent", warnings)
+    async with asyncio.timeout(table.WAIT):
+        await mine.start()
+        await mine.stop()
+    assert [name_of(notice) for notice in warnings] == ["incomplete-record"]
+    assert has_failed_record(warnings)
+    assert has_failed_record(restore_cases(list(map(str, warnings))))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._record.damage import describe_missing_record
 from vicinal.runner._record.measurements.costs import has_costs
+from vicinal.runner._record.recording.failed_record import FAILED_RECORD_REASON
 from vicinal.runner._record.run_files.directory import is_written_before, read_meta
 from vicinal.runner._record.run_files.timeline import read_virtual_start
 
@@ -40,6 +41,8 @@ def explain_incomparable_key(
         return "the function for the expected answer may round differently here"
     if key == "error":
         return None
+    if recorded_run._has_failed_record:  # version 0.19 and earlier stored counts nevertheless
+        return FAILED_RECORD_REASON
     if describe_missing_record(directory, recorded_run.whole):
         return "the record is missing"
     if key == "bytes_to_tolerance" and not has_costs(directory):

@@ -13,6 +13,8 @@ from vicinal.interface.errors import format_name_list
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._judge.tolerance_costs import clear_counts_to_tolerance
+from vicinal.runner._record.recording.failed_record import FAILED_RECORD_REASON
 from vicinal.runner._record.run_files.directory import read_meta
 
 if TYPE_CHECKING:
@@ -59,6 +61,8 @@ class RecordedRun:
     _unheard: tuple[str, ...] = field(default=(), kw_only=True)
     # The agents that left or died during the run. Some of them may have reported before.
     _departed: frozenset[str] = field(default=frozenset(), kw_only=True)
+    # Whether the recording broke down, so that ``record`` may lack any rounds.
+    _has_failed_record: bool = field(default=False, kw_only=True)
 
     @property
     def agents(self) -> tuple[str, ...]:
@@ -103,12 +107,17 @@ class RecordedRun:
         run_reports = RunReports(
             self.run, self.mode, self.accounts, seconds, run_dir=str(self.directory), roll=membership
         )
-        return evaluate_reports(loaded, run_reports, self.record, thorough=thorough)
+        result = evaluate_reports(loaded, run_reports, self.record, thorough=thorough)
+        if self._has_failed_record:
+            clear_counts_to_tolerance(result, loaded)
+        return result
 
     def missing_rounds(self) -> str | None:
         """Explain why some agents' per-round measurements were not recorded, or return None if all were."""
         if not self.loaded.spec.record.every:
             return "nothing was recorded (record.every = 0)"
+        if self._has_failed_record:
+            return FAILED_RECORD_REASON
         recorded = len(self.whole.recorded.intersection(self.agents))
         if recorded < len(self.agents):
             return f"only {recorded} of {len(self.agents)} agents were recorded (record.agents)"

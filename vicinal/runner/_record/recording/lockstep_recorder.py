@@ -27,6 +27,7 @@ from vicinal.runner._record.measurements import downsampling
 from vicinal.runner._record.measurements.estimate_targets import read_estimate_targets
 from vicinal.runner._record.measurements.parquet import ChunkWriter, RecordError, SortedChunks
 from vicinal.runner._record.measurements.start_rows import save_start_rows
+from vicinal.runner._record.recording.failed_record import describe_failed_record
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -379,6 +380,4 @@ class LockstepRecorder:
 
     def _stop_recording(self, error: RecordError) -> None:
         self._writer = None
-        self._warn(
-            Notice("incomplete-record", f"the record is incomplete: {error}; the run goes on unrecorded")
-        )
+        self._warn(describe_failed_record(f"the record is incomplete: {error}; the run goes on unrecorded"))

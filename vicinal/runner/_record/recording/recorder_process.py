@@ -14,6 +14,7 @@ from vicinal.broker._system import children
 from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
 from vicinal.broker._system.thread_limit import OUT_OF_THREADS, is_out_of_threads
 from vicinal.node._notice import Notice
+from vicinal.runner._record.recording.failed_record import describe_failed_record
 
 if TYPE_CHECKING:
     from vicinal.runner._record.recording.acknowledgements import TelemetryAcknowledgement
@@ -129,7 +130,7 @@ class RecorderProcess:
         except (OSError, RuntimeError) as error:
             if not is_out_of_threads(error):
                 raise
-            self._warn(f"the recorder failed: {OUT_OF_THREADS}; the run continues unrecorded")
+            self._warn_of_failure(f"the recorder failed: {OUT_OF_THREADS}; the run continues unrecorded")
             return self._end_recording()
         self._task = asyncio.create_task(self._supervise(), name="recorder")
         try:
@@ -150,7 +151,7 @@ class RecorderProcess:
             return
         self._stopping = True
         if self._late and not self._ready.is_set():
-            self._warn("the recorder never became ready; the run is not recorded")
+            self._warn_of_failure("the recorder never became ready; the run is not recorded")
             self._stop_immediately()
         elif not self._ready.is_set():
             # Kill the recorder at once. The run was cancelled during start-up, so there is no data to flush.
@@ -163,7 +164,7 @@ class RecorderProcess:
         except TimeoutError:
             self._stop_immediately()
             await self._task
-            self._warn("the recorder did not end; the record may be incomplete")
+            self._warn_of_failure("the recorder did not end; the record may be incomplete")
         except asyncio.CancelledError:
             self._stop_immediately()  # leave no process behind if the shutdown is cancelled
             raise
@@ -176,11 +177,13 @@ class RecorderProcess:
             self._warn(Notice("incomplete-record", text))
         if lost := self._closed.get("lost"):
             names = ", ".join(list(lost)[:8]) + (" ..." if len(lost) > 8 else "")
-            text = (
+            self._warn_of_failure(
                 f"the record is incomplete: {sum(lost.values())} rows of {names} are missing; buffers "
                 "overflowed while the recorder could not be reached"
             )
-            self._warn(Notice("incomplete-record", text))
+
+    def _warn_of_failure(self, text: str) -> None:
+        self._warn(describe_failed_record(text))
 
     async def _spawn(self) -> None:
         self._process = await _acquire_process()
@@ -209,7 +212,7 @@ class RecorderProcess:
             if self._closed is not None or self._failed:
                 break
             if code >= 0 or not self._restarts:
-                self._warn(
+                self._warn_of_failure(
                     f"the recorder ended with code {code}; the run continues, its record is incomplete"
                 )
                 break
@@ -244,7 +247,9 @@ class RecorderProcess:
                     self._recorded(event["marks"])
                 case "failed":
                     self._failed = True
-                    self._warn(f"the recorder failed: {event['error']}; the run continues unrecorded")
+                    self._warn_of_failure(
+                        f"the recorder failed: {event['error']}; the run continues unrecorded"
+                    )
                 case "notice":
                     self._warn(Notice("doubtful-record", event["text"]))
                 case "closed":

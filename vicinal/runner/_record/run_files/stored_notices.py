@@ -14,6 +14,11 @@ _MATRIX_ISLANDS = re.compile(
     r"""the graph is not connected: .*was read as format = "matrix", [^;]*; '[^']*' is read as no edge$""",
     re.DOTALL,
 )
+_FAILED_RECORD = re.compile(
+    r"the recorder (failed|ended with code|did not end|never became ready)"
+    r"|the record is incomplete: .*; (the run goes on unrecorded|buffers overflowed)",
+    re.DOTALL,
+)
 
 
 def read_stored_notice(text: str, name: str | None = None, advisory: bool = False) -> Notice:
@@ -32,4 +37,6 @@ def _find_case(text: str, name: str | None) -> NoticeCase | None:
         return "gap"
     if text.startswith("the agents changed"):
         return "changed-variables"
+    if _FAILED_RECORD.match(text):
+        return "failed-record"
     return "matrix-islands" if _MATRIX_ISLANDS.search(text) else None
