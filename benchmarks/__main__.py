@@ -37,6 +37,7 @@ PARTS = {
     "attributes": "graph_attributes",
     "growth": "growth",
     "large": "growth summary --agents 100000",
+    "length": "run_length",
     "standing": "standing --only steady crashes --seconds 30 --crashes 1",
     "faults": "chaos --what all --repeats 1 --seconds 5",
     "lost": "large_messages",
