@@ -9,6 +9,7 @@ import dataclasses
 import json
 import pickle
 import random
+import runpy
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -245,6 +246,22 @@ def test_a_search_for_lies_keeps_its_mechanism(visit, after_naming, search):
 @pytest.mark.processes
 def test_the_comparison_of_modes_keeps_its_agent(first):
     assert assert_same_in_all_modes(PAIR, first.echo).values[0] == first.Ping(1)
+
+
+@pytest.mark.extended("imports the project in two processes")
+@pytest.mark.parametrize("is_new_main", [True, False], ids=["visitor", "loop"])
+@pytest.mark.parametrize("name", ["echo", "Fee"])
+def test_compose_writes_the_code_that_it_was_given(visit, after_naming, tmp_path, name, is_new_main):
+    pytest.importorskip("yaml")
+    main = visit(1)
+    if is_new_main:
+        after_naming(lambda: visit(2))
+    else:
+        after_naming(lambda: setattr(main, name, main.answer))
+    folder = vicinal.compose(PAIR, getattr(main, name), private=BIDS, out=tmp_path / "project", page=False)
+    written = runpy.run_path(str(folder / "agent.py"))
+    assert name in written
+    assert {"echo": "Say(Ping(1))", "Fee": "float(1) - value"}[name] in (folder / "agent.py").read_text()
 
 
 # Classes
