@@ -17,6 +17,14 @@ def _format_node(node: object) -> str:
     return str(key_from_json(key_to_json(node)))
 
 
+def index_by_id(table: Any, nodes: Mapping[str, Hashable]) -> Any:
+    """Return a table by agent with ids in place of the nodes' names, and any other value as it is."""
+    if not isinstance(table, dict):
+        return table
+    ids = {str(node): agent for agent, node in nodes.items()}
+    return {name if name in nodes else ids.get(name, name): entry for name, entry in table.items()}
+
+
 def replace_names_in_faults(
     faults: object, find_names: Callable[[], Mapping[str, Hashable] | None]
 ) -> object:

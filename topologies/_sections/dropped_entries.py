@@ -6,7 +6,6 @@ import json
 import re
 import shlex
 from collections.abc import Collection, Iterable, Mapping
-from contextlib import suppress
 from itertools import islice
 from typing import Any, TypeGuard
 
@@ -17,7 +16,6 @@ from vicinal.node._notice import Notice
 from vicinal.node._user_code.native import KEYS_TAG
 from vicinal.node._user_code.native_data import find_tag
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
-from vicinal.topologies._authoring.toml_format import format_value
 
 KeyPath = tuple[str | int, ...]
 # Values by their paths from the top of the scenario.
@@ -35,6 +33,7 @@ _LISTS_OF_ENTRIES: Mapping[KeyPath, str | None] = {
     ("mechanism", "always"): None,
     ("mechanism", "eventually"): None,
 }
+_PLAIN_TYPES = (int, float, str, list, dict)  # others, such as data frames, cannot be compared
 # These limits keep a notice within a few lines.
 _MAX_NAMED_ENTRIES = 4
 _MAX_ADVISED_ENTRIES = 6
@@ -62,7 +61,7 @@ def find_dropped_entries(stated: Any, kept: Any, path: KeyPath, *, count_changes
     overrides, the result then restores all that was stated. Without it, an empty replacement drops nothing,
     since it asks for just that.
     """
-    if stated is None or stated is kept or (kept in ({}, []) and not count_changes):
+    if stated is None or stated is kept or (_is_empty(kept) and not count_changes):
         return {}
     if _is_table(stated) and (kept is None or _is_table_of_same_kind(kept, stated)):
         dropped: Entries = {}
@@ -71,12 +70,16 @@ def find_dropped_entries(stated: Any, kept: Any, path: KeyPath, *, count_changes
             dropped |= find_dropped_entries(value, inner, (*path, key), count_changes=count_changes)
         return dropped
     if kept is None:
-        return {} if isinstance(stated, list) and not stated else {path: stated}
+        return {} if _is_empty(stated) else {path: stated}
     if count_changes:
-        is_equal = isinstance(stated, int | float | str | list | dict) and stated == kept
+        is_equal = isinstance(stated, _PLAIN_TYPES) and isinstance(kept, _PLAIN_TYPES) and stated == kept
         return {} if is_equal else {path: stated}
     missing = _list_missing_items(stated, kept, path)
     return {path: missing} if missing else {}
+
+
+def _is_empty(value: object) -> bool:
+    return isinstance(value, dict | list) and not value
 
 
 def _is_table(value: object) -> TypeGuard[Mapping[str, Any]]:
@@ -101,13 +104,20 @@ def _list_missing_items(stated: object, kept: object, path: KeyPath) -> list[Any
     return [item for item in stated if (look_up(item, [key]) if key else item) not in names]
 
 
-def is_overridden(key: str, overridden: Iterable[str]) -> bool:
+def list_enclosing_keys(key: str) -> list[str]:
+    """Return the dotted keys of the tables and lists in which a key lies."""
+    return [key[: mark.start()] for mark in re.finditer(r"[.\[]", key)]
+
+
+def is_overridden(key: str, overridden: Collection[str]) -> bool:
     """Return whether a dotted key is among the ``overridden`` ones, or lies within one of them."""
-    return any(key == other or key.startswith((f"{other}.", f"{other}[")) for other in overridden)
+    return any(other in overridden for other in (key, *list_enclosing_keys(key)))
 
 
 def without_overridden(entries: Entries, overridden: Collection[str]) -> Entries:
     """Leave out the entries that an override has replaced, which is what it is for."""
+    if not overridden:
+        return entries
     return {path: x for path, x in entries.items() if not is_overridden(format_key_path(path), overridden)}
 
 
@@ -123,7 +133,7 @@ def describe_unused_input(
     if not dropped:
         return []
     names = ", ".join(
-        f"{format_key_path(path[len(within) :] or path[-1:])} = {format_for_error(value)}"
+        f"{format_key_path(path[len(within) :] or path[-1:])} = {_format_value_for_notice(value)}"
         for path, value in islice(dropped.items(), _MAX_NAMED_ENTRIES)
     )
     if len(dropped) > _MAX_NAMED_ENTRIES:
@@ -131,6 +141,10 @@ def describe_unused_input(
     if source:
         names += f" from {source}"
     return [Notice("unused-input", f"{cause}, so the scenario runs without {names}; {advice}", advisory=True)]
+
+
+def _format_value_for_notice(value: object) -> str:
+    return "an array" if isinstance(value, dict) and ARRAY_KEY in value else format_for_error(value)
 
 
 def describe_overwritten_table(
@@ -172,7 +186,9 @@ def advise_overrides(entries: Entries) -> str:
 
 def spell_overrides(entries: Entries) -> str:
     """Return the first few entries as ``overrides=`` or as ``--set``, each under its whole dotted key."""
-    shown = {format_key_path(path): spell_value(x) for path, x in islice(entries.items(), _MAX_ADVISED_ENTRIES)}
+    shown = {
+        format_key_path(path): spell_value(x) for path, x in islice(entries.items(), _MAX_ADVISED_ENTRIES)
+    }
     flags = " ".join("--set " + shlex.quote(f"{key}={text}") for key, text in shown.items())
     items = ", ".join(f"{json.dumps(key, ensure_ascii=False)}: {text}" for key, text in shown.items())
     text = choose_spelling(command=flags, python=f"overrides={{{items}}}")
@@ -187,6 +203,6 @@ def spell_value(value: object) -> str:
         return "..."
     if '"' not in text:
         text = text.replace("'", '"')
-    with suppress(TypeError, ValueError):  # TOML has no None
-        return choose_spelling(command=format_value(value), python=text)
-    return text
+    # With these separators, JSON is TOML.
+    in_toml = json.dumps(value, separators=(", ", " = "), ensure_ascii=False, default=str)
+    return choose_spelling(command=in_toml, python=text)
