@@ -101,6 +101,8 @@ def test_keys_that_belong_together_are_shown_together(read_terminal):
         ("it is large; set mechanism.max_message_mib = 3 or more", '{"mechanism.max_message_mib": 3}'),
         ("it is large; set record.agents = 1,001", '{"record.agents": ...}'),
         ("stopping.max_rounds = 3 has no effect; remove it", None),
+        ("1 run failed; the first: stopping.max_rounds = 3 has ended it", None),
+        ('it is odd; it waits, because recovery.on_down = "wait"', None),
         ("it is odd; the quotes depend on mechanism.prices", None),
         ("it is lost; set record.parquet aside", None),
         ("it is lost; set mechanism.py aside, or set config.private = 1", None),

@@ -10,11 +10,11 @@ from vicinal.interface.plugins import BadFamily
 _VALUE = r'"[^"]*"|\[[^\]]*\]|true|false|-?\d+(?:\.\d+)?(?:e[-+]?\d+)?(?!,?\d)'
 # As in `set record.agents = 1001`, `raise stopping.tolerance` and `"islands" to notices.ignore`.
 _SETTING = re.compile(
-    rf'(?:(?P<item>"[^"]*") to |\b(?P<lead>\w+) |\b)(?P<key>[a-z]+\.[a-z_]+)(?!\.?\w)'
+    rf'(?:(?P<item>"[^"]*") to |\b(?P<lead>\w+) )(?P<key>[a-z]+\.[a-z_]+)(?!\.?\w)'
     rf"(?: = (?P<value>{_VALUE}))?"
 )
-# These words advise the key after them, even if it has no value.
-_ADVISING_WORDS = ("set", "raise", "lower")
+# These words advise the key after them. After others, such as "because", a key states a fact about the run.
+_ADVISING_WORDS = ("set", "raise", "lower", "add", "use", "try", "write")
 _IN_PYTHON = {"true": "True", "false": "False", None: "..."}
 
 
@@ -24,15 +24,13 @@ def explain_advised_key(notice: str) -> str:
     """
     if "overrides" in notice or "in a file" in notice:
         return ""
-    # Advice follows the first clause. A key before that is what the notice is about.
-    _, *advice = re.split(r"[;.] ", notice, maxsplit=1)
     entries: list[str] = []
-    for setting in _SETTING.finditer("".join(advice)):
+    for setting in _SETTING.finditer(notice):
         lead = (setting["lead"] or "").lower()
         if entries and lead != "and":
             break
         value = f"[{setting['item']}]" if setting["item"] else setting["value"]
-        if (value or lead in _ADVISING_WORDS) and _is_scenario_key(setting["key"]):
+        if (entries or setting["item"] or lead in _ADVISING_WORDS) and _is_scenario_key(setting["key"]):
             entries.append(f'"{setting["key"]}": {_IN_PYTHON.get(value, value)}')
     if not entries:
         return ""
