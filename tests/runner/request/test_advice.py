@@ -214,6 +214,11 @@ def test_the_mode_that_needs_less_memory_takes_these_agents(agent, keywords, mod
     assert run(PATH, agent, **keywords, **{mode: True}).passed
 
 
+def test_a_mechanism_with_links_is_sent_to_faults_in_a_mode_that_has_them():
+    assert "faults=, as with virtual=True" in read_error(run, PATH, "consensus", **MEAN, links={"loss": 0.1})
+    assert run(PATH, "consensus", **MEAN, faults={"loss": 0.1}, virtual=True).passed
+
+
 def test_summary_is_advised_with_the_kind_of_a_public_good(monkeypatch):
     utility = {"theta": -1, "sigma": 8}  # its peak is at 4
     monkeypatch.setenv("VICINAL_MEMORY", "200M")
