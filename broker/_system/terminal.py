@@ -12,6 +12,7 @@ import io
 import os
 import sys
 import threading
+from collections import deque
 from collections.abc import Iterator
 from typing import Any, BinaryIO, TextIO, cast
 
@@ -22,6 +23,8 @@ _displays = 0  # how many of them this process or its parent shows, or is about 
 _shown_here = 0  # how many of them this process has on the terminal
 # While it has any: the name in ``sys``, the plain stream and the erasing one, for each that was replaced.
 _replaced: list[tuple[str, TextIO, TextIO]] = []
+# The latest erasing streams. Another thread's ``print`` may still use one, and does not keep it alive itself.
+_retired: deque[TextIO] = deque(maxlen=200)
 
 
 class StreamWrapper:
@@ -100,9 +103,11 @@ def _restore_streams() -> None:
     while _replaced:
         name, plain, erasing = _replaced.pop()
         setattr(sys, name, plain)
+        _retired.append(erasing)
         # An agent may have detached the buffer, or the user may have closed the terminal.
         with contextlib.suppress(ValueError, OSError):
-            erasing.flush()
+            erasing.flush()  # up to the last line break
+            erasing.flush()  # and the rest
 
 
 def make_erasing(stream: TextIO) -> TextIO:

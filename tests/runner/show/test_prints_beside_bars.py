@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import sys
+import weakref
 
 import pytest
 from rich.console import Console
@@ -244,6 +245,25 @@ def test_a_handler_that_an_agent_has_made_erases_nothing_after_the_run(monkeypat
         print("saving: ", end="", flush=True)
         handler.emit(logging.makeLogRecord({"msg": "done"}))
     assert lines == ["during", "saving: done"]
+
+
+@pytest.mark.parametrize("is_command", [False, True])
+def test_another_threads_print_can_go_on_after_the_display_has_ended(monkeypatch, is_command):
+    guard = guard_standard_streams() if is_command else contextlib.nullcontext()
+    with open_terminal(monkeypatch) as lines, guard:
+        with create_display("panel"):
+            stream = weakref.ref(sys.stdout)  # like `print`, which does not keep its stream alive
+            stream().write("begun")
+        stream().write(" and ended\n")
+    assert lines == ["begun and ended"]
+
+
+def test_the_end_of_a_display_flushes_all_bytes(monkeypatch):
+    with open_terminal(monkeypatch) as lines:
+        with create_display("panel"):
+            sys.stdout.buffer.write(b"one\ntwo")
+        print(" three")
+    assert lines == ["one", "two three"]
 
 
 @pytest.mark.parametrize("kind", DISPLAYS)
