@@ -13,11 +13,12 @@ from fontTools.fontBuilder import FontBuilder
 from fontTools.pens.ttGlyphPen import TTGlyphPen
 from matplotlib.font_manager import fontManager
 from matplotlib.mathtext import MathTextParser
+from matplotlib.texmanager import TexManager
 
 import vicinal
 from tests.runner.show.built_runs import TARGETS, build_error_run, build_run, quantity
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.figures.canvas import make_figure_style
+from vicinal.runner._show.figures.canvas import STYLE, make_figure_style, use_style
 from vicinal.runner._show.figures.figure import build_figure, draw_and_save_figure
 
 pytestmark = pytest.mark.extended("saves figures")
@@ -140,6 +141,14 @@ def test_our_own_sign_is_drawn_in_a_style_whose_font_lacks_it(caplog):
         assert "▸" in figure.axes[0].get_title("left")
         assert caplog.messages == []
         assert find_boxes(figure, caplog) == set()
+
+
+@pytest.mark.parametrize("font", ["sans-serif", "Helvetica", "Times"])
+def test_latex_gets_the_font_that_the_user_has_chosen(font):
+    with matplotlib.rc_context({"text.usetex": True, "font.family": font}):
+        chosen = TexManager.get_basefile("error", 10)  # a hash of the whole document
+        with use_style(STYLE):
+            assert TexManager.get_basefile("error", 10) == chosen
 
 
 def test_both_cures_draw_every_character(caplog):
