@@ -115,11 +115,12 @@ def after_naming(monkeypatch):
     build = _ScenarioBuilder.build
 
     def set_action(action):
-        def act_and_build(builder, seed):
+        def build_and_act(builder, seed):
+            loaded = build(builder, seed)
             action()
-            return build(builder, seed)
+            return loaded
 
-        monkeypatch.setattr(_ScenarioBuilder, "build", act_and_build)
+        monkeypatch.setattr(_ScenarioBuilder, "build", build_and_act)
 
     return set_action
 
@@ -159,9 +160,20 @@ def test_a_run_keeps_its_async_agent_and_its_conditions(first):
     assert (result.passed, result.values[0]) == (True, first.Ping(1))
 
 
-def test_a_run_keeps_its_world_and_its_expected_answer(first):
-    result = vicinal.run(PAIR, first.measure, world=first.plant, expected=first.answer, lockstep=True)
-    assert (result.passed, result.values) == (True, {0: 1, 1: 1})
+def test_a_run_keeps_its_world(first):
+    assert vicinal.run(PAIR, first.measure, world=first.plant, lockstep=True).values == {0: 1, 1: 1}
+
+
+def return_one(config):
+    yield vicinal.Say()
+    return 1
+
+
+def test_a_sweep_keeps_its_expected_answer(first):
+    table = vicinal.sweep(
+        lambda seed: PAIR, return_one, expected=first.answer, seeds=2, lockstep=True, library="pyarrow"
+    )
+    assert table["distance"].to_pylist() == [0, 0]
 
 
 @pytest.mark.extended("fits a utility")
