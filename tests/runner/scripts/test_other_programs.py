@@ -96,6 +96,14 @@ def test_two_jobs_work_under_pdb(tmp_path):
     assert "one process" not in done.stderr
 
 
+@pytest.mark.extended("starts processes")
+@pytest.mark.processes
+def test_a_run_in_processes_returns_on_uvloop():
+    uvloop = pytest.importorskip("uvloop")
+    result = uvloop.run(vicinal.run_async(PAIR, "consensus", private={0: 1, 1: 5}, plot=False))
+    assert (result.passed, result.values[0]) == (True, pytest.approx(3, abs=1e-3))
+
+
 async def become_ready(node):
     node.state["ready"] = True
 

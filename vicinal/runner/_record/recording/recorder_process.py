@@ -187,10 +187,18 @@ class RecorderProcess:
 
     async def _spawn(self) -> None:
         self._process = await _acquire_process()
+        self._send(self._config)
+
+    def _send(self, message: object, *, is_last: bool = False) -> None:
+        assert self._process is not None
         assert self._process.stdin is not None
-        # A broken pipe means that the recorder has exited. The supervising task (`_supervise`) reports that.
+        # A closed or broken pipe means that the recorder has exited, which `_supervise` reports.
+        if self._process.stdin.is_closing():  # asyncio would ignore the write, but uvloop raises
+            return
         with contextlib.suppress(ConnectionError):
-            self._process.stdin.write(json.dumps(self._config).encode() + b"\n")
+            self._process.stdin.write(json.dumps(message).encode() + b"\n")
+            if is_last:
+                self._process.stdin.close()
 
     def _stop_immediately(self) -> None:
         assert self._process is not None
@@ -199,11 +207,7 @@ class RecorderProcess:
             self._process.kill()
 
     def _send_stop_command(self) -> None:
-        assert self._process is not None
-        assert self._process.stdin is not None
-        with contextlib.suppress(ConnectionError):
-            self._process.stdin.write(b'{"event": "stop"}\n')
-            self._process.stdin.close()
+        self._send({"event": "stop"}, is_last=True)
 
     async def _supervise(self) -> None:
         """Handle the recorder's events, restarting it after a kill, until recording ends."""
