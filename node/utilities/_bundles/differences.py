@@ -24,11 +24,15 @@ _SECOND = np.array([8064, -1008, 128, -9] * 2) / 5040
 _ERROR = _FIRST - np.array([45, -9, 1, 0, -45, 9, -1, 0]) / 60
 # The first step gives the slope of a logarithm to 12 digits. The others are for sharper bends.
 _STEPS = (2.0**-6, 2.0**-8, 2.0**-10, 2.0**-12)
+# Where a utility levels off, its curvature may jump, and only a very short step gives the slope.
+_FINE_STEPS = (*_STEPS, 2.0**-14, 2.0**-16, 2.0**-18, 2.0**-20)
 # The differences reach up to this multiple of an amount.
 REACH = 1.07
 
 
-def differentiate(values: Values, x: Vector, unit: Vector, noise: float) -> tuple[Vector, Matrix]:
+def differentiate(
+    values: Values, x: Vector, unit: Vector, noise: float, *, may_level_off: bool = False
+) -> tuple[Vector, Matrix]:
     """Return the gradient and the negated Hessian at x, for changes by multiples of ``unit``, in money.
 
     Raises:
@@ -37,7 +41,7 @@ def differentiate(values: Values, x: Vector, unit: Vector, noise: float) -> tupl
     (centre,) = values(x[None])
 
     def differentiate_along(direction: Vector) -> tuple[float, float]:
-        for step in _STEPS:
+        for step in _FINE_STEPS if may_level_off else _STEPS:
             rises = values(x + (step * _OFFSETS)[:, None] * direction) - centre
             first = float(_FIRST @ rises) / step
             second = float(_SECOND @ rises) / step**2
@@ -53,6 +57,9 @@ def differentiate(values: Values, x: Vector, unit: Vector, noise: float) -> tupl
         curvature[j, k] = curvature[k, j] = 0.5 * (joint - diagonal[j] - diagonal[k])
     if not np.isfinite(curvature).all():
         raise NotFinite(f"is undefined next to x = {format_vector(x)}; expected a smooth function there")
+    if may_level_off:  # short steps magnify rounding, but a concave function's mixed curvatures are bounded
+        bound = np.sqrt(np.abs(np.outer(diagonal, diagonal)))
+        curvature = np.clip(curvature, -bound, bound)
     return slope, curvature
 
 
