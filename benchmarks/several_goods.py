@@ -1,6 +1,8 @@
 """Measure the rounds and CPU time of runs with Cobb-Douglas utilities, beside SciPy's central solver.
 
 python -m benchmarks.several_goods [--agents 10 100] [--goods 2 5]
+
+With ``--hours 6 24``, time runs with ``at_most`` beside the mechanism ``clearing`` instead.
 """
 
 from __future__ import annotations
@@ -66,12 +68,68 @@ def time_scipy(exponents: Any) -> tuple[Any, float]:
     return solution.x.reshape(agents, goods), seconds
 
 
+def time_limits(mechanism: str, utilities: list[Any], environment: dict[str, Any]) -> tuple[Any, float]:
+    """Return the shares of a whole run in lockstep on a star, which must pass, and its CPU seconds."""
+    graph, began = nx.star_graph(len(utilities) - 1), time.process_time()
+    result = vicinal.run(
+        graph,
+        mechanism,
+        utilities=dict(enumerate(utilities)),
+        environment=environment,
+        lockstep=True,
+        out=False,
+    )
+    if not result.passed:
+        raise RuntimeError(f"{mechanism}: {result.verdict}")
+    return np.array([result.allocation[i] for i in graph]), time.process_time() - began
+
+
+def compare_with_clearing(family: str, agents: int, hours: int) -> str:
+    """Return a row of the table for hourly limits, beside the same problem as cvxpy models."""
+    import cvxpy
+
+    rng = np.random.default_rng(1)
+    capacities = (agents * rng.uniform(0.5, 3, hours)).tolist()
+    hessian = -np.eye(hours) - 1 / hours  # the hours replace each other
+    utilities, programs = [], []
+    for w in rng.uniform(1, 5, (agents, hours)):
+        x = cvxpy.Variable(hours)
+        if family == "log":
+            utilities.append({"family": family, "w": w.tolist()})
+            cost = -w @ cvxpy.log1p(x)
+        else:
+            utilities.append({"family": family, "hessian": hessian, "sigma": w})
+            cost = cvxpy.quad_form(x, -hessian) / 2 - w @ x
+        programs.append(vicinal.program(x, cost, [x >= 0, x <= capacities]))
+    shares, seconds = time_limits(
+        "summary", utilities, {"capacities": capacities, "floor": 0, "at_most": True}
+    )
+    limits = {"periods": hours, "tariff": 0, "limits": {"supply": {"upper": capacities}}}
+    cleared, clearing_seconds = time_limits("clearing", programs, limits)
+    times = f"{seconds:.1f} s | {clearing_seconds:.1f} s"
+    return f"| {agents} | {hours} | `{family}` | {times} | {np.abs(shares - cleared).max():.0e} |"
+
+
+def print_hourly_limits(agent_counts: list[int], hour_counts: list[int]) -> None:
+    """Print a row for each number of agents and hours, with a family and with coupled goods."""
+    print("| agents | goods | utilities | `summary` | `clearing` | largest difference of a share |")
+    print("|---" * 6 + "|")
+    with limit_to_one_thread():
+        compare_with_clearing("log", 2, 2)  # imports are not counted
+        for agents, hours, family in itertools.product(agent_counts, hour_counts, ("log", "quadratic-form")):
+            print(compare_with_clearing(family, agents, hours), flush=True)
+
+
 def main() -> None:
     """Print a row for each number of agents and goods."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--agents", type=int, nargs="+", default=[10, 100])
     parser.add_argument("--goods", type=int, nargs="+", default=[2, 5])
+    parser.add_argument("--hours", type=int, nargs="+")
     chosen = parser.parse_args()
+    if chosen.hours:
+        print_hourly_limits(chosen.agents, chosen.hours)
+        return
     time_run("summary", np.full((2, 2), 0.3))  # imports are not counted
     print("| agents | goods | `private-goods` | `summary` | SciPy | largest difference of a share |")
     print("|---" * 6 + "|")
