@@ -28,6 +28,7 @@ PARTS = {
     "groups": "host_groups",
     "gossip": "random_peers",
     "central": "beside_central",
+    "flows": "network_flows",
     "dispatch": "dispatch",
     "utilities": "utility_functions",
     "goods": "several_goods",
