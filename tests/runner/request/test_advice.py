@@ -318,6 +318,23 @@ def test_compose_advises_no_flags(keywords, advice):
     assert not re.search(r"(?<![\w-])--[a-z]", message)
 
 
+def test_the_command_advises_a_relay_in_toml(capsys):
+    scenario = """
+        topology.edges = [["a", "b"], ["b", "c"]]
+        environment.capacities = [6.0]
+        record.plot = false
+        [utilities.agents]
+        a = { theta = -1, sigma = 8 }
+        c = { theta = -1, sigma = 12 }
+    """
+    Path("s.toml").write_text(scenario)
+    assert main(["run", "s.toml", "--lockstep"]) == 2
+    relay = re.search(r"a relay is (\{.*?\})", " ".join(capsys.readouterr().err.split()))[1]
+    Path("s.toml").write_text(f"{scenario}b = {relay}")
+    bounds = ["--set", "environment.floors.b=0", "--set", "environment.ceilings.b=0"]
+    assert main(["run", "s.toml", "--lockstep", *bounds]) == 0
+
+
 @pytest.mark.extended("two searches")
 def test_the_command_advises_a_flag_that_works(capsys):
     Path("timed.py").write_text(
