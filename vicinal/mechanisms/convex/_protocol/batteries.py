@@ -160,4 +160,4 @@ def repair_battery_schedules(
     for battery in batteries:
         if battery.list_simultaneous_periods(z) and battery.measure_overrun(z) <= _ROUNDING:
             z = battery.remove_waste(z)
-    return replace(best, z=z, steps=steps)
+    return replace(best, z=z, steps=steps, overfills=best is relaxed and overrun > STORAGE_TOLERANCE)
