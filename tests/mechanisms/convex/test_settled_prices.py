@@ -3,7 +3,9 @@
 Each problem is built from its prices, so no expected number comes from a solver.
 """
 
+import json
 from dataclasses import replace
+from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
@@ -221,6 +223,30 @@ class TestTheSearch:
         result = run(merit_order())
         assert result.limit_prices["balance"] == pytest.approx([30.16], abs=0.01)
         assert len(list_coarse_answers(result)) == 1
+
+    def test_a_later_state_that_is_not_optimal_does_not_replace_the_last_optimal_one(self, monkeypatch):
+        run_predictor, optimal_steps = newton._InteriorPoint.run_predictor, []
+
+        def spoil_once_optimal(self, step):
+            state = yield from run_predictor(self, step)
+            if optimal_steps and step > optimal_steps[0]:
+                return replace(state, status="stalled", price=2 * state.price)
+            if state.status == "optimal":
+                optimal_steps.append(step)
+            return state
+
+        monkeypatch.setattr(newton._InteriorPoint, "run_predictor", spoil_once_optimal)
+        result = run(merit_order())
+        assert (result.passed, result.steps) == (True, optimal_steps[0] + 8)
+        assert result.limit_prices["balance"] == pytest.approx([30.16], abs=0.01)
+
+    def test_a_search_that_has_to_go_on_settles_with_the_margin_of_the_released_run(self):
+        # Without the margin it ends a step sooner, and the stores of version 0.19 do not replay.
+        release = Path(__file__).parents[2] / "released/8b1a1265"
+        stored = json.loads((release / "runs/merit/result.json").read_text())
+        result = vicinal.run(release / "inputs/merit.toml", lockstep=True, out=False)
+        assert (result.steps, result.rounds) == (stored["steps"], stored["rounds"])
+        assert result.limit_prices["balance"] == pytest.approx([30], rel=1e-3 / 30)
 
     @pytest.mark.extended("masks its sums")
     @pytest.mark.parametrize(
