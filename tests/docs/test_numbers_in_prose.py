@@ -15,6 +15,7 @@ import vicinal
 from tests.docs.blocks import DOCS
 from vicinal.runner._record.run_files.stored_code import load_for_display
 from vicinal.runner.errors import RunFailed
+from vicinal.topologies.model import StoppingSection
 
 PAIR = [(0, 1)]
 NEIGHBOURS = [("anna", "ben"), ("ben", "carl"), ("carl", "dora")]
@@ -91,7 +92,7 @@ def test_trimmed_takes_a_stated_default_tolerance_as_relative(tolerance, notices
         overrides={"stopping.max_rounds": 21, "stopping.tolerance": tolerance},
     )
     assert ["still disagree" in notice for notice in result.notices] == [True] * notices
-    assert f"from 0 to 10,000, a disagreement of {result.spread:.3f} " in read("mechanisms/accuracy.md")
+    assert f"from 0 to 10,000, a disagreement of {result.spread:.3f}\n" in StoppingSection.__doc__
 
 
 @pytest.mark.parametrize(
