@@ -207,6 +207,17 @@ class TestTheJudge:
         result = run(problem, "admm")
         assert (is_right(result, problem), read_verdict(result)) == (True, (NEAREST_ZERO, []))
 
+    def test_a_device_without_a_choice_does_not_make_it_doubt_a_right_run(self):
+        # The van charges all the time. Both limits keep the car out of three hours, and share the difference
+        # between those tariffs and the 4000 that it pays instead.
+        car = {"device": "vehicle", "power": 10_000, "energy": 30_000}
+        house, van = load([10_000, 10_000, 0, 0, 10_000, 0]), car | {"energy": 60_000, "quadratic": 0.01}
+        limits = {"cable": {"upper": 20_000}, "branch": {"upper": 10_000, "agents": [0, 1]}}
+        environment = {"periods": 6, "tariff": [1000, 1000, 2000, 4000, 3000, 1000], "limits": limits}
+        problem = Problem({0: car, 2: van, 1: house}, environment, [1500, 1500, 0, 0, 500, 0] * 2)
+        result = run(problem)
+        assert (is_right(result, problem), read_verdict(result)) == (True, (NEAREST_ZERO, []))
+
     def test_the_advice_cures_a_miss_under_a_loose_tolerance(self):
         problem = full_plant(dear=22)
         (notice,) = list_coarse_answers(run(problem, overrides={"stopping.tolerance": 1e-3}))
