@@ -20,11 +20,17 @@ BALLOTS = {
     "alternatives": list("xyz"),
     "scores": dict(enumerate([[1, 0, 0]] * 3 + [[0, 1, 0]] * 2 + [[0, 0, 1]])),
 }
+VEHICLES = {
+    0: {"device": "vehicle", "energy": 8, "power": 7},
+    1: {"device": "vehicle", "energy": 12, "power": 11},
+}
+DAY = {"periods": 3, "tariff": [0.3, 0.1, 0.2], "limits": {"cable": {"upper": 10}}}
 CALLS = {
     "goods": (["star-9"], {}),
     "trading post": (["trading-links-10"], {}),
     "market": ([HUB, "proportional"], {"utilities": PLAYERS}),
     "vote": ([nx.star_graph(5), VOTE], {"environment": BALLOTS}),
+    "clearing": ([[(0, 1)], "clearing"], {"utilities": VEHICLES, "environment": DAY}),
 }
 
 
