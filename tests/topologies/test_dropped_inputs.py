@@ -39,6 +39,7 @@ def fine(net):
     return True
 """,
     "cars.csv": "agent,device,energy,power\ncar,vehicle,8,7\nvan,vehicle,12,11\n",
+    "homes.csv": "agent,device,energy,power\ncar,vehicle,8,7\ncar,load,,1\nvan,vehicle,12,11\n",
     "numbers.csv": "agent,value\n0,1\n1,2\n",
     "cities.csv": "agent,theta,sigma\nKöln,-0.5,10\nBonn,-1,12\n",
     "scores.csv": "agent,p,q\ncar,9,6\nvan,0,4\n",
@@ -54,6 +55,7 @@ LEAVING = {"agents": {"car": {"depart": 2}}}
 LOGS = {"car": {"family": "log", "w": 3.0}, "van": {"family": "log", "w": 1.0}}
 FUSE = {"links": {"fuse": {"capacity": 9, "agents": ["car", "van"]}}}
 CRASH = {"kind": "crash", "at": 1.0, "agents": ["0"], "down": "forever"}
+RESTART = CRASH | {"agents": ["1"], "down": 1.0}
 CUT = {"kind": "cut", "at": 0.0, "links": [["0", "1"]], "lasts": 1.0}
 NEVER, FINE = "dropping_agents:never", "dropping_agents:fine"
 
@@ -118,10 +120,10 @@ def read(loaded, key):
     return look_up(loaded.resolved(), key.split("."))
 
 
-def graph_with_bounds():
+def graph_with_bounds(ceiling=4.0):
     graph = nx.path_graph(2)
     graph.add_nodes_from(graph, theta=-0.5, sigma=9.0)
-    graph.nodes[1]["ceiling"] = 4.0
+    graph.nodes[1]["ceiling"] = ceiling
     return graph
 
 
@@ -132,6 +134,12 @@ DROPS = {
         {"environment": {"limits": {"cable": {"upper": 12}}}},
         r"environment= replaces all of environment.limits, .* without socket.upper = 3",
         {"environment.limits.cable.upper": 12, "environment.limits.socket.upper": 3},
+    ),
+    "limits beside a tariff": (
+        DAY_LISTED,
+        {"environment": {"limits": {"cable": {"upper": 12}}, "tariff": [1, 2, 3]}},
+        r"without socket.upper = 3.* in place of limits in environment=",
+        {"environment.limits.socket.upper": 3, "environment.tariff": [1, 2, 3]},
     ),
     "agents": (
         ON_PAIR | {"environment": DAY | {"agents": CARS | {"car": CARS["car"] | {"depart": 2}}}},
@@ -150,6 +158,12 @@ DROPS = {
         {"faults": {"event": [CUT]}},
         r"faults= replaces all of faults, .* without event = .*crash",
         {"faults.event": [CRASH, CUT]},
+    ),
+    "second crash": (
+        own_scenario("tell", {"faults": {"event": [RESTART, CRASH]}}),
+        {"faults": {"event": [CRASH | {"agents": [0]}]}},
+        r'faults= replaces all of faults, .* without event = .*\["1"\]',
+        {"faults.event": [RESTART, CRASH]},
     ),
     "links": (
         own_scenario("echo", links={"loss": 0.5}),
@@ -252,9 +266,11 @@ def test_a_dropped_input_is_named_and_the_advice_keeps_it(case):
     assert re.search(wording, notice)
     assert notice.advisory
 
-    advice = re.search(r"overrides=(\{.*\})( in its place)?$", notice)
-    if advice[2]:
-        arguments = {}
+    advice = re.search(r"overrides=(\{.*\})(?: in place of (?:(\w+) in )?(\w+)=)?$", notice)
+    if key := advice[2]:
+        arguments = arguments | {advice[3]: {k: x for k, x in arguments[advice[3]].items() if k != key}}
+    else:
+        arguments = {name: x for name, x in arguments.items() if name != advice[3]}
     followed = load(source, **arguments, overrides=ast.literal_eval(advice[1]))
     assert not list_unused(followed.notes)
     for key, value in values.items():
@@ -319,6 +335,17 @@ RIGHT_CALLS = {
         own_scenario("tell", {"faults": {"event": [CRASH]}}),
         {"faults": {"event": [CRASH | {"at": 2}]}},
     ),
+    "no delay": (own_scenario("tell", {"faults": {"delay": [0, 0]}}), {"faults": {"loss": 0.1}}),
+    "link by its nodes": (
+        own_scenario("tell", {"faults": {"link": [{"links": [["0", "1"]], "loss": 0.5}]}}),
+        {"faults": {"link": [{"links": [[0, 1]], "loss": 0.1}]}},
+    ),
+    "one of several devices": (
+        DAY_TABLE | {"utilities": {"file": "homes.csv"}},
+        {"overrides": {"environment.agents.car.0.depart": 2}},
+    ),
+    "infinite ceiling": (graph_with_bounds(np.inf), {"agent": "private-goods", "capacities": [9]}),
+    "empty ceiling": (graph_with_bounds(np.nan), {"agent": "private-goods", "capacities": [9]}),
     "no rules": (own_scenario("echo", rules={"k": 1}), {"agent": "echo", "rules": {}}),
     "repeated keys": (own_scenario("echo", expected=4), {"agent": "echo", "expected": 5}),
     "listed for drawn": (
@@ -382,8 +409,17 @@ def test_a_key_that_the_new_agent_lacks_is_named_but_not_advised(agent, dropped)
 
 def test_an_argument_that_only_leaves_entries_out_is_advised_away():
     [notice] = list_unused(load(DAY_LISTED, environment={"limits": DAY["limits"]}).notes)
-    assert "leave it out" in notice
+    assert "leave out limits in environment=" in notice
     assert read(load(DAY_LISTED), "environment.limits").keys() == {"cable", "socket"}
+
+
+def test_a_rate_that_a_links_new_table_lacks_is_named():
+    link = {"links": [["0", "1"]], "loss": 0.5}
+    scenario = own_scenario("tell", {"faults": {"link": [link | {"duplicate": 0.2}]}})
+    [notice] = list_unused(load(scenario, faults={"link": [link | {"loss": 0.1}]}).notes)
+    advice = ast.literal_eval(re.search(r"overrides=(\{.*\})", notice)[1])
+    [table] = load(scenario, overrides=advice).spec.faults.link
+    assert (table.loss, table.duplicate) == (0.1, 0.2)
 
 
 def test_conditions_of_a_script_are_advised_as_an_argument(own):
@@ -540,7 +576,12 @@ def test_a_key_at_the_end_of_a_file_is_sent_to_its_place(line, place, key, value
 
 
 @pytest.mark.parametrize(
-    ("module", "use"), [("names_it", "config.rules['seed']"), ("unpacks", "dict(**config.rules)")]
+    ("module", "use"),
+    [
+        ("names_it", "config.rules['seed']"),
+        ("unpacks", "dict(**config.rules)"),
+        ("sums", "sum(config.rules.values())"),
+    ],
 )
 def test_a_rule_that_the_code_reads_gets_no_notice(module, use):
     Path(f"{module}.py").write_text(f"def agent(config):\n    yield\n    return {use}\n")

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 # The other keys at the top of a scenario are sections.
 _PLAIN_KEYS = frozenset({"name", "title", "seed", "defaults", "include"})
-_UNPACKS_RULES = rb"\*\*[\w.]*rules\b"  # which reads every rule without its name
+_READS_ALL_RULES = rb"\*\*[\w.]*rules\b|rules\.(items|values)\("
 
 
 def describe_repeated_links(faults: FaultsSection | None) -> list[str]:
@@ -76,7 +76,7 @@ def describe_keys_among_rules(loaded: LoadedScenario) -> Iterator[str]:
         return
     code = b"\n".join(text for name, text in loaded._bundle.contents.items() if name.endswith(".py"))
     for name, place in doubtful.items():
-        if not re.search(rb"\b%b\b|%b" % (name.encode(), _UNPACKS_RULES), code):
+        if not re.search(rb"\b%b\b|%b" % (name.encode(), _READS_ALL_RULES), code):
             yield from describe_unused_input(
                 {(*RULES, name): section.rules[name]},
                 f"{name} stands under [mechanism.rules], and your code never mentions it",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable, Mapping
 from numbers import Real
 from typing import TYPE_CHECKING, Any
@@ -80,7 +81,8 @@ def describe_unread_bounds(graph: Any, nodes: Mapping[str, Hashable], loaded: Lo
         own = section.get(f"{name}s") or {}
         for agent, node in nodes.items():
             bound = to_builtin_types(graph.nodes[node].get(name))
-            if bound is not None and agent not in own and bound != section.get(name):
+            is_absent = bound is None or (isinstance(bound, float) and not math.isfinite(bound))
+            if not is_absent and agent not in own and bound != section.get(name):
                 dropped["environment", f"{name}s", agent] = bound
     takes_bounds = loaded.environment.takes_utilities or loaded.spec.mechanism.name == "linear"
     advice = advise_overrides(dropped) if takes_bounds else "this mechanism takes none"

@@ -31,11 +31,6 @@ _MECHANISM = ("mechanism",)
 _NAMING_KEYS = frozenset({"name", "agent", "function", "native", "keep_arrays", "typed_arrays"})
 
 
-def copy_sections(data: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy of a scenario's sections that keeps its tables when an argument replaces them."""
-    return {name: dict(section) if isinstance(section, dict) else section for name, section in data.items()}
-
-
 @dataclass(frozen=True)
 class ReplacedInputs:
     """The sources of a scenario's tables, and what has become of them.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from itertools import islice
 from typing import Any, TypeGuard
@@ -26,10 +27,11 @@ _STORED_SECTIONS = frozenset({"title", "seed", "learning", "synchrony", "broker"
 # Two tables that differ in one of these keys describe different things, so their entries do not combine.
 _KIND_KEYS = ("family", "device", "form", "function", "class", "file")
 _DISTRIBUTIONS = frozenset({"uniform", "integers", "choice", "each"})
-# The lists whose items are entries of their own -> the key that tells the items apart, if they are tables.
+_LINK_TABLES = ("faults", "link")
+# The lists whose items are entries of their own -> the key that an item keeps when it is only changed.
 _LISTS_OF_ENTRIES: Mapping[KeyPath, str | None] = {
     ("faults", "event"): "kind",
-    ("faults", "link"): "links",
+    _LINK_TABLES: "links",
     ("mechanism", "always"): None,
     ("mechanism", "eventually"): None,
 }
@@ -74,7 +76,7 @@ def find_dropped_entries(stated: Any, kept: Any, path: KeyPath, *, count_changes
     if count_changes:
         is_equal = isinstance(stated, _PLAIN_TYPES) and isinstance(kept, _PLAIN_TYPES) and stated == kept
         return {} if is_equal else {path: stated}
-    missing = _list_missing_items(stated, kept, path)
+    missing, _ = _match_items(stated, kept, path)
     return {path: missing} if missing else {}
 
 
@@ -96,12 +98,35 @@ def _is_table_of_same_kind(value: object, other: Mapping[str, Any]) -> bool:
     return all(a == b for a, b in pairs if isinstance(a, str) and isinstance(b, str))
 
 
-def _list_missing_items(stated: object, kept: object, path: KeyPath) -> list[Any]:
+def _match_items(stated: object, kept: object, path: KeyPath) -> tuple[list[Any], list[Any]]:
+    """Return the items of the list ``stated`` that ``kept`` drops, and a list that has those of both.
+
+    An item of ``kept`` stands for one of ``stated`` at most. The table of a link must keep all its rates.
+    """
     if path not in _LISTS_OF_ENTRIES or not (isinstance(stated, list) and isinstance(kept, list)):
-        return []
-    key = _LISTS_OF_ENTRIES[path]
-    names = [look_up(item, [key]) if key else item for item in kept]
-    return [item for item in stated if (look_up(item, [key]) if key else item) not in names]
+        return [], []
+    key, both = _LISTS_OF_ENTRIES[path], list(kept)
+    unchanged = set(map(_format_without_quotes, stated)).intersection(map(_format_without_quotes, kept))
+    changed = defaultdict(list)  # the value of the key -> indices in `kept`
+    for index, item in enumerate(kept):
+        if key and look_up(item, [key]) and _format_without_quotes(item) not in unchanged:
+            changed[_format_without_quotes(item[key])].append(index)
+    absent, incomplete = [], []
+    for item in (item for item in stated if _format_without_quotes(item) not in unchanged):
+        indices = changed[_format_without_quotes(look_up(item, [key]))] if key else []
+        if not indices:
+            absent.append(item)
+            continue
+        index = indices.pop(0)
+        if path == _LINK_TABLES and item.keys() - kept[index].keys():
+            incomplete.append(item)
+            both[index] = item | kept[index]
+    return absent + incomplete, absent + both
+
+
+def _format_without_quotes(value: object) -> str:
+    """Return a value as a text in which the node 0 equals its id "0"."""
+    return str(value).replace("'", "")
 
 
 def list_enclosing_keys(key: str) -> list[str]:
@@ -164,17 +189,19 @@ def describe_replaced_table(
         return []
     dropped = without_overridden(find_dropped_entries(stated, kept, path), overridden)
     if path[0] != "environment":  # a rate or a delay of 0 is the default
-        dropped = {key: value for key, value in dropped.items() if value}
+        dropped = {key: value for key, value in dropped.items() if value and value != [0, 0]}
     if not dropped:
         return []
     changes = find_dropped_entries(kept, stated, path, count_changes=True)
-    changes |= {key: dropped[key] + changes[key] for key in changes if key in dropped}
+    for key in changes.keys() & dropped.keys():
+        _, changes[key] = _match_items(look_up(stated, key[len(path) :]), changes[key], key)
+    given = f"{path[-1]} in {argument}" if path[0] == "environment" else argument
     if not changes:
-        advice = "leave it out, since it changes nothing else"
+        advice = f"leave out {given}, since it changes nothing else"
     elif isinstance(kept, list) and SCRIPT_PREFIX in str(kept):
         advice = f"list them all in {argument}"
     else:
-        advice = f"pass {spell_overrides(changes)} in its place"
+        advice = f"pass {spell_overrides(changes)} in place of {given}"
     cause = f"{argument} replaces all of {format_key_path(path)}"
     return describe_unused_input(dropped, cause, f"to keep both, {advice}", within=path)
 
