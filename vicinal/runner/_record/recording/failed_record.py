@@ -9,9 +9,9 @@ from vicinal.node._notice import Notice, case_of
 FAILED_RECORD_REASON = "writing the record has failed"
 
 
-def describe_failed_record(text: str) -> Notice:
+def describe_failed_record(text: str, name: str | None = "incomplete-record") -> Notice:
     """Return a text as the notice of such a failure. ``read_stored_notice`` must recognise its words."""
-    return Notice("incomplete-record", text, case="failed-record")
+    return Notice(name, text, case="failed-record")
 
 
 def has_failed_record(notices: Iterable[object]) -> bool:

@@ -177,13 +177,15 @@ class RecorderProcess:
             self._warn(Notice("incomplete-record", text))
         if lost := self._closed.get("lost"):
             names = ", ".join(list(lost)[:8]) + (" ..." if len(lost) > 8 else "")
-            self._warn_of_failure(
+            text = (
                 f"the record is incomplete: {sum(lost.values())} rows of {names} are missing; buffers "
                 "overflowed while the recorder could not be reached"
             )
+            self._warn(describe_failed_record(text))
 
     def _warn_of_failure(self, text: str) -> None:
-        self._warn(describe_failed_record(text))
+        # It has no name, so a scenario that ignores the missing last batch of a dead agent still gets it.
+        self._warn(describe_failed_record(text, name=None))
 
     async def _spawn(self) -> None:
         self._process = await _acquire_process()
