@@ -119,3 +119,20 @@ def test_a_failing_function_is_reported_for_the_earliest_step():
     ]
     with pytest.raises(Undefined, match=r"fails at 0\.29"):
         iteration_metrics.largest_regrets(contracts, profiles)
+
+
+def test_a_failure_that_does_not_recur_is_reported_too():
+    failures = []
+
+    class FailsOnce(LogValuation):
+        def value(self, x):
+            if failures:
+                raise failures.pop()
+            return super().value(x)
+
+    link = LinkConstraint("l", 1.0, {"a": 1.0, "b": 1.0})
+    contracts = {i: UnicastContract(i, FailsOnce(1.0), [link]) for i in "ab"}
+    profile = {"l": dict.fromkeys("ab", (0.5, 1.0, 1.0))}
+    failures.append(Undefined("timed out"))
+    with pytest.raises(Undefined, match="timed out"):
+        iteration_metrics.largest_regrets(contracts, [profile])

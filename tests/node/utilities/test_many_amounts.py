@@ -45,3 +45,16 @@ def test_a_failure_among_many_amounts_names_its_amount(fault, text):
     valuation = FunctionValuation({"function": f"{__name__}:faulty", "fault": fault, "_most": 9.0})
     with pytest.raises(Undefined, match=f"{text} at x = {FAULTY_AMOUNT}"):
         valuation.values(np.array([1.0, FAULTY_AMOUNT, 2.0]))
+
+
+@pytest.mark.parametrize("fault", ["division", "nan"])
+def test_a_failure_that_does_not_recur_is_raised_too(fault, monkeypatch):
+    faults = [fault]
+
+    def fails_once(x):
+        return faulty(x, faults.pop()) if x == FAULTY_AMOUNT and faults else math.log(1 + x)
+
+    monkeypatch.setitem(globals(), "fails_once", fails_once)
+    valuation = FunctionValuation({"function": f"{__name__}:fails_once", "_most": 9.0})
+    with pytest.raises(Undefined, match=f"at x = {FAULTY_AMOUNT}"):
+        valuation.values(np.array([1.0, FAULTY_AMOUNT, 2.0]))
