@@ -70,3 +70,14 @@ def test_a_failure_before_the_limit_does_not_blame_it():
 def test_a_pass_at_the_limit_does_not_mention_it():
     result = run("vote", 3, {"mechanism.max_gain": 0.9})
     assert (result.passed, "max_rounds" in repr(result) + result.report()) == (True, False)
+
+
+def test_a_run_that_converges_in_its_last_round_still_fails_by_its_slopes():
+    # Beside a constant of 1e9, the slope of a is lost in rounding, however many rounds there are.
+    players = PLAYERS | {"a": lambda d: 1e9 + 2 * d**0.5}
+    options = {"utilities": players, "lockstep": True, "out": False}
+    unlimited = vicinal.run(HUB, "proportional", **options)
+    limit = {"stopping.max_rounds": unlimited.play_rounds}
+    result = vicinal.run(HUB, "proportional", **options, overrides=limit)
+    assert "lost in rounding" in result.verdict
+    assert (result.verdict, "max_rounds" in repr(result)) == (unlimited.verdict, False)
