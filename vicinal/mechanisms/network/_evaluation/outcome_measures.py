@@ -149,7 +149,8 @@ def list_money_scales(
     """Return ``allocation_money_scale`` of each of these amounts.
 
     Where all agents are satiated, every value and slope may be 0, and rounding would look like a large error.
-    An amount is then worth at least what its agent would lose with a tenth less.
+    So if the agents would together lose more with a tenth less than these scales add up to, each amount is
+    worth at least its agent's loss.
     """
     scales = {i: allocation_money_scale(contracts[i], x) for i, x in amounts.items()}
     losses = {
