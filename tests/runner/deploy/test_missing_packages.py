@@ -1,12 +1,15 @@
 """Test the messages about packages that the user's code imports and the images lack."""
 
 import re
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from vicinal.broker._spelling import spell_options_as_flags
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._deploy.compose import build_context
+from vicinal.runner._deploy.compose.missing_packages import warn_of_missing_packages
 from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
 from vicinal.runner._deploy.project_writer import read_variable
 from vicinal.topologies import load_scenario
@@ -63,6 +66,34 @@ def test_a_failed_import_inside_a_module_says_how_containers_get_packages(tmp_pa
         import_object("imports_absent:greet")
     with pytest.raises(ValueError, match=r"folder or on the path$"):
         import_object("absent_package.module:greet")
+
+
+@pytest.mark.extended("lists the installed packages")
+def test_a_call_and_the_command_are_each_told_how_to_add_a_package():
+    imports, warnings = {"yaml": Path("mine.py")}, []
+    warn_of_missing_packages(imports, "", warnings.append)
+    with spell_options_as_flags():
+        warn_of_missing_packages(imports, "", warnings.append)
+    warn_of_missing_packages(imports, "PyYAML @ https://example.org/mine.whl", warnings.append)
+    of_call, of_command = warnings
+    assert ("name PyYAML in requirements=" in of_call, "--" in of_call) == (True, False)
+    assert ("--requirements" in of_command, "requirements=" in of_command) == (True, False)
+
+
+def test_installing_a_package_cures_the_failed_import(tmp_path, monkeypatch):
+    (tmp_path / "imports_late.py").write_text("from late_package import greet\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(ValueError, match=r"Install a missing package; .* requirements= of vicinal\.compose"):
+        import_object("imports_late:greet")
+    with (
+        spell_options_as_flags(),
+        pytest.raises(ValueError, match=r"it from vicinal compose --requirements$"),
+    ):
+        import_object("imports_late:greet")
+    (tmp_path / "site").mkdir()
+    (tmp_path / "site/late_package.py").write_text("greet = 1\n")
+    monkeypatch.syspath_prepend(tmp_path / "site")
+    assert import_object("imports_late:greet") == 1
 
 
 def test_a_python_without_wheels_is_not_recommended(tmp_path, monkeypatch):
