@@ -80,6 +80,54 @@ def test_a_utility_that_levels_off_only_in_the_limit_passes(of_y, limit):
     assert result.taxes[1] == pytest.approx(0.5)
 
 
+def rise_slowly(x, y, w):
+    """Level off at once but for a small logarithm, which makes any limit on y bind."""
+    return w * (log(x) - exp(-y) + 1e-4 * log(y))
+
+
+def rise_steadily(x, y, w):
+    """The first agent has soon had enough of y, and the others never."""
+    return w * log(x) + (-exp(-y) if w == 1 else w * log(y))
+
+
+@SLOW
+@pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
+@pytest.mark.parametrize(
+    ("function", "limit", "spending"),
+    [(rise_slowly, 1e18, [1e-4, 2e-4, 4e-4]), (rise_steadily, 1e12, [0, 2, 4])],
+)
+def test_a_tiny_price_of_a_huge_amount_gives_the_right_taxes(function, limit, spending, mechanism):
+    """An agent spends the weight of its logarithm on a good, and is credited the mean of all spending."""
+    functions = [lambda x, y, w=w: function(x, y, w) for w in (1, 2, 4)]
+    result = run(functions, capacities=[7, limit], mechanism=mechanism, **AT_MOST)
+    assert result.passed, result.verdict
+    costs = np.add([1, 2, 4], spending)
+    assert list(result.taxes.values()) == pytest.approx(costs - costs.mean(), abs=1e-8)
+    assert not list_failed_checks(result)
+
+
+@SLOW
+def test_a_share_that_is_lost_in_the_rounding_of_huge_ones_fails_the_run():
+    """The first agent should get about 40 of y, but a message near 1e18 holds only multiples of 128."""
+    functions = [lambda x, y, w=w: rise_steadily(x, y, w) for w in (1, 2, 4)]
+    assert not run(functions, capacities=[7, 1e18], **AT_MOST).passed
+
+
+@SLOW
+def test_a_huge_amount_hides_no_wrong_price(monkeypatch):
+    honest = LimitSearch.run
+
+    def falsified(search):
+        yield from honest(search)
+        search.price = search.price * [1, 2]
+
+    monkeypatch.setattr(LimitSearch, "run", falsified)
+    functions = [lambda x, y, w=w: rise_slowly(x, y, w) for w in (1, 2, 4)]
+    result = run(functions, capacities=[7, 1e9], **AT_MOST)
+    assert not result.passed
+    assert "efficiency" in list_failed_checks(result)
+
+
 @SLOW
 def test_agents_that_end_where_their_utilities_turn_flat_pass():
     """The limit leaves little room, so the search's barrier presses the larger agent against its peak."""

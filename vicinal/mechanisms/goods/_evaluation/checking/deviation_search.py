@@ -216,9 +216,11 @@ def find_best_deviation(
         )
     else:
         payoff = searcher.payoff(reply)
-    return BestDeviation(
-        payoff, payoff_scale(contract, contract.outcome(reply, view), money), description, searcher.tried
-    )
+    try:
+        scale = payoff_scale(contract, contract.outcome(reply, view), money)
+    except UtilityError:  # beside huge shares, rounding may take the reply beyond where a utility is defined
+        scale = payoff_scale(contract, contract.outcome(message, view), money)
+    return BestDeviation(payoff, scale, description, searcher.tried)
 
 
 def payoff_scale(contract: Contract[View], outcome: Outcome, money: float = 1.0) -> float:
