@@ -20,7 +20,7 @@ from vicinal._standing.service.addresses import StrPath, home_broker_address
 from vicinal._standing.service.agent_service import AgentService, OwnerFiles, OwnerSettings
 from vicinal._standing.service.credentials import read_login
 from vicinal._standing.service.state_folder import LEDGER_FILE, file_version, lock_folder
-from vicinal.node._user_code.given_code import keep_given_code
+from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, keep_given_code
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
@@ -50,6 +50,7 @@ class StandingAgent:
         self.name = _settings.member
         self._unread: deque[Decision] = deque(maxlen=_MAX_UNREAD_DECISIONS)
         self._dropped = 0
+        self._code = GivenCode(GIVEN_CODE.get())
         self._changed = asyncio.Event()
         self._service = AgentService(_network, _settings, _pool, _ledger, self._queue_decision)
         self._service.stopped.add_done_callback(lambda _: self._changed.set())
@@ -80,7 +81,8 @@ class StandingAgent:
         """
         if self._has_stopped():
             raise RunFailed(f"agent {self.name} has stopped; call set_input inside `async with vicinal.join`")
-        return self._service.set_input({**(update or {}), **keys})
+        with self._code.use():  # the caller may be a task that began outside `join`
+            return self._service.set_input({**(update or {}), **keys})
 
     def reload(self) -> None:
         """Read the network file, the login files and the input file again, within a second.
@@ -211,8 +213,7 @@ async def join(
     settings = OwnerSettings(login.member, login, on_schedule, device, home, Path(state), charger, files)
     version = file_version(Path(network))
     async with contextlib.AsyncExitStack() as stack:
-        stack.enter_context(keep_given_code())
-        with as_user_error(ScenarioError, LedgerError):
+        with keep_given_code(), as_user_error(ScenarioError, LedgerError):
             loaded = load_network(Path(network))
             mechanism = loaded.pool(login.member, input)
             if loaded.config.fallback is None and (device or on_schedule or charger):
@@ -224,7 +225,8 @@ async def join(
             stack.callback(ledger.close)
             agent = StandingAgent(loaded, settings, mechanism, ledger)
         stack.push_async_callback(agent._service.close)
-        await agent._service.start(version)
+        with agent._code.use():  # its tasks and timers copy the context
+            await agent._service.start(version)
         agent._raise_failure()
         config = loaded.config
         _log.info("%s: started in %s, which decides every %g s", agent.name, config.name, config.interval)
