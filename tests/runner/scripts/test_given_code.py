@@ -20,6 +20,8 @@ import pytest
 
 import vicinal
 from vicinal.node._user_code import classes
+from vicinal.runner import testing
+from vicinal.runner._async_runs import launching
 from vicinal.runner._scripts.code_digest import digest_value
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import _ScenarioBuilder
@@ -46,6 +48,19 @@ def echo(config):
         heard = yield vicinal.Say(Ping({K}))
         assert type(heard.broadcasts[1 - config.agent]) is Ping
     return heard.broadcasts[1 - config.agent]
+
+
+def constant(config):
+    yield vicinal.Say()
+    return {K}
+
+
+def remember(config, resume=None):
+    count = resume or Ping(0)
+    while count.number < 9:
+        yield vicinal.Say(count.number, snapshot=count)
+        count = Ping(count.number + 1)
+    return resume
 
 
 async def greet(node):
@@ -200,6 +215,14 @@ def test_what_a_result_keeps_stays_out_of_its_copies(first):
     assert copy.deepcopy(result).values[0].number == 1
 
 
+def test_a_result_that_is_read_after_its_class_was_defined_again_can_be_pickled(visit):
+    main = visit(1)
+    result = vicinal.run(PAIR, main.echo, lockstep=True)
+    visit(2, main)
+    assert result.values[0].number == 1
+    assert pickle.loads(pickle.dumps(result)).values[0] == main.Ping(1)
+
+
 def test_a_run_keeps_the_function_of_a_module(tmp_path, monkeypatch, after_naming):
     text = "import vicinal\ndef one(config):\n    yield vicinal.Say()\n    return 1\n"
     (tmp_path / "rebound_agents.py").write_text(text + text.replace("one", "two").replace("1", "2"))
@@ -258,6 +281,61 @@ def test_a_search_for_lies_keeps_its_mechanism(visit, after_naming, search):
 @pytest.mark.processes
 def test_the_comparison_of_modes_keeps_its_agent(first):
     assert assert_same_in_all_modes(PAIR, first.echo).values[0] == first.Ping(1)
+
+
+@pytest.fixture
+def before_copying(monkeypatch):
+    """Return a function that sets what happens before a module copies a script's code for processes."""
+
+    def set_action(module, action):
+        copy_code = module.copy_script_code
+
+        def act_and_copy(*arguments):
+            action()
+            return copy_code(*arguments)
+
+        monkeypatch.setattr(module, "copy_script_code", act_and_copy)
+
+    return set_action
+
+
+@pytest.mark.extended("starts processes")
+@pytest.mark.processes
+def test_launch_keeps_its_agent(visit, before_copying):
+    main = visit(1)
+    before_copying(launching, lambda: in_another_thread(visit, 2))
+    assert launching.launch(PAIR, main.greet, native=True).results == {0: main.Ping(1), 1: main.Ping(1)}
+
+
+@pytest.mark.extended("starts processes")
+@pytest.mark.processes
+@pytest.mark.parametrize("native", [True, False])
+async def test_a_network_of_processes_keeps_its_protocol(
+    first, visit, before_copying, process_network, native
+):
+    before_copying(testing, lambda: in_another_thread(visit, 2))
+    reports = await process_network(PAIR, first.echo if native else first.constant, native=native)
+    assert reports[0]["result"] == (first.Ping(1) if native else 1)
+
+
+def test_a_virtual_network_keeps_its_protocol_and_classes_between_its_steps(first, visit, virtual_network):
+    network = virtual_network(PAIR, first.echo, faults={"latency": 1.0}, native=True)
+    network.advance(2.5)
+    visit(3)
+    network.kill(0)
+    assert network.run() == network.lockstep().results == {0: first.Ping(1), 1: first.Ping(1)}
+
+
+def test_an_agent_of_a_virtual_network_restarts_with_the_class_that_has_replaced_its_own(
+    visit, virtual_network
+):
+    main = visit(1)
+    network = virtual_network(PAIR, main.remember, faults={"latency": 1.0}, native=True, snapshot_every=1)
+    network.advance(4.5)
+    network.kill(0)
+    network.kill(1)  # or it would be the first to use the new class
+    visit(2, main)
+    assert type(network.run()[0]) is main.Ping
 
 
 @pytest.mark.extended("imports the project in two processes")
