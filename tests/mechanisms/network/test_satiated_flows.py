@@ -42,6 +42,12 @@ def test_the_right_amounts_pass(utility):
     assert list_failures(result) == []
 
 
+def test_the_welfare_scale_of_satiated_flows_is_the_sum_of_their_utilities():
+    result = run(lambda x, w: 0.001 + square(x, w), out=False)
+    assert result.welfare_scale == pytest.approx(0.003)
+    assert result.satiated_scale == pytest.approx(0.1**2 + 0.2**2 + 0.3**2)
+
+
 def test_a_loss_that_the_agents_have_not_proved_fails():
     # If b lacks a millionth of its amount, which is just within the tolerance, it loses 4e-12.
     result = run(square, out=False)

@@ -32,7 +32,8 @@ def describe_other_prices(numbers: Mapping[str, Any]) -> Iterator[str]:
     if not total or not numbers["allocation_error"] <= numbers["tolerance"]:
         return
     # A link with room has the price 0, so the run's accuracy needs another scale: the worth of one unit.
-    inaccuracy = math.sqrt(numbers["tolerance"]) * numbers["welfare_scale"] / total
+    worth = numbers.get("satiated_scale", numbers["welfare_scale"])
+    inaccuracy = math.sqrt(numbers["tolerance"]) * worth / total
     quoted, planned = numbers["quoted_prices"], numbers["link_prices"]
     differences = {
         link: abs(price - planned[link])

@@ -53,7 +53,7 @@ def optimum_comparison_rows(found: Result) -> Iterator[Check]:
     yield shown("welfare", found.welfare, text, group=group, statement="the sum of all utilities")
     # Allow a tiny extra loss, because agents shrink every allocation by a relative 1e-12 against rounding.
     scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
-    max_loss = found.gap + 2e-12 * scale
+    max_loss = found.gap + 2e-12 * found.numbers.get("satiated_scale", scale)
     text = "the agents' bound on the welfare loss, excluding a safety margin of 1e-12"
     yield measured(
         "proved gap",
