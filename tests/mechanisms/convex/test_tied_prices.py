@@ -290,6 +290,17 @@ class TestTheAgents:
         assert result.limit_prices["balance"][1] == pytest.approx(24, rel=1e-2)
         assert result.price_choice == NEAREST_ZERO
 
+    @pytest.mark.parametrize("search", [None, "admm"])
+    def test_with_cones_they_stay_among_the_supporting_prices(self, search):
+        # The plant is full in the first hour. In the second, the buyer would buy at any price below 10.
+        cvxpy = pytest.importorskip("cvxpy")
+        x = cvxpy.Variable(2, nonneg=True)
+        buyer = vicinal.program(x, -30 * x[0] - 10 * x[1], [cvxpy.SOC(cvxpy.Constant(10), x), x <= 20])
+        devices = {0: buyer, 1: plant(20, 20), 2: load([10, 0])}
+        result = run(Problem(devices, {"periods": 2, "limits": BALANCE}, []), search)
+        assert list_prices(result) == pytest.approx([20, 10], rel=1e-2)
+        assert read_verdict(result) == (NEAREST_ZERO, [])
+
     @pytest.mark.parametrize("search", SEARCHES)
     @pytest.mark.parametrize("build", [three_buses, merit_order])
     def test_a_run_without_a_tie_keeps_its_bits_and_rounds(self, request, build, search):

@@ -51,11 +51,11 @@ def choose_price_search(
             f"got {len(limits)} limits x {periods} periods",
             f"at most {MAX_FLOATS_PER_MESSAGE} in all, which fill a message",
         )
-    if requested == "admm":
-        return {"rule": "admm"}
     if cones := _describe_cones(typed_inputs(private)):
-        if requested is not None:
+        if requested not in (None, "admm"):
             raise invalid("mechanism.prices", f'got "{requested}"', f'"admm", because {cones}')
+        return {"rule": "admm", "cones": True}
+    if requested == "admm":
         return {"rule": "admm"}
     excess = _describe_excess_size(limits, periods)
     if requested == "newton" and excess:
