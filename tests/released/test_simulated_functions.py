@@ -17,6 +17,7 @@ LEFT_OUT = {
     "7dbc8e6f/inputs/add.toml": "returns the round from which it has resumed",
     "ccaf6640/inputs/leader.toml": "has islands, which `simulate` refuses",
     "fc5f69a4/inputs/divide.toml": "divides by zero on purpose",
+    "8b1a1265/inputs/halve.toml": "misses its expected answer on purpose",
     "fc5f69a4/inputs/package.toml": "needs a package that only its stored run has",
 }
 SCENARIOS = [

@@ -43,7 +43,7 @@ def test_an_infeasible_run_says_why_it_lacks_a_number(name):
 
 def test_a_stalled_run_says_why_it_lacks_a_number_and_keeps_the_others():
     result = dispatch({"device": "load", "power": 50}, {}, **{"stopping.max_rounds": 1})
-    with pytest.raises(AttributeError, match=r"no 'bills'; the run is stalled.* raise stopping"):
+    with pytest.raises(AttributeError, match=r"no 'bills'; the run is stalled.* stopping.max_rounds = 1"):
         _ = result.bills
     with pytest.raises(AttributeError, match="did you mean limit_prices"):
         _ = result.limit_price

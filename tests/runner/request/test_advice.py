@@ -304,7 +304,7 @@ def test_a_command_that_a_call_starts_speaks_the_language_of_that_call(monkeypat
         ({"out": "taken"}, "another out="),
         ({"faults": {"drift": 0.1}}, "vicinal.run(..., virtual=True)"),
         ({"faults": {"event": [{"kind": "broker-kill", "at": 0.1}]}}, "use vicinal.run"),
-        ({"requirements": ["-e ."]}, "requirements: "),
+        ({"requirements": ["-e ."]}, "requirements in "),
     ],
     ids=["out", "drift", "broker", "requirements"],
 )

@@ -394,7 +394,8 @@ def test_a_copy_of_a_class_is_declared_under_the_name_of_the_original(monkeypatc
     assert classes.find_name(copied) == classes.find_name(Local) == f"{__name__}:{Local.__qualname__}"
 
 
-def test_a_declaration_does_not_change_the_digest_of_a_class(script):
+def test_a_declaration_does_not_change_the_digest_of_a_class(script, monkeypatch):
+    monkeypatch.setattr(classes, "FOREIGN", [])  # or the class would join the projects of later tests
     main = script("import dataclasses\n@dataclasses.dataclass\nclass Ping:\n    number: int")
     before = digest_value(main.Ping).text
     assert digest_value(vicinal.message(main.Ping)).text == before

@@ -42,7 +42,7 @@ def read_requirements(path: Path, warn: Callable[[str], None]) -> str:
         raise UserError(f"--requirements {path}: expected pip's format, with one package on each line")
     kept = []
     for number, line in _read_logical_lines(path):
-        where = choose_spelling(command=f"--requirements {path}, line {number}", python="requirements")
+        where = f"{choose_spelling(command='--requirements', python='requirements in')} {path}, line {number}"
         # The messages do not quote the line, because a URL may hold a password.
         if _NAMES_VICINAL.search(line) and not line.startswith("--"):
             warn(f"{where}: vicinal is left out, because the images get a copy of the installed one")
