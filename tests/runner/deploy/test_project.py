@@ -278,7 +278,7 @@ def test_a_class_of_the_user_s_goes_to_every_container_that_needs_it(compose, tm
     ]
     assert subprocess.run(show, capture_output=True).returncode == 0
     (tmp_path / "my_own_dynamics.py").unlink()
-    with pytest.raises(UserError, match="put its module there, or .* requirements="):
+    with pytest.raises(UserError, match=r"put its module there, or .* requirements="):
         compose(scenario=scenario, out="another")
 
 
