@@ -31,6 +31,11 @@ _MECHANISM = ("mechanism",)
 _NAMING_KEYS = frozenset({"name", "agent", "function", "native", "keep_arrays", "typed_arrays"})
 
 
+def copy_sections(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of a scenario's data that stays as it is when arguments replace the keys of a section."""
+    return {name: dict(section) if isinstance(section, dict) else section for name, section in data.items()}
+
+
 @dataclass(frozen=True)
 class ReplacedInputs:
     """The sources of a scenario's tables, and what has become of them.
