@@ -206,7 +206,7 @@ async def leave_simulation(node):
         ("kept clock", r"uses time.monotonic \(.*test_interception.*a class or a default argument"),
         ("datetime", "uses datetime.now .*does not reach datetime.*recipe in docs/reference/exploring.md"),
         ("tls", "a socket with TLS.*configure the library"),
-        ("thread", "a thread.*test it with vicinal.run"),
+        ("thread", "a thread.*test it with vicinal.run in processes"),
     ],
 )
 def test_what_stays_outside_is_named_with_an_alternative(how, text):
