@@ -35,7 +35,7 @@ async def tell(node):
 def never(net):
     return False
 
-def fine(net):
+def holds_anyway(net):
     return True
 """,
     "cars.csv": "agent,device,energy,power\ncar,vehicle,8,7\nvan,vehicle,12,11\n",
@@ -57,7 +57,7 @@ FUSE = {"links": {"fuse": {"capacity": 9, "agents": ["car", "van"]}}}
 CRASH = {"kind": "crash", "at": 1.0, "agents": ["0"], "down": "forever"}
 RESTART = CRASH | {"agents": ["1"], "down": 1.0}
 CUT = {"kind": "cut", "at": 0.0, "links": [["0", "1"]], "lasts": 1.0}
-NEVER, FINE = "dropping_agents:never", "dropping_agents:fine"
+NEVER, HOLDS = "dropping_agents:never", "dropping_agents:holds_anyway"
 
 ON_PAIR = {"topology": {"edges": PAIR}}
 DAY_TABLE = ON_PAIR | {"environment": DAY, "utilities": {"file": "cars.csv"}}
@@ -173,9 +173,9 @@ DROPS = {
     ),
     "conditions": (
         own_scenario("echo", eventually=[NEVER]),
-        {"eventually": "fine"},
+        {"eventually": "holds_anyway"},
         r"eventually= replaces all of mechanism.eventually, .* without .*never",
-        {"mechanism.eventually": [NEVER, FINE]},
+        {"mechanism.eventually": [NEVER, HOLDS]},
     ),
     "utilities": (
         PAIR,
@@ -226,13 +226,13 @@ DROPS = {
     ),
     "function": (
         own_scenario("echo", expected=4, rules={"k": 1, "step": 2}, links={"loss": 0.5}, eventually=[NEVER]),
-        {"agent": "echo", "rules": {"k": 3}, "eventually": "fine"},
+        {"agent": "echo", "rules": {"k": 3}, "eventually": "holds_anyway"},
         r"all of \[mechanism\], .* without expected = 4, rules.step = 2, links.loss = 0.5, eventually",
         {
             "mechanism.expected": 4,
             "mechanism.rules": {"k": 3, "step": 2},
             "mechanism.links.loss": 0.5,
-            "mechanism.eventually": [NEVER, FINE],
+            "mechanism.eventually": [NEVER, HOLDS],
         },
     ),
     "payments": (
@@ -277,6 +277,7 @@ def test_a_dropped_input_is_named_and_the_advice_keeps_it(case):
         assert contains(read(followed, key), value), key
 
 
+@pytest.mark.vicinal_unchecked  # a run may end before its scenario's crash
 @pytest.mark.extended(but=["faults", "function"])
 @pytest.mark.parametrize("case", DROPS)
 def test_a_sweep_gives_the_notice_once(case, caplog):
