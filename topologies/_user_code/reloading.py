@@ -16,7 +16,7 @@ from types import ModuleType
 
 from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
 from vicinal.interface import plugins
-from vicinal.node.protocol.imports import RELOADED_MARKER, import_object
+from vicinal.node.protocol.imports import RELOADED_MARKER, import_object, refresh_import_caches
 from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
@@ -58,7 +58,7 @@ def import_or_reload(name: str, folder: Path) -> UserCodeBundle:
     Raises:
         ValueError: if it cannot be imported.
     """
-    importlib.invalidate_caches()
+    refresh_import_caches()
     bundle, before = collect_user_files([name], folder), _imported.get(name, UserCodeBundle())
     modules = before.modules | bundle.modules
     loaded = {key: sys.modules[key] for key in modules if _is_reloadable(key)}

@@ -20,6 +20,7 @@ import pytest
 
 import vicinal
 from vicinal.node._user_code import classes
+from vicinal.node.protocol.imports import _refreshing_lock
 from vicinal.runner import testing
 from vicinal.runner._async_runs import launching
 from vicinal.runner._scripts.code_digest import digest_value
@@ -402,6 +403,13 @@ def test_a_declaration_does_not_change_the_digest_of_a_class(script, monkeypatch
 
 
 # Several calls at once
+
+
+def test_a_sweep_refreshes_the_import_caches_while_no_other_thread_can(visit, monkeypatch):
+    was_alone = []
+    monkeypatch.setattr("importlib.invalidate_caches", lambda: was_alone.append(_refreshing_lock.locked()))
+    swept_numbers(visit(1).echo, lockstep=True)
+    assert set(was_alone) == {True}
 
 
 def explore(main):

@@ -14,6 +14,7 @@ from vicinal.interface import plugins
 from vicinal.node._process.unclosed_archives import free_archives_last
 from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.source_files import is_users_module
+from vicinal.node.protocol.imports import refresh_import_caches
 from vicinal.runner._scripts.copying import copy_script_code, list_needed_classes
 from vicinal.runner._sweep.options import DIFFERENCES_KEY
 from vicinal.runner._user_code.user_state import digest_agent_variables, list_scenario_agent_code
@@ -86,7 +87,7 @@ class WorkerCode:
         """
         with ExitStack() as stack:
             if self.script is not None:
-                importlib.invalidate_caches()
+                refresh_import_caches()
                 if len(self.script.data) > _LARGE_COPY_BYTES:
                     gc.collect()
                 stack.enter_context(_script_lock)
@@ -101,7 +102,7 @@ class WorkerCode:
             yield {DIFFERENCES_KEY: [*self.differences]} if self.differences else {}
 
     def _compare_variables(self) -> None:
-        importlib.invalidate_caches()
+        refresh_import_caches()
         for module in self.modules:
             with suppress(Exception, SystemExit):  # a run that imports it reports the error
                 importlib.import_module(module)

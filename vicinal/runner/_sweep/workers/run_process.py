@@ -9,7 +9,6 @@ reason why it cannot load that code.
 from __future__ import annotations
 
 import contextlib
-import importlib
 import os
 import shutil
 import sys
@@ -20,7 +19,7 @@ from pathlib import Path
 from vicinal.node._build import build_id
 from vicinal.node._process import ending
 from vicinal.node._user_code.sent_modules import prefer_sent_modules
-from vicinal.node.protocol.imports import extend_import_path
+from vicinal.node.protocol.imports import extend_import_path, refresh_import_caches
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner.errors import UserError
 
@@ -42,7 +41,7 @@ def serve_requests(connection: Connection, folder: Path) -> None:
 
 def _make_importable(folder: Path) -> None:
     entry = str(folder.resolve())
-    importlib.invalidate_caches()
+    refresh_import_caches()
     extend_import_path([entry])
     prefer_sent_modules(entry)
 
