@@ -25,7 +25,7 @@ _ERROR = _FIRST - np.array([45, -9, 1, 0, -45, 9, -1, 0]) / 60
 # The first step gives the slope of a logarithm to 12 digits. The others are for sharper bends.
 _STEPS = (2.0**-6, 2.0**-8, 2.0**-10, 2.0**-12)
 # Where a utility levels off, its curvature may jump, and only a very short step gives the slope.
-_FINE_STEPS = (*_STEPS, 2.0**-14, 2.0**-16, 2.0**-18, 2.0**-20)
+_FINE_STEPS = tuple(2.0**-power for power in range(6, 27, 2))
 # The differences reach up to this multiple of an amount.
 REACH = 1.07
 
@@ -39,13 +39,15 @@ def differentiate(
         NotFinite: if the function is undefined next to x.
     """
     (centre,) = values(x[None])
+    # A step will do once rounding can explain its error. A wide margin would blur a jump of the curvature.
+    steps, rounding = (_FINE_STEPS, 10.0 * noise) if may_level_off else (_STEPS, 100.0 * noise)
 
     def differentiate_along(direction: Vector) -> tuple[float, float]:
-        for step in _FINE_STEPS if may_level_off else _STEPS:
+        for step in steps:
             rises = values(x + (step * _OFFSETS)[:, None] * direction) - centre
             first = float(_FIRST @ rises) / step
             second = float(_SECOND @ rises) / step**2
-            if abs(_ERROR @ rises) <= 1e-9 * step * (abs(first) + abs(second)) + 100.0 * noise:
+            if abs(_ERROR @ rises) <= 1e-9 * step * (abs(first) + abs(second)) + rounding:
                 break
         return first, -second
 

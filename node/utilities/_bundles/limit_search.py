@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.utilities._bundles.newton import DivisionSearch
+from vicinal.node.utilities._fitted_slope import EPSILON
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
@@ -72,7 +73,8 @@ class LimitSearch(DivisionSearch):
         shortfalls, axes = np.linalg.eigh(least - curvature)
         self._last_unit = self._unit
         self._last_curvature = curvature + (axes * np.maximum(shortfalls, 0.0)) @ axes.T
-        return slope, self._last_curvature, noise
+        # A utility that levels off at 0 shows no rounding there, so the barrier would get too light.
+        return slope, self._last_curvature, max(noise, EPSILON * self._money)
 
     def _step(self, is_final: bool) -> Generator[Matrix, Matrix, float]:
         # The barrier at the floor would drive an indifferent agent far into a huge capacity. This surcharge

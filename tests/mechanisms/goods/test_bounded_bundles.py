@@ -139,6 +139,19 @@ def test_agents_that_end_where_their_utilities_turn_flat_pass():
 
 
 @SLOW
+@pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
+@pytest.mark.parametrize("capacities", [[8, 10], [6, 10], [6, 2]], ids=["free", "one fits", "both fit"])
+@pytest.mark.parametrize("top", [0, 10])
+def test_utilities_that_all_level_off_pass(top, capacities, mechanism):
+    """Each agent wants 3 of x and 1 of y. With the top 0, no value at the optimum shows any rounding."""
+    functions = [lambda x, y: top + level_off(x, 3) + level_off(y, 1)] * 2
+    result = run(functions, capacities=capacities, mechanism=mechanism, **AT_MOST)
+    assert result.passed, result.verdict
+    assert result.welfare == pytest.approx(2 * top, abs=1e-10)
+    assert not list_failed_checks(result)
+
+
+@SLOW
 @pytest.mark.parametrize("at_most", [True, False])
 def test_a_car_that_is_away_has_a_ceiling_of_zero(at_most):
     environment = {"ceilings": {0: [0, 7]}, "at_most": at_most}
