@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import ModuleType
 
 import cloudpickle
+import pydantic_core
 import pytest
 
 import vicinal
@@ -214,6 +215,14 @@ def test_what_a_result_keeps_stays_out_of_its_copies(first):
     result = vicinal.run(PAIR, first.echo, lockstep=True)
     assert pickle.loads(pickle.dumps(result)).values[0].number == 1
     assert copy.deepcopy(result).values[0].number == 1
+
+
+def test_libraries_can_encode_and_hash_a_result_that_keeps_its_mechanism(first):
+    """FastAPI encodes a handler's result with pydantic, and joblib hashes the arguments that it caches."""
+    joblib = pytest.importorskip("joblib")
+    result = vicinal.run(PAIR, first.Fee, private=BIDS, lockstep=True)
+    assert json.loads(pydantic_core.to_json(result))["numbers"]["payment"] == {"0": -5.0, "1": -3.0}
+    assert joblib.hash(result) != joblib.hash(dataclasses.replace(result, rounds=result.rounds + 1))
 
 
 def test_a_result_that_is_read_after_its_class_was_defined_again_can_be_pickled(visit):
