@@ -347,6 +347,8 @@ RIGHT_CALLS = {
     ),
     "infinite ceiling": (graph_with_bounds(np.inf), {"agent": "private-goods", "capacities": [9]}),
     "empty ceiling": (graph_with_bounds(np.nan), {"agent": "private-goods", "capacities": [9]}),
+    "pandas' empty ceiling": (graph_with_bounds(pd.NA), {"agent": "private-goods", "capacities": [9]}),
+    "ceiling of a room": (graph_with_bounds("plaster"), {"agent": "private-goods", "capacities": [9]}),
     "no rules": (own_scenario("echo", rules={"k": 1}), {"agent": "echo", "rules": {}}),
     "repeated keys": (own_scenario("echo", expected=4), {"agent": "echo", "expected": 5}),
     "listed for drawn": (

@@ -80,9 +80,8 @@ def describe_unread_bounds(graph: Any, nodes: Mapping[str, Hashable], loaded: Lo
             continue
         own = section.get(f"{name}s") or {}
         for agent, node in nodes.items():
-            bound = to_builtin_types(graph.nodes[node].get(name))
-            is_absent = bound is None or (isinstance(bound, float) and not math.isfinite(bound))
-            if not is_absent and agent not in own and bound != section.get(name):
+            bound = _read_bound(graph.nodes[node].get(name))
+            if bound is not None and agent not in own and bound != section.get(name):
                 dropped["environment", f"{name}s", agent] = bound
     takes_bounds = loaded.environment.takes_utilities or loaded.spec.mechanism.name == "linear"
     advice = advise_overrides(dropped) if takes_bounds else "this mechanism takes none"
@@ -90,6 +89,18 @@ def describe_unread_bounds(graph: Any, nodes: Mapping[str, Hashable], loaded: Lo
     return describe_unused_input(
         dropped, cause, advice, source="the node attributes", within=("environment",)
     )
+
+
+def _read_bound(attribute: object) -> object:
+    """Return an attribute as a bound, or None if it states none, as with NaN or the floor "ground"."""
+    value = to_builtin_types(attribute)
+    if isinstance(value, list | dict):
+        return value
+    try:
+        number = float(value)
+    except (TypeError, ValueError):
+        return None
+    return number if math.isfinite(number) else None
 
 
 def _read_single_attribute(
