@@ -15,6 +15,7 @@ import secrets
 import shutil
 import socket
 import sysconfig
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from types import TracebackType
@@ -38,6 +39,9 @@ Server = Literal["nats", "mosquitto"]
 
 # Seconds between connection attempts while the server starts, which takes about 30 ms.
 _CONNECT_RETRY_SECONDS = 0.003
+# Seconds for which the first attempt waits for an answer. Under Wine, the first connection to a new server
+# sometimes gets none.
+_FIRST_ANSWER_SECONDS = 5.0
 # Seconds to wait for the server to start. With 100,000 permissions it takes half a second, or twenty seconds
 # on an overloaded machine.
 START_TIMEOUT = 60.0
@@ -258,9 +262,7 @@ class EmbeddedBroker:
         return [binary, "-c", str(config)]
 
     async def _wait_until_ready(self, server: GuardedServer, timeout: float) -> None:
-        probe_task = asyncio.create_task(
-            self._connect_probe_user(server, timeout), name="embedded-broker-ready"
-        )
+        probe_task = asyncio.create_task(self._connect_probe_user(server), name="embedded-broker-ready")
         try:
             futures: set[asyncio.Future[Any]] = {probe_task, server.ended, server.unstored}
             await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
@@ -279,15 +281,19 @@ class EmbeddedBroker:
             probe_task.cancel()
             await asyncio.gather(probe_task, return_exceptions=True)
 
-    async def _connect_probe_user(self, server: GuardedServer, timeout: float) -> None:
-        """Retry connecting until the server accepts the probe user."""
+    async def _connect_probe_user(self, server: GuardedServer) -> None:
+        """Retry connecting until the server accepts the probe user.
+
+        Later attempts wait longer for an answer, so that a slow server has time to give one.
+        """
+        began = time.monotonic()
         while self._member is not None and LEADER_ELECTED_TEXT not in server.log:  # noqa: ASYNC110  # no event to await
             await asyncio.sleep(_CONNECT_RETRY_SECONDS)
         probe = replace(server.address, user=self._probe.user, password=self._probe.password)
         while True:
             transport = mqtt.make_transport("gmqtt", probe, secrets.token_hex(8), _ignore_message)
             try:
-                await transport.open(timeout)
+                await transport.open(_FIRST_ANSWER_SECONDS + time.monotonic() - began)
             except (BrokerUnreachable, BrokerRefused):
                 # Either the server is not ready, or another program has taken the port. In the second case
                 # the server exits and reports it.

@@ -237,6 +237,21 @@ async def test_server_that_never_answers(monkeypatch, scratch, heard_first, tmp_
     assert list(scratch.iterdir()) == []
 
 
+async def test_a_probe_that_gets_no_answer_is_repeated(server, monkeypatch):
+    monkeypatch.setattr(embedded, "_FIRST_ANSWER_SECONDS", 0.05)
+    with socket.create_server(("127.0.0.1", 0)) as silent:  # takes connections, and never answers
+        detours = [silent.getsockname()[1]]
+
+        def make_probe(client, address, *arguments):
+            port = detours.pop() if detours else address.port
+            return make_transport(client, replace(address, port=port), *arguments)
+
+        monkeypatch.setattr("vicinal.broker.mqtt.make_transport", make_probe)
+        async with EmbeddedBroker([], server) as broker:
+            assert broker.running
+        assert not detours
+
+
 async def test_missing_binary_says_how_to_get_it(server, monkeypatch):
     monkeypatch.setattr("shutil.which", lambda *args, **kwargs: None)
     with pytest.raises(BrokerError, match="install"):
