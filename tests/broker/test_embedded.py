@@ -237,8 +237,9 @@ async def test_server_that_never_answers(monkeypatch, scratch, heard_first, tmp_
     assert list(scratch.iterdir()) == []
 
 
-async def test_a_probe_that_gets_no_answer_is_repeated(server, monkeypatch):
-    monkeypatch.setattr(embedded, "_FIRST_ANSWER_SECONDS", 0.05)
+async def test_a_probe_that_gets_no_answer_is_repeated_and_waits_longer(server, monkeypatch):
+    # No server answers in no time, so the start succeeds only if later attempts wait longer.
+    monkeypatch.setattr(embedded, "_FIRST_ANSWER_SECONDS", 0.0)
     with socket.create_server(("127.0.0.1", 0)) as silent:  # takes connections, and never answers
         detours = [silent.getsockname()[1]]
 
