@@ -29,7 +29,7 @@ x-build: &build
   args: [VICINAL_PYTHON_IMAGE]
 x-agent: &agent
   <<: *process
-  image: vicinal-agent:0.20.0
+  image: vicinal-agent:0.21.0
   pull_policy: never
   working_dir: /run/secrets
   command: vicinal agent network.toml --credentials agent.login --input input.toml --state /var/lib/vicinal --quiet
@@ -43,7 +43,7 @@ x-agent: &agent
 services:
   setup:
     <<: *process
-    image: vicinal-recorder:0.20.0
+    image: vicinal-recorder:0.21.0
     pull_policy: never
     build: {<<: *build, target: recorder}
     command: sh /project/setup.sh
@@ -95,7 +95,7 @@ services:
   # For the demo, one page shows every owner's ledger. It cannot reach the broker.
   page:
     <<: *process
-    image: vicinal-recorder:0.20.0
+    image: vicinal-recorder:0.21.0
     pull_policy: never
     working_dir: /ledgers
     command: vicinal page /ledgers --bind 0.0.0.0

@@ -103,7 +103,7 @@ def test_requirements_are_read_as_tools_write_them(tmp_path, encoding):
         "vicinal @ git+https://me:secret@example.org/fork.git@v1",
         "-e git+https://me:secret@example.org/fork.git#egg=vicinal",
         "git+https://me:secret@example.org/vicinal.git",
-        "./dist/vicinal-0.20.0-py3-none-any.whl",
+        "./dist/vicinal-0.21.0-py3-none-any.whl",
     ],
 )
 def test_vicinal_is_left_out_of_the_requirements(tmp_path, line):
