@@ -31,7 +31,7 @@ def describe_divergence(peak: float | None = None, agent: str = "an agent") -> N
     else:
         sign = f"the numbers of {agent} rose to {peak:.3g} before infinity"
     text = f"{sign}, so the algorithm may have diverged; record its state to see where it grows"
-    return Notice("divergence", text, advisory=True)
+    return Notice("divergence", text)
 
 
 def is_ordinary_array(array: Any) -> bool:

@@ -13,7 +13,7 @@ _TUPLE = re.compile(r"\(.*,.*\)")
 
 
 def _give_notice(text: str) -> list[str]:
-    return [Notice("lost-labels", text, advisory=True)]
+    return [Notice("lost-labels", text)]
 
 
 def describe_file_nodes(

@@ -165,7 +165,7 @@ def describe_unused_input(
         names += f" and {len(dropped) - _MAX_NAMED_ENTRIES:,} more"
     if source:
         names += f" from {source}"
-    return [Notice("unused-input", f"{cause}, so the scenario runs without {names}; {advice}", advisory=True)]
+    return [Notice("unused-input", f"{cause}, so the scenario runs without {names}; {advice}")]
 
 
 def _format_value_for_notice(value: object) -> str:

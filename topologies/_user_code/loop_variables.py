@@ -36,7 +36,7 @@ def check_loop_variables(paths: Mapping[str, Sequence[str]]) -> Iterator[str]:
             if certain:
                 raise invalid("utilities", got, f"each agent's value bound, as in {binding}")
             text = f"utilities: {got}; if each should keep its own value instead, bind it, as in {binding}"
-            yield Notice("shared-state", text, advisory=True)
+            yield Notice("shared-state", text)
 
 
 def _list_shared_variables(first: FunctionType, second: FunctionType) -> set[str]:

@@ -174,14 +174,14 @@ class ReportCollector:
         absent = sorted(self.unstarted_agents.difference(self._results, self._latest_progress))
         if absent and self._began < math.inf:
             text = f"the others began without agent {abbreviate_agents(absent)}, which never connected"
-            self._warn(Notice("faults", text, advisory=True))
+            self._warn(Notice("faults", text))
         if late := sorted(agent for agent, report in self._results.items() if report.get("late")):
             text = (
                 f"agent {abbreviate_agents(late)} connected after the others had begun, and missed their "
                 "messages until then; its container was late, or was restarted, which needs "
                 "recovery.restart = true"
             )
-            self._warn(Notice("faults", text, advisory=True))
+            self._warn(Notice("faults", text))
 
     def warn_of_lost_stores(self) -> None:
         """Name the async agents whose pod was replaced after the run had begun."""
@@ -191,7 +191,7 @@ class ReportCollector:
                 "replaced during the run; it may have repeated or forgotten work, so repeat the run unless "
                 "your agents can recover from that"
             )
-            self._warn(Notice("faults", text, advisory=True))
+            self._warn(Notice("faults", text))
 
     def describe_stall(self, timeout: float = math.inf) -> str:
         """Describe which agents keep the run from finishing, after ``timeout`` seconds without progress."""

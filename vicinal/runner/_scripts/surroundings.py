@@ -59,7 +59,6 @@ def check_function(function: FunctionType, included: Collection[Path]) -> Iterat
             yield Notice(
                 "unlisted-file",
                 f"{name} calls {call}, but the containers get none of your files",
-                advisory=True,
             )
     yield from _check_environment(name, words, texts)
 
@@ -84,7 +83,7 @@ def _check_environment(function: str, words: set[str], texts: list[str]) -> Iter
         )
     if found := sorted(words & {"environ", "getenv", "argv", "parse_args"}):
         text = f"{function} uses {found[0]}, but containers get neither your environment nor your arguments"
-        yield Notice("shared-state", text, advisory=True)
+        yield Notice("shared-state", text)
 
 
 def _read_text(node: ast.AST, scope: Mapping[str, Any]) -> str | None:
@@ -156,9 +155,7 @@ def describe_lost_settings(packages: Iterable[str], code: str) -> Iterator[str]:
             if (statement := ast.get_source_segment(source, node) or "") not in code:
                 is_seed = ast.unparse(target).endswith("seed")
                 cure = DRAW_OWN_NUMBERS if is_seed else "if the agent needs it, move it into its function"
-                yield Notice(
-                    "shared-state", f"the containers do not run `{statement}`; {cure}", advisory=True
-                )
+                yield Notice("shared-state", f"the containers do not run `{statement}`; {cure}")
 
 
 def _find_setting(node: ast.AST) -> ast.expr | None:

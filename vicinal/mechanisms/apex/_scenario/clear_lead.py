@@ -35,7 +35,7 @@ def describe_clear_lead(loaded: LoadedScenario, result: Result) -> Iterator[Noti
             f"has almost no chance: {outvoted} of {len(chances)} voters get a first choice with a chance "
             f"below {_NEGLIGIBLE:.0%}"
         )
-        yield Notice("mechanism-caveat", text, advisory=True)
+        yield Notice("mechanism-caveat", text)
 
 
 def _sum_favourites(voter: ApexInput, lottery: Sequence[float]) -> float:

@@ -59,14 +59,14 @@ def list_scale_notices(loaded: LoadedScenario) -> Iterator[Notice]:
             f"{high!r}, count as ties, because an agent's range has only about a million steps; move its "
             "highest and lowest scores closer to the others"
         )
-        yield Notice("mechanism-caveat", text, advisory=True)
+        yield Notice("mechanism-caveat", text)
     if shrunk:
         text = (
             f"environment.scores of {format_name_list(shrunk)}: outcomes that cannot occur make the range "
             f"over {_NOTICED_WIDENING:g} times as wide, so the other scores weigh little; score those "
             "outcomes within the range of the others"
         )
-        yield Notice("mechanism-caveat", text, advisory=True)
+        yield Notice("mechanism-caveat", text)
 
 
 def _find_new_tie(scores: Sequence[float], impossible: Collection[int]) -> tuple[float, float] | None:

@@ -23,7 +23,7 @@ def describe_round_limit(result: Result, limit: int | None) -> Iterator[str]:
             'mechanism.prices = "adaptive", which is faster if links have different units, '
             "or if a flow takes nearly all or nothing of a link"
         )
-        yield Notice("round-limit", text, advisory=True)
+        yield Notice("round-limit", text)
 
 
 def describe_other_prices(numbers: Mapping[str, Any]) -> Iterator[str]:
@@ -52,4 +52,4 @@ def describe_other_prices(numbers: Mapping[str, Any]) -> Iterator[str]:
         "Where several prices support the optimum, the quotes depend on mechanism.prices. "
         "The taxes rest on quoted_prices, not on link_prices"
     )
-    yield Notice("mechanism-caveat", text, advisory=True)
+    yield Notice("mechanism-caveat", text)

@@ -197,9 +197,9 @@ class _Server:
         self.broker.expire()
         self.commit()
 
-    def notice(self, text: str, *, advisory: bool = False) -> None:
+    def notice(self, text: str, name: str | None = None) -> None:
         """Give a notice once in a search."""
-        self._simulated_loop.notice_once(Notice(None, f"mqtt_broker {text}", advisory))
+        self._simulated_loop.notice_once(Notice(name, f"mqtt_broker {text}"))
 
     def find_agent(self, address: tuple[str, int]) -> str:
         """Return the id of the agent at an address."""
@@ -284,7 +284,7 @@ class _Client(asyncio.Protocol):
                 self._server.notice(
                     f"has {peers} with the one client id {client_id!r:.60}, so each throws the other out. "
                     "If the id comes from os.getpid(), which all agents share, patch that function",
-                    advisory=True,
+                    name="unsimulated",
                 )
 
     def _check_resubscription(self, connection: Connection) -> None:

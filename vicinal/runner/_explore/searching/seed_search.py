@@ -45,7 +45,6 @@ _NOT_AUDITED = Notice(
     "not-checked",
     "under this profiler, the search skips its audit, which finds real clocks, global random numbers and "
     "threads in the agents; search once without the profiler",
-    advisory=True,
 )
 
 

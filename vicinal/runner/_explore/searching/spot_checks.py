@@ -1,4 +1,4 @@
-"""Watch some runs of a search for files, real clocks and unseeded randomness, and give advisory notices.
+"""Watch some runs of a search for files, real clocks and unseeded randomness, and give notices.
 
 The audit refuses such clocks, but sees only the first run and one that fails. Code that runs only after a
 fault escapes it. A spot check refuses nothing, since a right program may add jitter to its retries.
@@ -117,7 +117,7 @@ class SpotCheck:
             return
         if not is_called_through(EXEMPT_PACKAGES):
             text = f"an agent {action}{locate_agent_code()}. {advice}"
-            notice_once(self._setup, subject, Notice("unsimulated", text, advisory=True))
+            notice_once(self._setup, subject, Notice("unsimulated", text))
 
 
 def _writes_file(function: Any, *, may_query: bool) -> bool:

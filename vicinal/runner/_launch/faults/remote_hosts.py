@@ -77,7 +77,7 @@ class RemoteHosts:
         finally:
             if absent := [agent for agent, host in self._host_of.items() if host not in self._writers]:
                 text = f"nobody began, because agent {abbreviate_agents(absent)} never connected"
-                self._warn(Notice("faults", text, advisory=True))
+                self._warn(Notice("faults", text))
 
     def start(self, host: int, forget: set[str] | None = None) -> None:
         """Tell an agent process in another container to start its agents. The process first deletes the saved

@@ -286,7 +286,7 @@ class RunTrace:
             texts.append(
                 f"the trace lacks {count:,} of the messages that arrived; no sender has reported them"
             )
-        return [Notice("cut-trace", text, advisory=True) for text in texts]
+        return [Notice("cut-trace", text) for text in texts]
 
     def _count_unreported(self) -> int:
         return sum((sender, number) not in self._sent for sender, number, _ in self._arrived)

@@ -52,7 +52,7 @@ def finish_trace(directory: Path, *, is_timed: bool) -> Notice | None:
         with path.open(encoding="ascii", errors="replace") as file:
             last_lines = [parse_line(line) for line in file if line.endswith('"cut"]\n')]
     except OSError as error:
-        return Notice("cut-trace", f"the trace may lack its end: {path}: {error.strerror}", advisory=True)
+        return Notice("cut-trace", f"the trace may lack its end: {path}: {error.strerror}")
     cuts = [event for event in last_lines if isinstance(event, list)]
     first = min(cuts, key=lambda event: event[1:3], default=None)
     return describe_cut(first[2], first[0], is_timed=is_timed) if first else None
@@ -66,7 +66,7 @@ def describe_cut(at: float, agent: object, *, is_timed: bool) -> Notice:
         "its share; to keep more, give a larger number of entries as "
         f"{choose_spelling(command='--set record.trace=N', python='trace=N')}"
     )
-    return Notice("cut-trace", text, advisory=True)
+    return Notice("cut-trace", text)
 
 
 def list_traced_names(directory: Path) -> set[str]:

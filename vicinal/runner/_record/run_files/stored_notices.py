@@ -21,9 +21,9 @@ _FAILED_RECORD = re.compile(
 )
 
 
-def read_stored_notice(text: str, name: str | None = None, advisory: bool = False) -> Notice:
+def read_stored_notice(text: str, name: str | None = None) -> Notice:
     """Return a stored text as a notice with its case."""
-    return Notice(name, text, advisory, _find_case(text, name))
+    return Notice(name, text, _find_case(text, name))
 
 
 def restore_cases(notices: list[Any]) -> list[Any]:

@@ -66,7 +66,7 @@ def warn_of_missing_glyphs(figure: Figure, warn: Callable[[str], None] = log_not
         needed = _select_lacking("".join(text.get_text() for text in texts), _find_fonts([FALLBACK_FONT]))
         must_lead = not in_plain_texts and any(character in needed for character in beside_formulas)
         problem = f"the figure shows boxes for {format_name_list(missing, 3)}, which its font lacks"
-        warn(Notice("missing-glyphs", f"{problem}. {_advise_font(needed, must_lead)}", advisory=True))
+        warn(Notice("missing-glyphs", f"{problem}. {_advise_font(needed, must_lead)}"))
 
 
 def _has_formula(text: Text) -> bool:

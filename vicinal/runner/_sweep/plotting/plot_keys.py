@@ -97,7 +97,7 @@ def _split_different_seeds(
         f"plot_sweep: the joined tables have different seeds, so they are pooled as one study, although "
         f"they differ in {', '.join(labels)}; to tell them apart, pass x={labels[0]!r}, or plot each alone"
     )
-    log_notice(Notice("interpreted-input", text, advisory=True))
+    log_notice(Notice("interpreted-input", text))
     return []
 
 
@@ -115,7 +115,7 @@ def warn_if_pooled(rows: Sequence[MetricsRow], keys: Sequence[str]) -> bool:
             "another, and are pooled with it. To tell joined tables apart, give each a column with one "
             "value, as in table.assign(n=20)"
         )
-        log_notice(Notice("interpreted-input", text, advisory=True))
+        log_notice(Notice("interpreted-input", text))
     return repeats > 0
 
 
@@ -140,7 +140,7 @@ def place_rows(rows: Sequence[MetricsRow], keys: Sequence[str], x: str) -> list[
         raise UserError(f"x {x}: no row has a value in this column")
     if missing := len(rows) - len(placed):
         text = f"plot_sweep: {missing} of {len(rows)} rows have no value of {x}, and are left out"
-        log_notice(Notice("doubtful-record", text, advisory=True))
+        log_notice(Notice("doubtful-record", text))
     return placed
 
 

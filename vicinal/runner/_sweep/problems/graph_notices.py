@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from vicinal.interface.errors import format_name_list
-from vicinal.node._notice import Notice, is_advisory, name_of, reword
+from vicinal.node._notice import Notice, name_of, reword
 from vicinal.runner._sweep.options import GRAPH_NOTICES_KEY
 from vicinal.runner._sweep.storing.row_notices import find_opening
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
@@ -14,13 +14,18 @@ from vicinal.topologies._python_api.sources import PSEUDO_PATH
 
 def format_row_entry(notices: Iterable[str]) -> dict[str, Any]:
     """Return the entry in which a row stores the notices of its graph, if there are any."""
-    stored = [[name_of(notice), str(notice), is_advisory(notice)] for notice in notices]
+    stored = [[name_of(notice), str(notice)] for notice in notices]
     return {GRAPH_NOTICES_KEY: stored} if stored else {}
 
 
 def list_graph_notices(row: Mapping[str, Any]) -> list[str]:
     """Return the notices of a row's graph, without the placeholder for the scenario's path."""
-    return [_drop_path(Notice(*stored)) for stored in row.get(GRAPH_NOTICES_KEY, ())]
+    return [_drop_path(notice) for notice in _read_row_entry(row)]
+
+
+def _read_row_entry(row: Mapping[str, Any]) -> list[Notice]:
+    # Rows of versions up to 0.20 have a flag after the name and the text.
+    return [Notice(name, text) for name, text, *_ in row.get(GRAPH_NOTICES_KEY, ())]
 
 
 def summarise_graph_notices(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Iterator[str]:
@@ -32,8 +37,7 @@ def summarise_graph_notices(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> It
     labels = dict.fromkeys(label for label, _ in rows)
     kinds: dict[object, dict[str, set[str]]] = {}
     for label, row in rows:
-        for stored in row.get(GRAPH_NOTICES_KEY, ()):
-            notice = Notice(*stored)
+        for notice in _read_row_entry(row):
             kind = (notice.name, find_opening(_drop_path(notice)))
             kinds.setdefault(kind, {}).setdefault(notice, set()).add(label)
     for by_notice in kinds.values():

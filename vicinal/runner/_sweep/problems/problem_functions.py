@@ -102,7 +102,7 @@ class ProblemFunctions:
                 )
             elif key in names and key != "rules":  # which `expected` gets from its run
                 text = f"grid[{key!r}] is a scenario key, so your function does not get it; rename it"
-                self._warn(Notice("unused-input", text, advisory=True))
+                self._warn(Notice("unused-input", text))
             elif str(key).startswith(f"{GRAPH_KEY}."):
                 raise UserError(
                     f"grid[{key!r}]: not a scenario key; a function gets the keys that are named like its "
@@ -127,7 +127,7 @@ class ProblemFunctions:
             users = [name for name, parameters in self._of_graphs.items() if key in parameters.names]
             if others := [str(name) for name in self._graphs if name not in users]:
                 text = f"grid[{key!r}] does not reach {format_name_list(others)}, so changes no graph there"
-                self._warn(Notice("unused-input", text, advisory=True))
+                self._warn(Notice("unused-input", text))
 
     def draw_graph(self, values: Mapping[str, Any], seed: int, label: str) -> object:
         """Return the graph for a seed and the values of ``graph_keys``. Errors call it ``label``."""
@@ -144,13 +144,13 @@ class ProblemFunctions:
             unseeded = parameters.first.name
         if unseeded is not None:
             text = f"{argument}: has no parameter seed, so it gets none; {unseeded} keeps its default"
-            self._warn(Notice("interpreted-input", text, advisory=True))
+            self._warn(Notice("interpreted-input", text))
         if leading and (taker := parameters.find_library_parameter_for_seed()):
             text = (
                 f"{argument}: the seed is passed as {taker}, so it may set the graph's size; if you did not "
                 "mean that, fix the parameter with functools.partial, or add it to the grid"
             )
-            self._warn(Notice("interpreted-input", text, advisory=True))
+            self._warn(Notice("interpreted-input", text))
         self._warn_of_replaced_seed(argument, parameters, named)
         _require_supplied(argument, parameters, leading, named)
         graph = self._call(
@@ -220,7 +220,7 @@ class ProblemFunctions:
                 f"{argument}: the sweep's seed replaces the one that the partial has fixed; to keep yours, "
                 "call the function in a lambda that has no parameter seed, or pass its result"
             )
-            self._warn(Notice("interpreted-input", text, advisory=True))
+            self._warn(Notice("interpreted-input", text))
 
     def _gets_graph(self, name: str, known: Mapping[str, Any]) -> bool:
         if self._is_called_by_runs(name, known):
@@ -265,7 +265,7 @@ class ProblemFunctions:
                     "same seed may give another run; let it take seed, and pass that to networkx or to "
                     "np.random.default_rng"
                 )
-                self._warn(Notice("global-random", text, advisory=True))
+                self._warn(Notice("global-random", text))
         return value
 
 

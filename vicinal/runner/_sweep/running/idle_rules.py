@@ -54,7 +54,7 @@ def describe_idle_rules(
                 f"{key} changes nothing: its values {values} give the same measured numbers and returned "
                 f"values for every seed. Check that your {check}"
             )
-            yield Notice("unused-input", text, advisory=is_drawn)
+            yield Notice("unused-input", text)
 
 
 def have_equal_outcomes(rows: Sequence[Mapping[str, Any]], seeds: int) -> bool:

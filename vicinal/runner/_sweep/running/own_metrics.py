@@ -51,7 +51,7 @@ def blank_infinite_metrics(entries: Mapping[str, object], warn: Callable[[str], 
             f"metrics: {name} is {entries[name]}, so the table has no value for it, and means leave that run "
             "out; if you mean that, return None"
         )
-        warn(Notice("doubtful-record", text, advisory=True))
+        warn(Notice("doubtful-record", text))
     return {**entries, **dict.fromkeys(infinite)}
 
 

@@ -54,7 +54,7 @@ def forget_rows_without_scripts_values(
             f"{finished.directory}: {format_count(len(stale), 'finished run')} of other processes lacked "
             f"your script's value of {format_name_list(lacking)}, and will be computed again"
         )
-        warn(Notice("stored-runs", text, advisory=True))
+        warn(Notice("stored-runs", text))
 
 
 def warn_of_rows_with_other_values(
@@ -68,7 +68,7 @@ def warn_of_rows_with_other_values(
             f"which {format_name_list(labels)} differed from the calling program; if your script sets a "
             "value, pass it in rules or in the private inputs"
         )
-        warn(Notice("shared-state", text, advisory=True))
+        warn(Notice("shared-state", text))
 
 
 def _list_differences(finished: FinishedCells, cells: Sequence[SweepCell]) -> list[str]:

@@ -58,7 +58,7 @@ def forget_misread_rows(
             f"{finished.directory}: {format_count(len(cells), 'finished run')} of an earlier version got "
             "other attributes from the graph's file or matrix, and will be computed again"
         )
-        warn(Notice("stored-runs", text, advisory=True))
+        warn(Notice("stored-runs", text))
 
 
 def _find_outdated_cells(directory: Path, plan: SweepPlan) -> Iterator[tuple[SweepCell, bool]]:

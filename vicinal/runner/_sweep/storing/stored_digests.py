@@ -61,7 +61,7 @@ class StoredDigests:
                 f"it has changed variables there, the reused rows are stale: choose another "
                 f"{spell_option('out')}"
             )
-            warn(Notice("stored-runs", text, advisory=True))
+            warn(Notice("stored-runs", text))
 
 
 def import_first_modules(agent: str) -> None:

@@ -104,4 +104,4 @@ def _identify_runs(rows: Iterable[Mapping[str, Any]]) -> set[tuple[object, ...]]
 
 
 def _give_notice(text: str) -> None:
-    log_notice(Notice("stored-runs", text, advisory=True))
+    log_notice(Notice("stored-runs", text))

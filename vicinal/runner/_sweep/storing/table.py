@@ -31,7 +31,6 @@ from vicinal.runner._sweep.options import (
 )
 from vicinal.runner._sweep.planning.grid import SweepCell, convert_grid_values
 from vicinal.runner._sweep.running.cell import (
-    ADVISORY_KEY,
     ATTRIBUTES_KEY,
     CONVERGENCE_NOTICES_KEY,
     INCONCLUSIVE_KEY,
@@ -78,7 +77,7 @@ _NO_METRICS = (
     CONVERGENCE_NOTICES_KEY,
     NOTICES_KEY,
     NOTICE_NAMES_KEY,
-    ADVISORY_KEY,
+    "advisory notices",  # in rows of versions up to 0.20
 )
 
 
