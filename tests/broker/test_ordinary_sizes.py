@@ -19,7 +19,7 @@ from vicinal.broker._body_size import (
     measure_vector,
 )
 
-WIRE = codec.NativeFormat(typed_arrays=True)
+WIRE = codec.FunctionFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)
 FLOAT32S = st.floats(-(2.0**38), 2.0**38, width=32)
 SHAPES = array_shapes(min_dims=0, max_dims=5, min_side=0, max_side=2)

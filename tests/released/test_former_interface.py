@@ -9,10 +9,10 @@ from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 
 import pytest
+from vicinal._compat.overrides import alias_members
 
 import vicinal
 from tests.released.test_released import python
-from vicinal._compat.overrides import alias_members
 from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms import Say
 

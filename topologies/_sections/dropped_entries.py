@@ -14,9 +14,9 @@ from vicinal.broker._spelling import choose_spelling
 from vicinal.interface.errors import format_for_error, format_key_path
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
 from vicinal.node._notice import Notice
-from vicinal.node._user_code.native import KEYS_TAG
-from vicinal.node._user_code.native_data import find_tag
+from vicinal.node._user_code.nodes import KEYS_TAG
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
+from vicinal.node._user_code.typed_json import find_tag
 
 KeyPath = tuple[str | int, ...]
 # Values by their paths from the top of the scenario.

@@ -35,7 +35,7 @@ from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
 from vicinal.node._arrays.references import load_arrays
-from vicinal.node._user_code.native_data import restore_types
+from vicinal.node._user_code.typed_json import restore_types
 from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR
 from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 

@@ -13,7 +13,7 @@ import numpy as np
 
 from vicinal.node._async.plain_values import to_plain_type
 from vicinal.node._user_code.classes import find_name
-from vicinal.node._user_code.native_data import are_plain_scalars, name_keys, pack_input, split_types
+from vicinal.node._user_code.typed_json import are_plain_scalars, name_keys, pack_input, split_types
 
 # A Series is stored as {LABELS_TAG: its labels as text, "entries": its values}.
 LABELS_TAG = "vicinal:labels"

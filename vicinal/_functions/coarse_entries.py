@@ -22,7 +22,7 @@ from vicinal.interface._coarse_answers import (
     word_coarse_answer,
 )
 from vicinal.node._arrays.references import load_arrays
-from vicinal.node._user_code.native_data import restore_types
+from vicinal.node._user_code.typed_json import restore_types
 from vicinal.node.consensus.average import MAX_SCALE_INFLATION
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.node._user_code.native import Nodes
+from vicinal.node._user_code.nodes import Nodes
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol import Heard, Say, shapes
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.loop_agent import LoopAgent, is_plain
 from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, add_action
-from vicinal.node._user_code.native import pack_body
+from vicinal.node._user_code.nodes import pack_body
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
 

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from vicinal.interface.errors import format_got, invalid
-from vicinal.node._user_code.native_data import open_tuple
+from vicinal.node._user_code.typed_json import open_tuple
 
 # The form of each distribution's argument, for error messages.
 _DISTRIBUTIONS = {

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from numpy import ndarray
 
-from vicinal._functions.native_messages import open_body
+from vicinal._functions.message_translation import open_body
 from vicinal.interface._message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.node._user_code.native import BODY_TAG, KEYS_TAG
+from vicinal.node._user_code.nodes import BODY_TAG, KEYS_TAG
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -8,14 +8,14 @@ import math
 from types import SimpleNamespace
 
 import pytest
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 import vicinal
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_leaving import in_lockstep
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from vicinal.interface.strategies import bundled
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
 from vicinal.mechanisms.network._protocol.agent import protocol
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint

@@ -5,10 +5,10 @@ from __future__ import annotations
 import itertools
 
 import pytest
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 from tests.mechanisms.network import instances
 from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
 from vicinal.mechanisms.network._protocol.prices.best_response import (

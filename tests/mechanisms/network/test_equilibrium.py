@@ -8,11 +8,11 @@ import itertools
 
 import numpy as np
 import pytest
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_dynamics import error, optimum_of, run
 from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 from vicinal.mechanisms.network._evaluation.precheck import find_precheck_problem
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
 from vicinal.mechanisms.network._protocol.contracts.multicast import ring_neighbours

@@ -5,11 +5,11 @@ import math
 
 import numpy as np
 import pytest
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 import vicinal
 from tests.mechanisms.network import instances
 from vicinal.mechanisms.network._evaluation import iteration_metrics
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 from vicinal.mechanisms.network._protocol.contracts.contract import group_quotes_by_link
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract

@@ -11,12 +11,12 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program
 from vicinal.mechanisms.network._evaluation.optimum import solve_welfare_program as plan
 from vicinal.mechanisms.network._protocol.agent.newton_flood import flood_newton_inputs

@@ -8,12 +8,12 @@ import itertools
 import math
 
 import pytest
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import outcome_measures
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
 from vicinal.mechanisms.network._protocol.agent.protocol import build_local_problem, run_network_agent
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT

@@ -9,8 +9,8 @@ import re
 
 import pytest
 from rich.console import Console
-
 from vicinal._compat.results import NetworkResult
+
 from vicinal.runner import run
 from vicinal.runner._show.result_table import print_result
 

@@ -9,9 +9,9 @@ import sys
 
 import networkx as nx
 import pytest
+from vicinal.node._async.native_node import NativeNode
 
 import vicinal
-from vicinal.node._async.native_node import NativeNode
 from vicinal.node._shared_state.changes import ChangeWatch
 from vicinal.node._shared_state.watch import SharedStateWatch
 from vicinal.runner._async_runs.recording import Recording

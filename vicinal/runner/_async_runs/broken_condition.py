@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.waiting import describe_reported_waits
-from vicinal.node._user_code.native import Nodes
+from vicinal.node._user_code.nodes import Nodes
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._explore.errors import Failure
 from vicinal.runner._explore.reporting.diagram import draw_diagram
@@ -46,7 +46,7 @@ def _build_failure(condition: Mapping[str, Any], result: Result, loaded: LoadedS
     if result.run_dir is not None:
         paragraphs.append(f"The run is stored in {result.run_dir}.")
         if events := [TraceEvent(*event) for event in read_diagram(Path(result.run_dir))]:
-            diagram = draw_diagram(events, loaded.agents, loaded._native_nodes)
+            diagram = draw_diagram(events, loaded.agents, loaded._user_nodes)
             paragraphs.append(diagram)
     failure = Failure(
         "\n\n".join(paragraphs),
@@ -70,11 +70,11 @@ def _describe_waits(run_dir: Path, loaded: LoadedScenario) -> str:
         return ""
     reports = read_all_final_reports(run_dir, loaded.agents, some=True)
     lines = "".join(f"\n{sentence}" for sentence in describe_reported_waits(reports))
-    return name_agents_in(lines, loaded._native_nodes)
+    return name_agents_in(lines, loaded._user_nodes)
 
 
 def _read_traced_run(run_dir: Path, loaded: LoadedScenario, run: str) -> TracedRun:
-    nodes = loaded._native_nodes
+    nodes = loaded._user_nodes
     setup = Setup(loaded.parts(run), import_object(loaded.rules["function"]), 0.0, (), ())
     setup = replace(setup, nodes=Nodes(nodes.items()) if nodes else None)
     return TracedRun.from_setup(setup, RunTrace.read(run_dir, loaded))

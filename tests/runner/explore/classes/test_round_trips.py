@@ -19,8 +19,8 @@ from tests.runner.explore.classes.samples import Bid, Box, Entry, PreVote, Role,
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import OBJECT_TAG, find_name
 from vicinal.node._user_code.instances import _STANDARD, UnreadableInstance
-from vicinal.node._user_code.native import pack_keys, strip_classes, unpack_keys
-from vicinal.node._user_code.native_data import pack_input, restore_types, split_types, unpack_input
+from vicinal.node._user_code.nodes import pack_keys, strip_classes, unpack_keys
+from vicinal.node._user_code.typed_json import pack_input, restore_types, split_types, unpack_input
 
 T = TypeVar("T")
 INTEGERS = st.integers(-(2**63), 2**63)

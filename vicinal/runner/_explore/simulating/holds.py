@@ -13,7 +13,7 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import DECLARED, find_name, list_family
 from vicinal.node._user_code.instances import UnreadableInstance, take_apart
-from vicinal.node._user_code.native import unpack_keys
+from vicinal.node._user_code.nodes import unpack_keys
 
 if TYPE_CHECKING:
     from vicinal.topologies.faults import HoldEvent

@@ -35,7 +35,7 @@ def find_returned_categories(runs: Sequence[PlottedRun]) -> Categories:
     values = [value for by_agent in returned for value in by_agent.values()]
     if any(type(value) is int and abs(value) >= 10**_MAX_NAME_LENGTH for value in values):
         return []
-    nodes = {node for run in runs for node in run.loaded._native_nodes.values()}
+    nodes = {node for run in runs for node in run.loaded._user_nodes.values()}
     others = [value for value in values if type(value) not in (int, float)]
     if others:
         are_names = all(isinstance(x, str | bool | Enum) or _is_tuple_node(x, nodes) for x in others)
@@ -50,7 +50,7 @@ def _read_return_values(run: PlottedRun) -> dict[str, Any]:
     stored = run.result.numbers.get("values") if runs_users_function(run.loaded) else None
     if not stored or list_files(stored):
         return {}
-    ids = {node: agent for agent, node in run.loaded._native_nodes.items()}
+    ids = {node: agent for agent, node in run.loaded._user_nodes.items()}
     return {ids.get(node, node): x for node, x in run.result.values.items() if x is not None}
 
 

@@ -10,7 +10,7 @@ import numpy as np
 
 from vicinal._functions.agent_errors import fill_forward
 from vicinal.broker._tasks import cancel_and_wait
-from vicinal.node._user_code.native import key_from_json
+from vicinal.node._user_code.nodes import key_from_json
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
 from vicinal.runner._judge.verdict_summary import summarise_stored_verdict
 from vicinal.runner._record.run_files import directory

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._async.conditions import Snapshot
 
 if TYPE_CHECKING:
-    from vicinal.node._user_code.native import Nodes
+    from vicinal.node._user_code.nodes import Nodes
 
 
 class _Mirrored(dict[str, Any]):
@@ -43,7 +43,7 @@ class _Mirrored(dict[str, Any]):
 
 
 @dataclass
-class NativeSnapshot(Snapshot):
+class SnapshotByNode(Snapshot):
     """A snapshot by id. Once a condition has seen it, only ``now`` and its dicts' entries may change."""
 
     nodes: Nodes = field(repr=False, compare=False, kw_only=True)

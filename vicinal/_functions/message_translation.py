@@ -14,9 +14,9 @@ from vicinal._functions.imperfect_links import ImperfectLinks
 from vicinal.interface._message_copies import SCALAR_TYPES, copy_incoming
 from vicinal.interface.outcome import AgentResult
 from vicinal.node._async.plain_values import list_converted_types
-from vicinal.node._user_code.native import Nodes, pack_body, unpack_body
-from vicinal.node._user_code.native_data import holds_infinity, require_reportable, split_result, unpack_input
+from vicinal.node._user_code.nodes import Nodes, pack_body, unpack_body
 from vicinal.node._user_code.sent_floats import ORDINARY_LIMIT
+from vicinal.node._user_code.typed_json import holds_infinity, require_reportable, split_result, unpack_input
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._declarations import ONE_WAY_SENDERS
 from vicinal.node.protocol._stopping import MessagesAfterReturns
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 _MAX_LONELY_ROUNDS = 10_000
 
 
-class NativeMessages:
+class MessageTranslator:
     """One agent's adapter, with the members that ``PlainMessages`` describes. Its methods run in every
     round, so they treat the usual messages first.
     """

@@ -22,7 +22,7 @@ from vicinal.node._user_code.classes import OBJECT_TAG, find_name
 from vicinal.node._user_code.data_limits import TOO_DEEP, describe_excess
 from vicinal.node._user_code.divergence import has_infinity
 from vicinal.node._user_code.instances import MODEL_KEY, UnreadableInstance, rebuild, take_apart
-from vicinal.node._user_code.native import (
+from vicinal.node._user_code.nodes import (
     KEYS_TAG,
     SET_TYPES,
     key_from_json,

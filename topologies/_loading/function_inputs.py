@@ -7,7 +7,7 @@ from typing import Any
 
 from vicinal._functions.answer_forms import get_labels, without_labels
 from vicinal.interface.errors import ScenarioError, format_got, invalid
-from vicinal.node._user_code.native_data import find_tag, is_json_data, pack_input
+from vicinal.node._user_code.typed_json import find_tag, is_json_data, pack_input
 
 _USERS_DATA = (("mechanism", "rules"), ("mechanism", "expected"), ("environment", "values"))
 _ALLOWED = (
@@ -27,7 +27,7 @@ def index_rows_by_node(private: Any) -> Any:
     return private.to_dict() if private.ndim == 1 else private.to_dict("index")
 
 
-def complete_native_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]) -> None:
+def complete_function_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]) -> None:
     """Pack what files and overrides have added to the unvalidated sections, such as ``inf``.
 
     Raises:
