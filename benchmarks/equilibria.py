@@ -60,7 +60,7 @@ def main(text: str = "") -> int:
             continue
         began = time.process_time()
         found = vicinal.find_equilibria(
-            nx.complete_graph(len(values)), mechanism=mechanism, private=dict(enumerate(values))
+            nx.complete_graph(len(values)), mechanism, private=dict(enumerate(values))
         )
         seconds = time.process_time() - began
         (equilibrium,) = found

@@ -12,8 +12,8 @@ from collections import Counter
 from fractions import Fraction
 from typing import NamedTuple
 
+from tests.harness.network import Network, parts_of
 from vicinal.mechanisms.consensus._protocol.agent import run_asynchronous_consensus
-from vicinal.runner.testing import Network, parts_of
 
 # Two agents are the hardest case, because one silent link hides all the mass in transit.
 GRAPHS = (["ab"], ["ab"], ["ab"], ["ab", "bc"], ["ab", "bc", "ca"], ["ab", "bc", "cd"])

@@ -13,12 +13,12 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 from unittest.mock import patch
 
+from tests.harness.network import Network, parts_of
 from vicinal.broker import codec
 from vicinal.broker._faults.link_queues import LinkQueues
 from vicinal.mechanisms import Say
 from vicinal.node._driver import round_synchroniser
 from vicinal.runner._virtual.bandwidth import is_status_topic
-from vicinal.runner.testing import Network, parts_of
 
 if TYPE_CHECKING:
     from collections.abc import Generator

@@ -41,9 +41,8 @@ def measure(mode: str, kind: str) -> float:
         start = time.process_time()
         vicinal.run(
             nx.cycle_graph(16),
-            protocol=average,
+            agent=average,
             rules=rules,
-            native=True,
             lockstep=not virtual,
             virtual=virtual,
             plot=False,

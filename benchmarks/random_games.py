@@ -138,7 +138,7 @@ def count_outcomes(kind: str, seed: int, games: int) -> Counter[str]:
     counts: Counter[str] = Counter()
     for number in range(games):
         game = KINDS[kind](random.Random(f"{kind} {seed} {number}"))
-        equilibria = vicinal.find_equilibria([AGENTS], mechanism=game.mechanism, private=game.private)
+        equilibria = vicinal.find_equilibria([AGENTS], game.mechanism, private=game.private)
         for equilibrium in equilibria:
             counts["equilibria"] += 1
             counts["exact"] += equilibrium.exact

@@ -32,7 +32,7 @@ def time_run(mechanism: str, exponents: Any) -> tuple[vicinal.Result, float]:
             nx.star_graph(agents - 1),
             utilities=utilities,
             capacities=[agents] * goods,
-            mechanism=mechanism,
+            agent=mechanism,
             lockstep=True,
             plot=False,
             out=f"{out}/run",

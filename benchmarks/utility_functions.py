@@ -42,7 +42,7 @@ def time_run(mechanism: str, entries: list[Any]) -> float:
             source,
             utilities=utilities,
             capacities=capacities,
-            mechanism=mechanism,
+            agent=mechanism,
             lockstep=True,
             plot=False,
             out=f"{out}/run",

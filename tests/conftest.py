@@ -15,6 +15,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.compiling import pytest_collection  # noqa: F401 (a hook)
+from tests.harness.fixtures import process_network, virtual_network  # noqa: F401 (fixtures)
 from tests.parts import pytest_itemcollected, pytest_pycollect_makeitem  # noqa: F401 (hooks)
 
 # Make the output independent of the user's colour and terminal size settings.

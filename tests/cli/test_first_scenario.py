@@ -209,7 +209,7 @@ def test_a_typing_mistake_gets_a_hint(typed, hint, capsys):
 @pytest.mark.parametrize("name", ["ratio", "gossip"])
 def test_a_primitive_given_as_a_mechanism_is_explained_first(name):
     with pytest.raises(ScenarioError, match=r'^.*consensus with mechanism.primitive = "ratio"'):
-        vicinal.run([(0, 1)], mechanism=name, utilities={0: 1.0, 1: 2.0})
+        vicinal.run([(0, 1)], agent=name, utilities={0: 1.0, 1: 2.0})
 
 
 def test_the_template_of_a_game_stays_the_finite_one_on_a_ring():

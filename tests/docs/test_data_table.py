@@ -11,7 +11,7 @@ import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
-from vicinal.agents import Failure, Simulation
+from vicinal import Failure, Simulation
 
 
 @dataclass
@@ -64,7 +64,7 @@ def run_rounds(native, *, sent=0, private=0, rule=0, returned=0):
     if native:
         result = vicinal.run(nx.path_graph("ab"), protocol, virtual=True, **inputs)
     else:
-        result = vicinal.run(nx.path_graph("ab"), protocol=protocol, native=False, virtual=True, **inputs)
+        result = vicinal.run(nx.path_graph("ab"), agent=protocol, virtual=True, **inputs)
     return seen | {"returned": result.values["a"]}
 
 

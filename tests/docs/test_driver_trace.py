@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import groupby
 
 from tests.docs.blocks import DOCS, blocks
+from tests.harness.network import Network, parts_of
 from vicinal.broker import codec, topics
 from vicinal.mechanisms import Say
 from vicinal.node._driver.status import decode_status
-from vicinal.runner.testing import Network, parts_of
 
 LATENCY = 0.001
 

@@ -24,7 +24,7 @@ def run(tmp_path, mechanism, values=(1, 2, 3), **options):
     graph, private = nx.path_graph(len(values)), dict(enumerate(values))
     return vicinal.run(
         graph,
-        mechanism=mechanism,
+        agent=mechanism,
         private=private,
         lockstep=True,
         plot=False,
@@ -194,7 +194,7 @@ def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp
     assert caplog.text.count("runs without price = 2") == 1
     for settings, count in (({}, 1), ({"overrides": {"mechanism.price": 3.0}}, 0)):
         caplog.clear()
-        vicinal.run(scenario, mechanism=entry, lockstep=True, out=tmp_path / str(count), **settings)
+        vicinal.run(scenario, agent=entry, lockstep=True, out=tmp_path / str(count), **settings)
         assert caplog.text.count("runs without price = 2") == count
 
 

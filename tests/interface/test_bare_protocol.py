@@ -62,7 +62,7 @@ def test_a_stored_run_can_be_plotted_swept_and_simulated(tmp_path):
 
 
 def test_a_protocol_needs_neither_inputs_nor_a_record(tmp_path):
-    result = run(tmp_path, protocol=count_neighbours, private=None, rules=None)
+    result = run(tmp_path, agent=count_neighbours, private=None, rules=None)
     assert {result.nodes[agent]: value for agent, value in result.values.items()} == dict(GRAPH.degree)
     assert main(["check", result.run_dir]) == 0
 
@@ -85,9 +85,9 @@ def test_bad_arguments_are_refused_before_the_run(options, message, tmp_path):
 
 def test_a_result_that_is_not_finite_names_the_agent(tmp_path):
     with pytest.raises(vicinal.RunFailed, match=r"(?s)(?=.*0_0)(?=.*returned nan)"):
-        run(tmp_path, protocol=return_nan)
+        run(tmp_path, agent=return_nan)
 
 
 def test_a_function_of_the_main_script_can_be_given_by_name(tmp_path, monkeypatch):
     monkeypatch.setattr(sys.modules["__main__"], "diffuse", diffuse, raising=False)
-    assert run(tmp_path, protocol="__main__:diffuse").mean == pytest.approx(expected(0.2).mean())
+    assert run(tmp_path, agent="__main__:diffuse").mean == pytest.approx(expected(0.2).mean())

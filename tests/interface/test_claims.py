@@ -33,7 +33,7 @@ def run(tmp_path, loaded):
 def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
     result = run(tmp_path, load(tmp_path, "Moulin"))
     assert (result.welfare, result.optimal_welfare, result.passed) == (4.5, 5.5, True)
-    checks = {check.name: check for check in result.list_run_checks()}
+    checks = {check.name: check for check in result.checks}
     assert checks["budget-balance"].verdict == checks["individual-rationality"].verdict == "pass"
     assert checks["efficiency"].verdict == "shown"
     assert "not claimed: agents that cannot pay" in checks["efficiency"].reason
@@ -56,7 +56,7 @@ def test_cost_sharing_passes_although_it_is_not_efficient(tmp_path):
 def test_exactly_the_false_claims_fail_the_run_and_its_check(name, markup, failed, tmp_path):
     values = VALUES | {"a00": 0.0} if name == "Bankruptcy" else VALUES
     result = run(tmp_path, load(tmp_path, name, values, markup=markup))
-    assert {check.name for check in result.list_run_checks() if check.verdict == "fail"} == failed
+    assert {check.name for check in result.checks if check.verdict == "fail"} == failed
     assert main(["check", result.run_dir]) == bool(failed)
 
 

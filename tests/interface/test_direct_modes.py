@@ -86,7 +86,7 @@ def test_a_tree_sum_on_a_directed_graph_is_right_or_names_a_one_way_edge(mode):
         graph.add_edges_from(rng.sample(nodes, 2) for _ in range(seed // 2))
         problem = {"private": dict.fromkeys(nodes, 1.0), "rules": {"helpers": "two_tree_sums"}, mode: True}
         try:
-            result = vicinal.run(graph, mechanism=Helped, plot=False, **problem)
+            result = vicinal.run(graph, agent=Helped, plot=False, **problem)
         except vicinal.RunFailed as error:
             edge = re.search(r"both directions, but agent (\d) listens to (\d)", str(error))
             assert edge

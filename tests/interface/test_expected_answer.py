@@ -111,7 +111,7 @@ def test_a_return_value_of_another_shape_fails(run, private, expected, complaint
 def test_a_list_has_an_answer_for_each_agent_except_in_the_former_spelling(run):
     answers = [*INPUTS.values()]
     assert run(agent=return_input, expected=answers).passed
-    former = run(agent=None, protocol=return_input, expected=answers, plot=False)
+    former = run(agent=return_input, expected=answers, plot=False)
     assert not former.passed
     assert "for one value per agent, use a dict" in former.verdict
 
@@ -158,7 +158,8 @@ def test_a_stored_run_is_shown_without_calling_its_function(run, monkeypatch):
 
 def test_above_1000_entries_only_the_return_value_is_judged(run):
     result = run(
-        private={node: [float(node)] * 1001 for node in GRAPH}, agent=None, protocol=diffuse, native=False
+        private={node: [float(node)] * 1001 for node in GRAPH},
+        agent=diffuse,
     )
     assert result.passed
     assert result.observed_rate is None

@@ -31,7 +31,7 @@ def run_async(run):
             "duration": duration,
         }
         overrides = {"stopping.tolerance": 0.3, "synchrony.tick": 0.5} | overrides
-        return run(private, mechanism=mechanism, expected=expected, overrides=overrides, virtual=True)
+        return run(private, agent=mechanism, expected=expected, overrides=overrides, virtual=True)
 
     return run_async
 
@@ -62,7 +62,9 @@ def test_the_other_agents_are_still_judged(run):
 def test_leaving_out_all_agents_is_not_checked(run):
     notices = []
     result = run(
-        expected=1.0, overrides={"mechanism.expected_except": [0, 1, 2]}, warn=notices.append, native=False
+        expected=1.0,
+        overrides={"mechanism.expected_except": [0, 1, 2]},
+        warn=notices.append,
     )
     assert "finished, not checked" in repr(result)
     assert notices == ["not checked: expected: every agent with a result is left out of the expected answer"]

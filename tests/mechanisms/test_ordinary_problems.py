@@ -24,18 +24,18 @@ def run(utilities, **arguments):
 def test_a_tax_that_rests_on_another_price_than_the_planners_gets_a_notice(rule):
     mechanism = {"name": "unicast", "balance": "weak", "prices": rule}
     strict = {"notices.strict": True}
-    result = run([{"w": 10}, {"w": 1}], capacities=[3], mechanism=mechanism, overrides=strict)
+    result = run([{"w": 10}, {"w": 1}], capacities=[3], agent=mechanism, overrides=strict)
     (notice,) = result.notices
     assert result.passed
     assert "2.5" in notice  # the slope of 10 log(1 + x) at 3
     assert f"{result.taxes[0] / 3:.4g}" in notice
-    assert not run([{"w": 3}, {"w": 2}], capacities=[3], mechanism=mechanism).notices
+    assert not run([{"w": 3}, {"w": 2}], capacities=[3], agent=mechanism).notices
 
 
 def test_a_cost_of_zero_gives_what_a_line_without_a_slope_gives():
     others = [lambda d: 10 * log1p(d), lambda d: 8 * log1p(d), PLANT, PLANT]
     function, line = (
-        run([*others, {"cost": cost, "capacity": 1}], mechanism=MARKET)
+        run([*others, {"cost": cost, "capacity": 1}], agent=MARKET)
         for cost in (lambda s: 0, {"form": "linear", "slope": 0})
     )
     assert function.passed
@@ -45,11 +45,11 @@ def test_a_cost_of_zero_gives_what_a_line_without_a_slope_gives():
 def test_a_valuation_is_constant_beyond_its_peak():
     falling = [lambda d, w=w: w * d - d * d / 2 for w in (10, 8)]
     flat = [lambda d, w=w: w * d - d * d / 2 if d < w else w * w / 2 for w in (10, 8)]
-    result, reference = (run([*buyers, PLANT, PLANT], mechanism=MARKET) for buyers in (falling, flat))
+    result, reference = (run([*buyers, PLANT, PLANT], agent=MARKET) for buyers in (falling, flat))
     assert result.passed
     assert result.taxes == pytest.approx(reference.taxes, rel=1e-5)
     with pytest.raises(vicinal.ScenarioError, match="falls"):
-        run([lambda d: 500 - d - d * d, falling[0], PLANT, PLANT], mechanism=MARKET)
+        run([lambda d: 500 - d - d * d, falling[0], PLANT, PLANT], agent=MARKET)
 
 
 @pytest.mark.processes
@@ -64,7 +64,7 @@ def test_a_constraint_that_one_agent_fills_has_its_whole_multiplier():
         "flour": {"capacity": 12, "coefficients": {0: 1, 1: 2, 2: 1}},
         "oven": {"capacity": 12, "coefficients": {2: 4}},
     }
-    result = run([{"w": w, "s": 0} for w in (1, 2, 3)], mechanism="linear", environment={"links": links})
+    result = run([{"w": w, "s": 0} for w in (1, 2, 3)], agent="linear", environment={"links": links})
     assert result.passed
     # All get 3, so the first slope is 1/3 = flour, and the last is 1 = flour + 4 oven.
     assert result.link_prices == pytest.approx({"flour": 1 / 3, "oven": 1 / 6})
@@ -73,6 +73,6 @@ def test_a_constraint_that_one_agent_fills_has_its_whole_multiplier():
 def test_the_quadratic_family_is_constant_beyond_its_peak_too():
     family = [{"theta": -0.5, "sigma": w} for w in (10, 8)]
     functions = [lambda d, w=w: w * d - d * d / 2 for w in (10, 8)]
-    result, reference = (run([*buyers, PLANT, PLANT], mechanism=MARKET) for buyers in (family, functions))
+    result, reference = (run([*buyers, PLANT, PLANT], agent=MARKET) for buyers in (family, functions))
     assert result.passed
     assert result.taxes == pytest.approx(reference.taxes, rel=1e-5)

@@ -83,7 +83,7 @@ def test_the_allocation_is_scipys_optimum(mechanism, seed):
         expected = maximise(welfare, 5, [*rows, [0, 0, 1, 1, 0]], [2, 2, 1])
 
     result = vicinal.run(
-        graph, utilities=utilities, environment=environment, mechanism=settings, lockstep=True, plot=False
+        graph, utilities=utilities, environment=environment, agent=settings, lockstep=True, plot=False
     )
     amounts = [x / unit for (x,) in result.allocation.values()][:5]
     assert result.passed, result.verdict

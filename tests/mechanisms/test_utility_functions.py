@@ -34,7 +34,7 @@ utilities = { function = "power_tastes:power", p = 0.5, agents = { a.w = 1, b.w 
 
 def run(functions, capacity=None, mechanism="private-goods", **more):
     arguments = {"capacities": capacity and [capacity], "lockstep": True, "plot": False} | more
-    return vicinal.run(TRIANGLE, utilities=dict(enumerate(functions)), mechanism=mechanism, **arguments)
+    return vicinal.run(TRIANGLE, utilities=dict(enumerate(functions)), agent=mechanism, **arguments)
 
 
 def assert_amounts(result, expected):
@@ -67,13 +67,13 @@ def test_a_flat_part_fails_only_a_result_that_lies_in_it():
 
 @pytest.mark.parametrize("cost", [1e-7, 1e6])
 def test_a_public_good_without_a_scale_keeps_the_digits_of_its_prices(cost):
-    result = run([log, log, lambda x: -cost * x], mechanism="public-goods")
+    result = run([log, log, lambda x: -cost * x], agent="public-goods")
     assert_amounts(result, [2 / cost] * 3)
     assert result.prices[0][0] / cost == pytest.approx(0.5, rel=1e-9)
 
 
 def test_a_function_may_end_beyond_the_best_level():
-    assert_amounts(run([log, log, lambda x: log(9 - x)], mechanism="public-goods"), [6] * 3)
+    assert_amounts(run([log, log, lambda x: log(9 - x)], agent="public-goods"), [6] * 3)
 
 
 @pytest.mark.extended("takes over a quarter of a second")
@@ -81,11 +81,11 @@ def test_a_function_that_turns_convex_well_above_the_best_level_is_cut_off_with_
     def cubic(x):  # its slope is 1 + (10 - x)^2, which rises from 10 on
         return x - (10 - x) ** 3 / 3
 
-    result = run([cubic, cubic, lambda x: -100 * x], mechanism="public-goods")
+    result = run([cubic, cubic, lambda x: -100 * x], agent="public-goods")
     assert_amounts(result, [3] * 3)
     assert [notice.name for notice in result.notices] == ["interpreted-input"]
     with pytest.raises(ScenarioError, match="agent 0: is not concave"):  # the level 9 is too near
-        run([cubic, cubic, lambda x: -4 * x], mechanism="public-goods")
+        run([cubic, cubic, lambda x: -4 * x], agent="public-goods")
 
 
 @pytest.mark.extended("takes over a quarter of a second")

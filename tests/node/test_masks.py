@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.harness.network import parts_of
 from tests.node.stepping import trace
 from vicinal.node._privacy.keyring import MASKED_SUMS, count_partners_per_side, draw_keyrings
 from vicinal.node._privacy.keys import SecretKey
@@ -20,7 +21,6 @@ from vicinal.node.consensus._primitives.finite import run_tree_sum
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
-from vicinal.runner.testing import parts_of
 
 EXACT = st.just(0.0) | st.floats(1e-20, 1e30) | st.floats(-1e30, -1e-20)
 

@@ -57,8 +57,8 @@ def compute_outcome(scenario, notices=None):
         )
         rows = result.to_frame("pyarrow").to_pylist()
     if notices is not None:
-        notices += result.list_notices()
-    return {"passed": result.has_passed(), "rows": rows[:: -(-len(rows) // MAX_PINNED_AGENTS)]}
+        notices += result.notices
+    return {"passed": result.passed, "rows": rows[:: -(-len(rows) // MAX_PINNED_AGENTS)]}
 
 
 def write_preferences():

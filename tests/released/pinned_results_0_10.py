@@ -49,7 +49,7 @@ def compute_exchange(problem, mode):
             found = {"keys": sorted(stored), "hash": json.loads(Path("run/meta.json").read_text())["hash"]}
     finally:
         sys.path.remove(str(RELEASE / "pinned"))
-    found |= {"passed": result.has_passed(), "values": result.values, "numbers": dict(result.numbers)}
+    found |= {"passed": result.passed, "values": result.values, "numbers": dict(result.numbers)}
     found["numbers"].pop("notices", None)  # their presence is not promised
     counts = ["rounds", "messages", "bytes", "published"]
     if mode in REAL_MODES:

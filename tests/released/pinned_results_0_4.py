@@ -154,7 +154,7 @@ def compute_bills(name):
             Path("prices.csv").write_text(PRICES)
             Path("street.toml").write_text(STREET % (car_keys, series_keys))
         result = vicinal.run("street.toml", lockstep=True, plot=False, warn=lambda text: None)
-        return {"passed": result.has_passed(), "rows": result.to_frame("pyarrow", of="bill").to_pylist()}
+        return {"passed": result.passed, "rows": result.to_frame("pyarrow", of="bill").to_pylist()}
 
 
 def compute_poll(name):

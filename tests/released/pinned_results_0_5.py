@@ -49,7 +49,7 @@ def compute_own_protocol(mode):
         result = vicinal.run(
             RELEASE / "habits/habits.toml", plot=False, warn=lambda text: None, **MODES[mode]
         )
-    found = {"passed": result.has_passed(), "values": result.values, "rounds": result.rounds}
+    found = {"passed": result.passed, "values": result.values, "rounds": result.rounds}
     if mode in ("lockstep", "virtual"):  # real processes may retransmit
         found |= {"messages": result.messages, "bytes": result.bytes}
     return as_json_data(found)

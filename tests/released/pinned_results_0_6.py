@@ -65,7 +65,7 @@ def compute_array_run(setting, mode):
         overrides = ARRAY_SETTINGS[setting]
         result = vicinal.run(GRAPH, overrides=overrides, out="run", plot=False, **problem, **MODES[mode])
         return {
-            "passed": result.has_passed(),
+            "passed": result.passed,
             "values": as_json_data(result.values),
             "rounds_to_tolerance": result.numbers["rounds_to_tolerance"],
             "hash": json.loads(Path("run/meta.json").read_text())["hash"],

@@ -79,7 +79,7 @@ def compute_verdicts(scenario):
         with contextlib.redirect_stdout(io.StringIO()) as printed:
             code = main(["check", "run", "--json"])
     return {
-        "passed": result.has_passed(),
+        "passed": result.passed,
         "numbers": sorted(result.numbers),
         "run": [f"{check['name']}: {check['verdict']}" for check in result.as_dict()["laws"]],
         "check": [f"{line['name']}: {line['verdict']}" for line in json.loads(printed.getvalue())["lines"]],

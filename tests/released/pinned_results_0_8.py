@@ -74,7 +74,7 @@ def compute_ordinary_run(program, mode):
     notices = []
     with open_problem(program) as (scenario, problem):
         result = vicinal.run(scenario, plot=False, warn=notices.append, **problem, **RUN_MODES[mode])
-    found = {"passed": result.has_passed(), "notices": notices, "numbers": dict(result.numbers)}
+    found = {"passed": result.passed, "notices": notices, "numbers": dict(result.numbers)}
     if mode in MODES_WITH_PROCESSES:
         found["numbers"].pop("seconds_to_tolerance", None)
     found["counts"] = {key: getattr(result, key) for key in ("rounds", "messages", "bytes", "published")}

@@ -76,7 +76,7 @@ def compute_stored_run(function, mode):
         found = {"keys": sorted(stored), "hash": json.loads(Path("run/meta.json").read_text())["hash"]}
         if mode not in REAL_MODES:
             found["files"] = sorted(path.name for path in Path("run").iterdir())
-    found |= {"passed": result.has_passed(), "values": result.values, "numbers": dict(result.numbers)}
+    found |= {"passed": result.passed, "values": result.values, "numbers": dict(result.numbers)}
     counts = ["rounds", "messages", "bytes", "published", "restarts"]
     if mode in REAL_MODES:
         for timing in ("seconds_to_tolerance", "ended_at"):

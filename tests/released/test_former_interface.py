@@ -146,7 +146,7 @@ assert (played.family.target, played.family.checks) == (0.5, 3)
 for result in played, vicinal.open_run("run"):
     assert (result.passed, result.checks, result.stalled) == (False, 3, 2)
     assert result.kept_promise and [law.name for law in result.laws] == ["efficiency", "feasibility"]
-    assert result.has_passed() and result.explain_stall() is None and result.verdict == "kept"
+    assert result.passed and result.stalled is None and result.verdict == "kept"
 for command in ("check run", "run pool.toml --virtual --out again", "export run"):
     assert main(command.split()) == 0, command
 """
@@ -200,7 +200,7 @@ def test_a_metric_named_stalled_does_not_hide_a_stall():
     stored = vicinal.open_run(next((RELEASE / "runs").iterdir()))
     result = replace(stored, stalled="no progress", numbers={**stored.numbers, "stalled": 2})
     for each in (result, replace(result, notices=[]), pickle.loads(pickle.dumps(result))):
-        assert (each.stalled, each.explain_stall(), each.has_passed()) == (2, "no progress", False)
+        assert (each.stalled, each.stalled, each.passed) == (2, "no progress", False)
 
 
 @pytest.mark.parametrize("override", ["first", "second", "third"])

@@ -106,7 +106,7 @@ class Counting(Maxmin):
     for result in played, vicinal.open_run("run"):
         assert [getattr(result, name) for name in names] == [value] * len(names)
         assert [result.as_dict()[name] for name in names] == [value] * len(names)
-        assert (result.list_notices(), result.to_csv()) == (plain.notices, plain.to_csv())
+        assert (result.notices, result.to_csv()) == (plain.notices, plain.to_csv())
     assert main(["show", "run"]) == main(["check", "run"]) == 0
 
 

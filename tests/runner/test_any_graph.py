@@ -136,7 +136,7 @@ def test_a_restart_of_the_fast_island_does_not_hide_the_slow_one():
 def test_a_leader_that_returns_first_is_told_to_run_fixed_rounds(mode):
     private = dict.fromkeys(INPUTS, 4) | {"a": 2}
     with pytest.raises(vicinal.RunFailed, match="run a fixed number of rounds") as raised:
-        vicinal.run(LEADER.reverse(), protocol=count_rounds, private=private, **{mode: True})
+        vicinal.run(LEADER.reverse(), agent=count_rounds, private=private, **{mode: True})
     assert "until_all_return" not in str(raised.value)
 
 
@@ -179,7 +179,7 @@ def test_the_largest_component_is_not_advised_if_it_is_a_single_agent(tmp_path):
     file = tmp_path / "chain.dot"
     file.write_text("digraph { b -> a; c -> b }")
     with pytest.raises(ScenarioError, match=r"listens to j; topology\.directed = false lets edges"):
-        vicinal.run(file, mechanism="private-goods")
+        vicinal.run(file, agent="private-goods")
 
 
 def test_the_advice_for_a_leaders_matrix_works_in_the_former_spelling(caplog):

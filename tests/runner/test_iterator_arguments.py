@@ -7,9 +7,9 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.harness.network import LinkOutage
 from vicinal.mechanisms import Say
 from vicinal.mechanisms.testing import check_case, round_number_case, undetected_alterations
-from vicinal.runner.testing import LinkOutage
 from vicinal.topologies import ScenarioError, load_scenario
 
 PAIR = [("a", "b")]

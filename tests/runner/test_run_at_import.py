@@ -63,9 +63,7 @@ async def test_an_import_in_a_notebook_asks_for_a_guard(write_module):
 
 def test_a_scenario_that_names_such_a_module_is_a_users_mistake(write_module, tmp_path, capsys):
     write_module("vicinal.run(pair, lockstep=True, **problem)")
-    scenario = (
-        'topology.edges = [["a", "b"]]\nmechanism = { name = "protocol", function = "unguarded:largest" }'
-    )
+    scenario = 'topology.edges = [["a", "b"]]\nmechanism = { agent = "unguarded:largest" }'
     (tmp_path / "first.toml").write_text(scenario)
     assert entry_point.main(["show", "first.toml"]) == 2
     assert 'if __name__ == "__main__":' in capsys.readouterr().err

@@ -67,7 +67,7 @@ def test_a_function_in_rounds_equals_its_released_call(kind, is_directed, mode):
     given = {"private": draw_numbers(graph), "seed": 5, **mode}
     result = vicinal.run(graph, collect_in_rounds, **given)
     options = {"native": True, "overrides": {"synchrony.exact": True}, "plot": False}
-    released = vicinal.run(graph, protocol=collect_in_rounds, **options, **given)
+    released = vicinal.run(graph, agent=collect_in_rounds, **options, **given)
     assert result.values == released.values == list_senders_numbers(graph, given["private"])
     assert list(result.values) == list(graph)
     assert read_stored(result) == read_stored(released)
@@ -79,7 +79,7 @@ def test_an_async_agent_equals_its_released_call(kind, is_directed, mode):
     given = {"private": draw_numbers(graph), "seed": 5}
     result = vicinal.run(graph, collect_async, duration=20, **given, **mode)
     if "virtual" in mode:
-        released = vicinal.agents.Simulation(graph, collect_async, native=True, duration=20, **given).run()
+        released = vicinal.Simulation(graph, collect_async, duration=20, **given).run()
         assert result.ended_at == released.now
     else:
         released = launch(graph, collect_async, native=True, duration=20, **given, **mode)
@@ -102,7 +102,7 @@ def test_a_mechanism_equals_its_released_call_on_the_reversed_graph(mechanism, k
         given["private"] = numbers
     result = vicinal.run(graph, mechanism, **given)
     reverse = graph.reverse() if is_directed else graph
-    released = vicinal.run(reverse, mechanism=mechanism, native=False, plot=False, **given)
+    released = vicinal.run(reverse, agent=mechanism, plot=False, **given)
     assert result.passed
 
     name = "values" if mechanism == "consensus" else "allocation"
@@ -360,9 +360,7 @@ def test_a_scenario_without_a_name_keeps_its_inputs_and_takes_expected():
     Path("echo_input.py").write_text(
         "import vicinal\n\ndef echo(config):\n    yield vicinal.Say(None)\n    return config.private\n"
     )
-    Path("echo.toml").write_text(
-        'topology.edges = [[0, 1]]\n[mechanism]\nfunction = "echo_input:echo"\nnative = true\n'
-    )
+    Path("echo.toml").write_text('topology.edges = [[0, 1]]\n[mechanism]\nagent = "echo_input:echo"\n')
     inputs = {0: {3: (1, 2)}, 1: np.arange(2)}
     result = vicinal.run("echo.toml", private=inputs, expected=inputs, lockstep=True, plot=False)
     assert result.passed

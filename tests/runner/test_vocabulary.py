@@ -67,4 +67,4 @@ async def idle(node):
 
 def test_an_async_agent_as_protocol_is_pointed_to_the_door():
     with pytest.raises(vicinal.VicinalError, match=r"vicinal\.run\(graph, agent\)"):
-        vicinal.run([(0, 1)], protocol=idle, native=True, lockstep=True)
+        vicinal.run([(0, 1)], agent=idle, lockstep=True)

@@ -12,7 +12,7 @@ import pytest
 SCENARIO = """
 topology = { edges = [["a", "b"], ["b", "c"]] }
 record = { every = 0, plot = false }
-mechanism = { name = "protocol", function = "writers:keep_writing" }
+mechanism = { agent = "writers:keep_writing" }
 """
 GROUP = ("--hosts=1", "--set=broker.connections=group")
 MODES = {
@@ -80,7 +80,7 @@ def test_unfinished_agents_run_their_finally_blocks_after_a_failure(writer, mode
 
 
 def test_unfinished_async_agents_run_their_finally_blocks(writer):
-    mechanism = '{name = "async", function = "writers:keep_waiting", duration = 0.5}'
+    mechanism = '{agent = "writers:keep_waiting", duration = 0.5}'
     program = start(writer, f"--set=mechanism={mechanism}")
     assert program.wait() == 0, program.err
     assert_whole(writer)

@@ -20,7 +20,7 @@ def descend(config):
 """
 SCENARIO = """
 topology = { edges = [["a", "b"]] }
-mechanism = { name = "protocol", function = "stuck:descend" }
+mechanism = { agent = "stuck:descend" }
 """
 SCRIPT = """
 import asyncio, sys, vicinal

@@ -24,7 +24,7 @@ ENDLESS = (
 OWN_SCENARIO = """
 topology = { edges = [["a", "b"]] }
 environment.values = { a = { x = 0.1 }, b = { x = 0.7 } }
-mechanism = { name = "protocol", function = "users_code:average" }
+mechanism = { agent = "users_code:average" }
 """
 
 

@@ -10,7 +10,7 @@ import pytest
 SCENARIO = """
 topology = { edges = [["a", "b"]] }
 record = { every = 0, plot = false }
-mechanism = { name = "protocol", function = "mine:greet" }
+mechanism = { agent = "mine:greet" }
 """
 WRAPS_STDOUT = """
 import io, sys

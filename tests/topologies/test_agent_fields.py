@@ -74,7 +74,7 @@ def test_links_floors_and_partners_are_given_as_nodes(nodes):
     a, b, c, d = nodes
     utilities = {node: {"w": w, "s": 0} for w, node in enumerate(nodes, 1)}  # shares go by w
     links = {"wire": {"capacity": 10, "agents": nodes}}
-    result = run(nodes, utilities=utilities, mechanism="unicast", environment={"links": links})
+    result = run(nodes, utilities=utilities, agent="unicast", environment={"links": links})
     assert [result.allocation[node][0] for node in nodes] == pytest.approx([1, 2, 3, 4], rel=1e-4)
     result = run(nodes, utilities=utilities, capacities=[14], environment={"floors": {a: 5}})
     assert [result.allocation[node][0] for node in nodes] == pytest.approx([5, 2, 3, 4], rel=1e-4)
@@ -89,7 +89,7 @@ def test_links_floors_and_partners_are_given_as_nodes(nodes):
 def test_a_node_that_the_graph_lacks_is_named(nodes):
     links = {"wire": {"capacity": 10, "agents": [*nodes, 99]}}
     with pytest.raises(vicinal.ScenarioError, match="99"):
-        run(nodes, mechanism="unicast", environment={"links": links})
+        run(nodes, agent="unicast", environment={"links": links})
 
 
 HUB = {"topology": {"links": "hub"}}
@@ -113,7 +113,7 @@ def test_a_network_market_has_any_names(nodes):
     players = {"Zoë": {"source": nodes[0], "sink": nodes[1], "valuation": lambda d: 1.5 * d}}
     players |= {f"firm {k}": {"edge": "toll road", "cost": lambda s: s**2 / 2} for k in (1, 2)}
     problem = {"utilities": players, "environment": {"edges": {"toll road": nodes[:2]}}}
-    result = vicinal.run(HUB, **problem, mechanism="proportional-network", lockstep=True, plot=False)
+    result = vicinal.run(HUB, **problem, agent="proportional-network", lockstep=True, plot=False)
     # 1.5 (1 - d/2) = p = s (1 + s), with d = 2s
     assert result.allocation["Zoë"] == pytest.approx([1], rel=1e-4)
     assert result.prices["toll road"] == pytest.approx(0.75, rel=1e-4)
@@ -122,7 +122,7 @@ def test_a_network_market_has_any_names(nodes):
 def test_a_name_beside_its_id_is_refused():
     environment = {"links": {"a b": 1, "a_b": 2}, "needs": {"x": ["a b"], "y": ["a_b"]}}
     with pytest.raises(vicinal.ScenarioError, match='"a b" would get the id a_b, which is in use'):
-        vicinal.run(HUB, environment=environment, mechanism="maxmin", lockstep=True)
+        vicinal.run(HUB, environment=environment, agent="maxmin", lockstep=True)
 
 
 @pytest.mark.extended("runs a mechanism")
@@ -132,7 +132,7 @@ def test_a_backbone_has_any_nodes(nodes):
     flows = {"long": {"from": a, "to": c}, "left": {"from": a, "to": b}, "right": {"from": b, "to": c}}
     environment = {"backbone": {"edges": [(a, b, 3), (b, c, 3)]}, "flows": flows}
     problem = {"utilities": {flow: {"w": 1, "s": 0} for flow in flows}, "environment": environment}
-    result = vicinal.run(HUB, **problem, mechanism="unicast", lockstep=True, plot=False)
+    result = vicinal.run(HUB, **problem, agent="unicast", lockstep=True, plot=False)
     # The long flow pays two prices, so it takes half as much.
     assert [result.allocation[flow][0] for flow in flows] == pytest.approx([1, 2, 2], rel=1e-4)
 

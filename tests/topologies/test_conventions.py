@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from vicinal.agents import Simulation
+from vicinal import Simulation
 from vicinal.mechanisms import Say
 from vicinal.topologies import load_scenario
 
@@ -47,7 +47,7 @@ def names_of(graph, protocol, **arguments):
     given = []
     strict = {"notices.strict": True}
     result = vicinal.run(
-        graph, protocol=protocol, lockstep=True, plot=False, warn=given.append, overrides=strict, **arguments
+        graph, agent=protocol, lockstep=True, plot=False, warn=given.append, overrides=strict, **arguments
     )
     names = [notice.name for notice in given if notice.name != "interpreted-input"]
     assert result.passed or len(names) < len(given)
@@ -100,7 +100,7 @@ def test_the_notice_on_direction_says_who_hears_whom():
     def list_senders(config):
         return list((yield Say(1)).messages)
 
-    result = vicinal.run(nx.DiGraph(CYCLE), protocol=list_senders, lockstep=True, plot=False)
+    result = vicinal.run(nx.DiGraph(CYCLE), agent=list_senders, lockstep=True, plot=False)
     assert result.values["a"] == ["b"]
     assert "the edge a -> b carries messages from b to a" in result.notices[0]
 
@@ -117,7 +117,7 @@ def test_the_notice_on_direction_says_who_hears_whom():
 )
 def test_a_scenario_file_gets_the_notices(topology, native, names, tmp_path):
     (tmp_path / "edges.csv").write_text("from,to\n0,1\n1,2\n2,0\n")
-    mechanism = f'[mechanism]\nname = "protocol"\nfunction = "{__name__}:introduce"\n{native}'
+    mechanism = f'[mechanism]\nagent = "{__name__}:introduce"\n{native}'
     (tmp_path / "own.toml").write_text(f"topology = {topology}\n{mechanism}")
     notes = load_scenario(tmp_path / "own.toml").notes
     assert [note.name for note in notes if note.name in ("text-ids", "direction")] == names
@@ -127,20 +127,23 @@ def test_a_scenario_file_gets_the_notices(topology, native, names, tmp_path):
     ("native", "words"), [(False, "1 does not hear itself"), (True, "carries no message")]
 )
 def test_the_notice_on_a_self_loop_names_the_consequence(native, words):
-    result = vicinal.run(nx.Graph([(0, 1), (1, 1)]), protocol=count, native=native, lockstep=True, plot=False)
+    result = vicinal.run(nx.Graph([(0, 1), (1, 1)]), agent=count, lockstep=True, plot=False)
     assert list(result.values.values()) == [1, 1]
     assert words in result.notices[0]
 
 
 @pytest.mark.parametrize(("native", "notices"), [(None, 2), (False, 0), (True, 0)])
 def test_a_simulation_logs_them(native, notices, caplog):
-    Simulation(nx.cycle_graph(3, nx.DiGraph), greet, native=native)
+    Simulation(
+        nx.cycle_graph(3, nx.DiGraph),
+        greet,
+    )
     assert ["use vicinal.run(graph, agent)" in message for message in caplog.messages] == [True] * notices
 
 
 @pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=pytest.mark.extended("starts workers"))])
 def test_a_strict_sweep_gives_each_once_and_passes(jobs, caplog, tmp_path):
     options = {"overrides": {"notices.strict": True}, "lockstep": True, "library": "pyarrow", "jobs": jobs}
-    table = vicinal.sweep(nx.cycle_graph(3, nx.DiGraph), protocol=introduce, seeds=2, out=tmp_path, **options)
+    table = vicinal.sweep(nx.cycle_graph(3, nx.DiGraph), agent=introduce, seeds=2, out=tmp_path, **options)
     assert table["kept"].to_pylist() == [True, True]
     assert [caplog.text.count(words) for words in ("as the string", "against the arrow")] == [1, 1]

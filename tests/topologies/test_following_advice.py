@@ -38,7 +38,7 @@ def test_the_advice_on_a_graph_file_works(case, capsys):
     file, content, advice, key, value, agents = case
     Path(file).write_bytes(content)
     with pytest.raises(ScenarioError, match=advice):
-        vicinal.run(file, mechanism=CONSENSUS, lockstep=True, plot=False)
+        vicinal.run(file, agent=CONSENSUS, lockstep=True, plot=False)
     options = {"mechanism": CONSENSUS, "overrides": {f"topology.{key}": value}, "lockstep": True}
     result = vicinal.run(file, plot=False, **options)
     assert (result.passed, len(result.to_frame())) == (True, agents)

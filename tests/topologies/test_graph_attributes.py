@@ -126,7 +126,7 @@ def test_handwritten_attributes_are_validated():
     with pytest.raises(ScenarioError, match=r"topology\.attributes\.edges\.1\.2: got 5"):
         run({"topology": {"edges": [[1, 2]], "attributes": {"edges": {"1": {"2": 5}}}}})
     stray = {"nodes": {"3": {"load": 1}}, "edges": {"1": {"3": {"weight": 5}}}}
-    (notice,) = run({"topology": {"edges": [[1, 2]], "attributes": stray}}).list_notices()
+    (notice,) = run({"topology": {"edges": [[1, 2]], "attributes": stray}}).notices
     assert notice.name == "unused-input"
     assert "nodes.3" in notice
     assert "edges.1.3" in notice

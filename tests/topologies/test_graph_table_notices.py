@@ -224,7 +224,7 @@ def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
     Path("g.txt").write_text("3\n0 1\n1 2\n")
     function = f"{__name__}:silent"
     Path("s.toml").write_text(
-        f'topology.file = "g.txt"\nmechanism = {{name = "protocol", function = "{function}", native = false}}'
+        f'topology.file = "g.txt"\nmechanism = {{agent = "{function}", native = false}}'
     )
     (notice,) = load_scenario("s.toml").notes
     assert notice.endswith("Line 1 forms an island, so it may be a header: keep only the lines of edges")

@@ -34,7 +34,7 @@ def test_push_sum_is_suggested_by_its_key(typed):
 
 def test_the_arguments_for_the_agents_inputs_are_suggested():
     with pytest.raises(TypeError, match=r"no argument 'values'; .*private=.*utilities="):
-        vicinal.run([("a", "b")], values={"a": 1, "b": 2}, mechanism="consensus")
+        vicinal.run([("a", "b")], values={"a": 1, "b": 2}, agent="consensus")
 
 
 def test_workers_point_to_the_command():

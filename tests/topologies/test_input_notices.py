@@ -8,7 +8,7 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 SCENARIO = """
 topology.edges = [["a", "b"]]
 utilities.file = "loads.csv"
-mechanism = { name = "protocol", function = "tests.runner.arrays.agents:echo" }
+mechanism = { agent = "tests.runner.arrays.agents:echo" }
 """
 TABLE = "agent,load,note\na,1.5,first floor\nb,2,attic\n"
 SWAPPED = "note,agent,load\nfirst floor,a,1.5\nattic,b,2\n"

@@ -146,7 +146,7 @@ def has_lost_labels(source, **options):
     """Return whether a strict run gives the notice, which must not fail it."""
     result = run(source, overrides={"notices.strict": True}, **options)
     assert result.passed
-    return [notice.name for notice in result.list_notices()] == ["lost-labels"]
+    return [notice.name for notice in result.notices] == ["lost-labels"]
 
 
 @pytest.mark.parametrize(

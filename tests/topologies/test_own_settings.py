@@ -7,7 +7,7 @@ from collections import UserList
 import pytest
 
 import vicinal
-from vicinal.agents import Simulation
+from vicinal import Simulation
 from vicinal.mechanisms import Say
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments

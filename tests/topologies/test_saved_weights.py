@@ -156,7 +156,7 @@ def test_repeated_entries_are_neither_unused_weights_nor_too_many(monkeypatch):
     monkeypatch.setattr(edge_sources, "check_matrix_size", lambda rows, entries: counts.append(entries))
     matrix = pytest.importorskip("scipy.sparse").coo_array(([1, 1, 1], ([1, 1, 0], [0, 0, 1])))
     minimum = {"name": "consensus", "primitive": "minimum"}
-    assert not vicinal.run(matrix, mechanism=minimum, utilities=[1, 2], lockstep=True, plot=False).notices
+    assert not vicinal.run(matrix, agent=minimum, utilities=[1, 2], lockstep=True, plot=False).notices
     assert set(counts) == {2}
 
 

@@ -48,7 +48,7 @@ def test_the_graph_of_a_file_can_be_saved_as_json(tmp_path):
 
 def test_a_graph_may_have_any_attribute():
     graph = nx.Graph([(1, 2)], stated="2020")
-    assert vicinal.run(graph, protocol=introduce, lockstep=True).values == {"1": "1", "2": "2"}
+    assert vicinal.run(graph, agent=introduce, lockstep=True).values == {"1": "1", "2": "2"}
 
 
 def test_a_game_that_was_pickled_without_nodes_has_parts():
@@ -84,11 +84,15 @@ def test_a_native_sweep_does_not_resume_without_native(tmp_path):
     path.write_text(json.dumps(PAIR | {"mechanism": MECHANISM | {"native": True}}))
     vicinal.sweep(path, lockstep=True, out=tmp_path / "out")
     with pytest.raises(vicinal.UserError, match="differs in its overrides"):
-        vicinal.sweep(path, lockstep=True, out=tmp_path / "out", native=False)
+        vicinal.sweep(
+            path,
+            lockstep=True,
+            out=tmp_path / "out",
+        )
 
 
 @pytest.mark.extended("runs sweeps")
 def test_the_sweep_of_a_matrix_has_no_notice_on_arrows(tmp_path, caplog):
-    vicinal.sweep(np.roll(np.eye(3), 1, axis=1), protocol=introduce, lockstep=True, out=tmp_path)
+    vicinal.sweep(np.roll(np.eye(3), 1, axis=1), agent=introduce, lockstep=True, out=tmp_path)
     assert "as the string" in caplog.text
     assert "against the arrow" not in caplog.text

@@ -23,4 +23,7 @@ def main() -> None:
 def mistakes() -> None:
     vicinal.sweep("star-9", seed=3)  # type: ignore[call-arg]
     vicinal.sweep("star-9", grid={"topology.agents": 9})  # type: ignore[dict-item]
-    vicinal.sweep(PATH, protocol=average, keep_arrays="yes")  # type: ignore[arg-type]
+    vicinal.sweep(
+        PATH,
+        agent=average,
+    )  # type: ignore[arg-type]

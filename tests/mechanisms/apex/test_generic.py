@@ -32,7 +32,7 @@ def run(out, mechanism, **keys):
     overrides = {f"mechanism.{key}": value for key, value in {"rounds": 40, **keys}.items()}
     return vicinal.run(
         nx.complete_graph(3),
-        mechanism=mechanism,
+        agent=mechanism,
         overrides=overrides,
         lockstep=True,
         plot=False,
@@ -160,7 +160,7 @@ def test_bad_input_is_refused_before_the_run(override, message):
 def test_an_input_of_another_length_is_named(tmp_path):
     scores = {**SCORES, 1: [1.0, 0.0]}
     with pytest.raises(vicinal.RunFailed, match="agent 1 has 2 entries, and that of agent 0 has 3"):
-        vicinal.run(nx.path_graph(3), mechanism=Voting, private=scores, lockstep=True, out=tmp_path / "run")
+        vicinal.run(nx.path_graph(3), agent=Voting, private=scores, lockstep=True, out=tmp_path / "run")
 
 
 def test_a_common_outcome_is_drawn_once(tmp_path):

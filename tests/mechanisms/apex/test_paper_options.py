@@ -26,7 +26,7 @@ def run(tmp_path_factory):
             inputs["environment"] = {"alternatives": 3}
         return vicinal.run(
             nx.complete_graph(scores),
-            mechanism=mechanism,
+            agent=mechanism,
             overrides={f"mechanism.{key}": value for key, value in {"rounds": 30, **keys}.items()},
             lockstep=True,
             plot=False,

@@ -9,6 +9,7 @@ from dataclasses import asdict, replace
 import networkx as nx
 import pytest
 
+from tests.harness.network import Network
 from vicinal.interface import plugins
 from vicinal.mechanisms.fair._protocol.agent import sharing
 from vicinal.mechanisms.fair._protocol.reports import BrokenTypeCommitment
@@ -17,7 +18,6 @@ from vicinal.node.protocol import Heard, lockstep
 from vicinal.runner import run
 from vicinal.runner._simulate import instances
 from vicinal.runner.errors import UserError
-from vicinal.runner.testing import Network
 from vicinal.topologies import ScenarioError, load_scenario
 
 SMALL = """

@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 
 from benchmarks.lossy import Lossy
+from tests.harness.network import Network
 from tests.node.instances import erdos_renyi, hears, named, one_way_ring, parts, random_graph, thesis, tree
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.interface.contract import Outcome
@@ -20,7 +21,6 @@ from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.in_rounds import in_rounds, throughout
-from vicinal.runner.testing import Network
 
 THRESHOLD = 1e-2
 TICK = 0.2

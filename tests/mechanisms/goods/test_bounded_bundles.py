@@ -39,7 +39,7 @@ def level_off(amount, enough):
 @pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
 @pytest.mark.parametrize("limit", [9, 6, 1e6, 1e30])
 def test_a_good_that_is_left_over_is_free_and_nobody_is_paid_for_it(limit, mechanism):
-    result = run(MATCHED, capacities=[6, limit], mechanism=mechanism, **AT_MOST)
+    result = run(MATCHED, capacities=[6, limit], agent=mechanism, **AT_MOST)
     assert_bundles(result, [[2, 2], [4, 4]])
     assert result.prices[0] == [pytest.approx(0.5), 0.0]
     assert list(result.taxes.values()) == pytest.approx([-0.5, 0.5])  # for one unit beyond an equal share
@@ -56,7 +56,7 @@ def test_a_good_that_is_left_over_is_free_and_nobody_is_paid_for_it(limit, mecha
 )
 def test_a_right_answer_passes_however_little_a_limit_matters(of_y, limit, mechanism):
     functions = [lambda x, y, w=w: w * log(x) + of_y(y, w) for w in (1, 2)]
-    result = run(functions, capacities=[6, limit], mechanism=mechanism, **AT_MOST)
+    result = run(functions, capacities=[6, limit], agent=mechanism, **AT_MOST)
     assert result.passed, result.verdict
     for w, (x, y) in enumerate(result.allocation.values(), 1):
         assert x == pytest.approx(2 * w)
@@ -99,7 +99,7 @@ def rise_steadily(x, y, w):
 def test_a_tiny_price_of_a_huge_amount_gives_the_right_taxes(function, limit, spending, mechanism):
     """An agent spends the weight of its logarithm on a good, and is credited the mean of all spending."""
     functions = [lambda x, y, w=w: function(x, y, w) for w in (1, 2, 4)]
-    result = run(functions, capacities=[7, limit], mechanism=mechanism, **AT_MOST)
+    result = run(functions, capacities=[7, limit], agent=mechanism, **AT_MOST)
     assert result.passed, result.verdict
     costs = np.add([1, 2, 4], spending)
     assert list(result.taxes.values()) == pytest.approx(costs - costs.mean(), abs=1e-8)
@@ -145,7 +145,7 @@ def test_agents_that_end_where_their_utilities_turn_flat_pass():
 def test_utilities_that_all_level_off_pass(top, capacities, mechanism):
     """Each agent wants 3 of x and 1 of y. With the top 0, no value at the optimum shows any rounding."""
     functions = [lambda x, y: top + level_off(x, 3) + level_off(y, 1)] * 2
-    result = run(functions, capacities=capacities, mechanism=mechanism, **AT_MOST)
+    result = run(functions, capacities=capacities, agent=mechanism, **AT_MOST)
     assert result.passed, result.verdict
     assert result.welfare == pytest.approx(2 * top, abs=1e-10)
     assert not list_failed_checks(result)
@@ -200,7 +200,7 @@ def test_a_day_of_24_hours_runs():
 @SLOW
 def test_a_public_good_has_more_than_five_features():
     functions = [lambda x: np.arange(1, 9) @ np.log(x), lambda x: -x.sum()]
-    result = run(functions, capacities=None, mechanism="public-goods", environment={"features": 8})
+    result = run(functions, capacities=None, agent="public-goods", environment={"features": 8})
     assert_bundles(result, [range(1, 9)] * 2)
 
 

@@ -51,7 +51,7 @@ def test_shares_prices_and_taxes_are_those_of_cvxpy(seed):
     bounds = {"floors": dict(enumerate(floors.tolist())), "ceilings": dict(enumerate(ceilings.tolist()))}
     mechanism = "summary" if seed % 2 else "private-goods"
     environment = {"at_most": True, **bounds}
-    result = run(utilities, capacities=list(capacities), environment=environment, mechanism=mechanism)
+    result = run(utilities, capacities=list(capacities), environment=environment, agent=mechanism)
     assert result.passed, result.verdict
     assert result.prices[0][0] > 0.1
     assert result.prices[0][1] == 0.0
@@ -71,7 +71,7 @@ def clear(utilities, capacities, floor, ceiling):
         x = cvxpy.Variable(len(capacities))
         programs.append(vicinal.program(x, -utility(x), [x >= low, x <= high]))
     environment = {"periods": len(capacities), "tariff": 0, "limits": {"supply": {"equal": capacities}}}
-    result = run(programs, capacities=None, mechanism="clearing", environment=environment)
+    result = run(programs, capacities=None, agent="clearing", environment=environment)
     assert result.passed, result.verdict
     return list(result.taxes.values())
 
@@ -114,7 +114,7 @@ def test_clearing_and_summary_give_coupled_goods_the_same_taxes():
     sigmas = np.array([form["sigma"] for form in FORMS])
     price = sigmas.mean(axis=0) + HESSIAN @ np.array([8, 6]) / 3
     taxes = (sigmas.mean(axis=0) - sigmas) @ np.linalg.inv(HESSIAN) @ price
-    result = run(FORMS, capacities=[8, 6], mechanism="summary")
+    result = run(FORMS, capacities=[8, 6], agent="summary")
     assert result.passed
     assert list(result.taxes.values()) == pytest.approx(taxes, rel=1e-4)
     models = [lambda x, s=s: s @ x - cvxpy.quad_form(x, -np.array(HESSIAN)) / 2 for s in sigmas]

@@ -76,6 +76,6 @@ def test_a_public_good_has_the_levels_that_scipy_finds(seed, shape):
     weights, units, money = draw(seed)
     environment = {"kind": "public-goods", "features": units.size}
     mechanism = "summary" if seed % 2 else "public-goods"
-    levels = run(net, weights, units, money, environment=environment, mechanism=mechanism)
+    levels = run(net, weights, units, money, environment=environment, agent=mechanism)
     best = maximise(lambda x: sum(net(x, w) for w in weights), np.ones(units.size), (1e-9, None))
     assert levels == pytest.approx(np.tile(best, (len(weights), 1)), rel=1e-5)

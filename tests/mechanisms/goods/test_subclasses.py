@@ -36,6 +36,6 @@ def test_a_subclass_that_rounds_its_shares_passes_quietly():
             "agents": {i: {"theta": theta, "sigma": sigma} for i, (theta, sigma) in agents.items()}
         },
     }
-    result = vicinal.run(scenario, mechanism=Tenths, lockstep=True, plot=False, out=False)
+    result = vicinal.run(scenario, agent=Tenths, lockstep=True, plot=False, out=False)
     assert result.allocation_error > 1e-3
     assert (result.passed, result.notices) == (True, [])

@@ -12,6 +12,7 @@ from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonit
 from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 import vicinal
+from tests.harness.network import Network
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_leaving import in_lockstep
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
@@ -25,7 +26,6 @@ from vicinal.mechanisms.network._protocol.prices.stiffness import Stiffness
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.mechanisms.network._protocol.strategies import DeviatingTaker
 from vicinal.node.utilities._valuations import LogValuation
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 ADAPTIVE = PriceDynamics("adaptive", start=0.0, corners=True)

@@ -13,6 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.harness.network import Network
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import RELAYED, STORM
 from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_same_rounds
@@ -21,7 +22,6 @@ from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agen
 from vicinal.mechanisms.network._protocol.contracts import constraint_sums, link_sums
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 from vicinal.node.protocol import Heard, Say, lockstep
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 CONVERGECAST = "mechanism.exchange=convergecast"

@@ -66,7 +66,7 @@ def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums
         graph,
         utilities={i: {"family": "log", "w": 1.0 + i / flows} for i in graph},
         capacities=[float(flows)],
-        mechanism="unicast",
+        agent="unicast",
         overrides={"record.every": 0, **overrides},
         lockstep=True,
         plot=False,

@@ -11,11 +11,11 @@ from functools import cache, partial
 import pytest
 from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
 
+from tests.harness.network import Network
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.errors import ComponentTooSmall
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 

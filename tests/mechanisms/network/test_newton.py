@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
 from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
+from tests.harness.network import Network
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
@@ -27,7 +28,6 @@ from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDy
 from vicinal.mechanisms.network._protocol.prices.newton import LEAST_PART, LinkNewtonIteration, LinkSummary
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 NEWTON = "mechanism.prices=newton"

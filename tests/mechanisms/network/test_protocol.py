@@ -13,6 +13,7 @@ import pytest
 from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
 from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
+from tests.harness.network import Network
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
 from vicinal.mechanisms.network._protocol.agent.local_problem import read_price_dynamics
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
@@ -25,7 +26,6 @@ from vicinal.mechanisms.network._protocol.agent.quote_flood import LinkChannel, 
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.agent_config import AgentConfig
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("network-corn-5", "network-multicast-9", "network-wireless-8", "network-microgrid-7")

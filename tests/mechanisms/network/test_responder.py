@@ -11,6 +11,7 @@ import pytest
 from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
 from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
+from tests.harness.network import Network
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import outcome_measures
@@ -23,7 +24,6 @@ from vicinal.mechanisms.network._protocol.prices.best_responder import MAX_PRICE
 from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 STRATEGIC = PriceDynamics("strategic", start=1.2)

@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
+from tests.harness.network import Network
 from tests.mechanisms.network import instances
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
 from vicinal.mechanisms.network._protocol.agent.progress import MAX_UNREFUNDED_FRACTION
@@ -21,7 +22,6 @@ from vicinal.mechanisms.network._protocol.prices import best_response
 from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
-from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 BUNDLED = (

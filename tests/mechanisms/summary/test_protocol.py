@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 
 from benchmarks.lossy import Lossy
+from tests.harness.network import Network
 from tests.mechanisms.summary.formulas import spanning_tree
 from tests.mechanisms.summary.test_contracts import random_tree
 from tests.node.instances import erdos_renyi, hears, named, random_graph, ring, step, tree
@@ -26,7 +27,6 @@ from vicinal.node.protocol import Heard
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.lockstep import run
 from vicinal.node.utilities import build
-from vicinal.runner.testing import Network
 
 VARIANTS = ("anchored", "weighted", "plain", "public")
 

@@ -4,9 +4,9 @@ import networkx as nx
 import numpy as np
 import pytest
 
+from tests.harness.network import parts_of
 from vicinal.mechanisms.testing import samples, validator_fuzzing
 from vicinal.node.protocol import Say
-from vicinal.runner.testing import parts_of
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from benchmarks.lossy import Lossy
+from tests.harness.network import Network, parts_of
 from tests.node.instances import hears, random_graph, step
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.extremes import minimum
@@ -21,7 +22,6 @@ from vicinal.node.consensus.flooding import exact_sum, set_flooding
 from vicinal.node.consensus.spanning_tree import add_exactly, tree_sum
 from vicinal.node.protocol import Heard, lockstep, together
 from vicinal.node.protocol.in_rounds import in_rounds, throughout
-from vicinal.runner.testing import Network, parts_of
 
 LAWS = settings(deadline=None, max_examples=30, derandomize=True)
 graphs = st.builds(random_graph, n=st.integers(2, 12), seed=st.integers(0, 999), directed=st.just(False))

@@ -34,7 +34,7 @@ def average(tmp_path_factory):
             graph,
             utilities=dict(enumerate(values)),
             environment={"weights": dict(enumerate(weights))} if weights else None,
-            mechanism={"name": "consensus", "primitive": primitive, **keys},
+            agent={"name": "consensus", "primitive": primitive, **keys},
             overrides=overrides,
             plot=False,
             out=tmp_path_factory.mktemp("gossip") / "run",

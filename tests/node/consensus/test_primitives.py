@@ -64,7 +64,7 @@ def run_primitive(name, keys, out):
 def test_a_feature_works_if_it_is_declared_and_is_refused_otherwise(name, feature, tmp_path):
     keys, declared_by = FEATURES[feature]
     if name in declared_by:
-        assert run_primitive(name, keys, tmp_path / "run").has_passed()
+        assert run_primitive(name, keys, tmp_path / "run").passed
         assert not verify_run_directory(tmp_path / "run").failed
     else:
         with pytest.raises(ScenarioError, match=f"{name}|needs the primitive"):

@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 
 from benchmarks.lossy import Lossy
+from tests.harness.network import Network
 from tests.node.consensus.test_exact import lossy
 from tests.node.instances import hears, random_graph
 from tests.twins import assert_goes_on_from_snapshots
@@ -32,7 +33,6 @@ from vicinal.node.consensus.windows import windows
 from vicinal.node.protocol import Heard, lockstep, together
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.in_rounds import in_rounds
-from vicinal.runner.testing import Network
 from vicinal.topologies import ScenarioError, load_scenario
 
 GRAPH = random_graph(7, 3, directed=False)

@@ -9,12 +9,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.harness.network import Network, parts_of
 from tests.node.instances import hears, random_graph
 from tests.node.stepping import feed
 from vicinal.node.consensus.sealed import derive_secret, seal, sealed, surveyed
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, lockstep
-from vicinal.runner.testing import Network, parts_of
 
 LAWS = settings(deadline=None, max_examples=30, derandomize=True)
 graphs = st.builds(random_graph, n=st.integers(2, 12), seed=st.integers(0, 999), directed=st.booleans())

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.harness.network import Network, parts_of
 from tests.node.driver.wire import PATH, Wire, mix
 from tests.node.instances import both_ways
 from vicinal.broker import codec, topics
@@ -23,7 +24,6 @@ from vicinal.node._driver.status import DOWN, AgentStatus
 from vicinal.node._process.dispatcher import Dispatcher
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import AgentError, ContractMismatch, DuplicateAgent, ProtocolMisaligned
-from vicinal.runner.testing import Network, parts_of
 
 RING = both_ways([("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")])
 CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]  # these edges are one-way

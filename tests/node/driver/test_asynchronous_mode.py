@@ -10,6 +10,7 @@ from functools import partial
 import numpy as np
 import pytest
 
+from tests.harness.network import Network
 from vicinal.broker import codec
 from vicinal.broker.virtual import uniform_delay
 from vicinal.node._driver.agent import AgentDriver
@@ -23,7 +24,6 @@ from vicinal.node.consensus.windows import windows
 from vicinal.node.protocol import Say, together
 from vicinal.node.protocol.in_rounds import in_rounds, throughout
 from vicinal.runner import testing
-from vicinal.runner.testing import Network
 
 PATH = [("a", "b"), ("b", "c")]
 RING = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from tests.harness.network import Network, parts_of
 from tests.node.driver.wire import Wire, mix
 from vicinal.broker import codec, topics
 from vicinal.node._driver import status
@@ -24,7 +25,6 @@ from vicinal.node.consensus.ratio import ratio
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say, lockstep
 from vicinal.node.protocol.errors import AgentError
-from vicinal.runner.testing import Network, parts_of
 
 END = codec.COUNT_LIMIT - 1
 WORDS = 300  # the number of hostile messages in the test that forces repeated restarts

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.harness.network import parts_of
 from tests.node.driver.wire import PATH
 from vicinal.broker import codec
 from vicinal.node._driver.failure_detector import FailureDetector
@@ -12,7 +13,6 @@ from vicinal.node._driver.rejections import MIN_REJECTION_SECONDS, MIN_REJECTION
 from vicinal.node._driver.restart_limiter import MAX_RESTART_BURST, RESTART_INTERVAL, RestartLimiter
 from vicinal.node._driver.retransmission_timer import LOSS_MEMORY_ROUNDS, RetransmissionTimer
 from vicinal.node._driver.status import AgentStatus, decode_status
-from vicinal.runner.testing import parts_of
 
 STATUS = AgentStatus("up", 0, 0, "digest", "nonce")
 

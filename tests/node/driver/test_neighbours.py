@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from tests.harness.network import Network, parts_of
 from vicinal.broker import codec, topics
 from vicinal.interface.registry import protocol_of
 from vicinal.node._driver.agent import AgentDriver
@@ -15,7 +16,6 @@ from vicinal.node._driver.status import AgentStatus
 from vicinal.node.consensus.ratio import ratio
 from vicinal.node.protocol import Say, lockstep
 from vicinal.node.protocol.agent_config import AgentConfig
-from vicinal.runner.testing import Network, parts_of
 
 GRACE = 3.0
 RING = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "e"), ("e", "f"), ("f", "a")]

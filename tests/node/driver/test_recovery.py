@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.harness.network import Network, parts_of
 from vicinal.broker.virtual import Stalled
 from vicinal.node._driver.store import DiskStore, MemoryStore, StoredState, StoreMismatch
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Say, together
-from vicinal.runner.testing import Network, parts_of
 
 PATH = [("a", "b"), ("b", "c"), ("c", "d")]
 CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.harness.network import parts_of
 from tests.node.driver.wire import PATH, Wire
 from vicinal.broker import codec, topics
 from vicinal.node._driver.agent import AgentDriver
@@ -12,7 +13,6 @@ from vicinal.node._driver.store import MemoryStore
 from vicinal.node.consensus._runs.edge_bypass import BypassResult
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned
-from vicinal.runner.testing import parts_of
 
 CONFIG = parts_of(PATH, directed=True)["b"]
 

@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import numpy as np
 
+from tests.harness.network import parts_of
 from tests.node.instances import both_ways
 from vicinal.broker import codec, topics
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node._driver.status import AgentStatus
 from vicinal.node._process.dispatcher import Dispatcher
 from vicinal.node.protocol import Say
-from vicinal.runner.testing import parts_of
 
 PATH = both_ways([("a", "b"), ("b", "c")])
 

@@ -9,12 +9,12 @@ from dataclasses import replace
 import networkx as nx
 import pytest
 
+from tests.harness.network import Network
 from vicinal.interface.registry import protocol_of
 from vicinal.node._driver.store import DiskStore, StoredState
 from vicinal.node._process.stores import open_store
 from vicinal.node._user_code.nodes import Nodes, tell_nodes
 from vicinal.node.protocol import AgentConfig
-from vicinal.runner.testing import Network
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 # An agent's crash-recovery files as version 0.1 wrote them, in hexadecimal.

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
+from tests.harness.network import parts_of
 from tests.node.process.memory_broker import RunningHost, configs_of, count_rounds
 from tests.node.process.virtual_time import in_virtual_time
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner._launch.hosts.host_groups import VECTORISED_FACTORY
-from vicinal.runner.testing import parts_of
 
 HOMES = {"a": "ab", "b": "ab", "c": "cd", "d": "cd", "e": "e"}
 EDGES = ["ab", "bc", "cd", "be"]

@@ -28,9 +28,7 @@ environment.values.b = {{ array_file = "b.npz" }}
 record.plot = false
 
 [mechanism]
-name = "protocol"
-function = "arrays:add_neighbours"
-keep_arrays = true
+agent = "arrays:add_neighbours"
 rules.offset = {{ array_file = "offset.npy" }}
 """)
     return folder / "pair.toml"

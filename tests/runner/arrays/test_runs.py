@@ -20,7 +20,7 @@ from vicinal.topologies import ScenarioError, load_scenario
 
 def run(protocol, **arguments):
     defaults = {"keep_arrays": True, "lockstep": True, "plot": False}
-    return vicinal.run(PAIR, protocol=protocol, **defaults | arguments)
+    return vicinal.run(PAIR, agent=protocol, **defaults | arguments)
 
 
 @pytest.mark.processes
@@ -28,9 +28,8 @@ def test_every_mode_returns_the_same_arrays():
     problem = pair_problem()
     result = assert_same_in_all_modes(
         PAIR,
-        protocol="arrays:add_neighbours",
+        agent="arrays:add_neighbours",
         expected="arrays:answer_for_a_pair",
-        keep_arrays=True,
         **problem,
     )
     assert_answer(result.values, problem)
@@ -151,7 +150,7 @@ def test_a_returned_array_must_be_finite():
 def test_without_the_key_large_arrays_become_lists_with_a_notice():
     private = {"a": np.zeros(100_001, bool), "b": {"array_file": "b.npy"}}
     warned = []
-    result = run("arrays:echo", private=private, keep_arrays=False, warn=warned.append)
+    result = run("arrays:echo", private=private, warn=warned.append)
     assert sorted(warned) == sorted(result.notices)
     assert result.values["a"]["private"] == [False] * 100_001
     assert result.values["b"]["private"] == private["b"]
@@ -173,7 +172,7 @@ def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, mo
 @pytest.mark.extended("converts 900,000 numbers to JSON several times")
 def test_without_the_key_a_process_can_return_a_large_model():
     problem = {"private": {"a": 900_000, "b": 1}, "rules": {"value": 1 / 3}}
-    assert run("arrays:fill", keep_arrays=None, lockstep=False, **problem).values["a"] == [1 / 3] * 900_000
+    assert run("arrays:fill", lockstep=False, **problem).values["a"] == [1 / 3] * 900_000
 
 
 @pytest.mark.processes

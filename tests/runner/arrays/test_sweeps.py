@@ -123,11 +123,9 @@ environment.values = { a.array_file = "a.npy", b.array_file = "b.npy", c.array_f
 record.plot = false
 
 [mechanism]
-name = "protocol"
-function = "vicinal.averages:metropolis"
+agent = "vicinal.averages:metropolis"
 rules.rounds = 36
 expected.array_file = "m.npy"
-keep_arrays = true
 max_message_mib = 2
 """)
     assert main(["run", "path.toml", "--workers", url, "--out", "run"]) == 0

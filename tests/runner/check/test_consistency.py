@@ -93,7 +93,7 @@ def test_a_sum_that_cancels_may_differ_by_rounding_and_no_more(payments, tmp_pat
         environment["price_cap"] = 1.0
     mechanism = {"name": "clearing", "payments": payments}
     out = tmp_path / "run"
-    run(nx.path_graph([1, 2, 3]), mechanism=mechanism, environment=environment, plot=False, out=out)
+    run(nx.path_graph([1, 2, 3]), agent=mechanism, environment=environment, plot=False, out=out)
     written = (out / "result.json").read_text()
 
     def shift(amount):

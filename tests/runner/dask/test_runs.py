@@ -201,8 +201,7 @@ def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, m
         "    return int(os.environ['OPENBLAS_NUM_THREADS'])\n"
     )
     Path("pair.toml").write_text(
-        'topology.edges = [["a", "b"]]\nrecord.plot = false\n'
-        'mechanism = { name = "protocol", function = "on_workers:agent" }\n'
+        'topology.edges = [["a", "b"]]\nrecord.plot = false\nmechanism = { agent = "on_workers:agent" }\n'
     )
     assert main(["run", "pair.toml", "--workers", url, "--hosts", "1", "--json"]) == 0
     printed = capsys.readouterr()

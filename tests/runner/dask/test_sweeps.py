@@ -30,8 +30,7 @@ topology = { file = "../data/edges.csv" }
 environment.values = { a = 1.0, b = 2.0, c = 9.0 }
 
 [mechanism]
-name = "protocol"
-function = "swept_mean:average"
+agent = "swept_mean:average"
 expected = "swept_mean:mean"
 rules = { rounds = 80, fault = "" }
 """,

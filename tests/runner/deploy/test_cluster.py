@@ -414,7 +414,7 @@ def test_a_notice_names_the_agent_of_a_replaced_pod_and_not_that_of_a_restarted_
 
 def write_function_scenario(folder, edges):
     shutil.copy(late_crash.__file__, folder)
-    mechanism = '{ name = "protocol", function = "late_crash:train" }'
+    mechanism = '{ agent = "late_crash:train" }'
     (folder / "own.toml").write_text(f"topology.edges = {json.dumps(edges)}\nmechanism = {mechanism}")
     return folder / "own.toml"
 

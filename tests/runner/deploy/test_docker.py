@@ -345,7 +345,7 @@ def average(config):
 SCENARIO = """
 topology.edges = [["a", "b"]]
 environment.values = { a = 1.0, b = 2.0 }
-mechanism = { name = "protocol", function = "algorithm:average", max_message_mib = 8 }
+mechanism = { agent = "algorithm:average", max_message_mib = 8 }
 faults.loss = 0.3
 """
 
@@ -394,7 +394,7 @@ def scale(config):
 EDITED_SCENARIO = """
 topology.edges = [["a", "b"]]
 environment.values = { a = 1.0, b = 2.0 }
-mechanism = { name = "protocol", function = "edited:scale" }
+mechanism = { agent = "edited:scale" }
 recovery = { restart = true, durable = "round" }
 record.plot = false
 """

@@ -46,7 +46,7 @@ SCENARIO = """\
 topology.edges = [["a", "b"], ["b", "c"], ["c", "d"]]
 environment.values = { a = 0.125, b = 0.375, c = 9.625, d = 4.875 }
 record.plot = false
-mechanism = { name = "protocol", function = "lab_agents:average" }
+mechanism = { agent = "lab_agents:average" }
 """
 SAME = ("values", "allocation", "prices", "taxes", "rounds", "messages")
 
@@ -293,7 +293,7 @@ def test_a_mechanism_gives_the_local_bits(lab, out, connections):
 @pytest.mark.extended("waits for the notice about a missing neighbour")
 @starts_processes
 def test_async_agents_wait_for_one_that_is_far_away_and_late(lab):
-    mechanism = 'mechanism={ name = "async", function = "lab_agents:greet", duration = 5 }'
+    mechanism = 'mechanism={ agent = "lab_agents:greet", duration = 5 }'
     programs = lab("--set", mechanism)
     recorder = programs.start_recorder()
     early = [programs.start(f"agent-{agent}") for agent in "abc"]

@@ -16,7 +16,7 @@ from vicinal.topologies import load_scenario
 
 SCENARIO = """
 topology = { generator = "ring", agents = 3 }
-mechanism = { name = "protocol", function = "imports_yaml:greet" }
+mechanism = { agent = "imports_yaml:greet" }
 """
 MODULE = """
 import json

@@ -38,9 +38,7 @@ edges = [[10, 9], [9, "Bus 2"], ["Bus 2", 10], [10, "Bus 2"]]
 directed = true
 
 [mechanism]
-name = "protocol"
-function = "even_mixing:mix_evenly"
-native = true
+agent = "even_mixing:mix_evenly"
 rules.rounds = {ROUNDS}
 
 [environment.values]

@@ -120,9 +120,7 @@ def test_a_project_of_an_earlier_version_is_regenerated(generate, command, tmp_p
 @pytest.mark.parametrize("command", [COMPOSE, DEPLOY])
 def test_an_earlier_version_s_secrets_folder_loses_no_file_of_the_user_s(command, tmp_path, caplog):
     (tmp_path / "own.py").write_text("def greet(config):\n    yield\n")
-    (tmp_path / "own.toml").write_text(
-        'topology.edges = [["a", "b"]]\nmechanism = { name = "protocol", function = "own:greet" }\n'
-    )
+    (tmp_path / "own.toml").write_text('topology.edges = [["a", "b"]]\nmechanism = { agent = "own:greet" }\n')
     project = tmp_path / "project"
 
     def generate(command):

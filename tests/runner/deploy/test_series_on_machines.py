@@ -48,7 +48,7 @@ topology.edges = [["pi1", "pi2"], ["pi2", "pi3"]]
 environment.values = { pi1 = 18.0, pi2 = 21.0, pi3 = 27.0 }
 recovery.durable = "round"
 record.plot = false
-mechanism = { name = "protocol", function = "noisy_sensors:average" }
+mechanism = { agent = "noisy_sensors:average" }
 """
 # A killed faketime leaves its files in /dev/shm. `ip netns exec` gives each command its own mounts.
 WITH_OWN_MEMORY = 'mount -t tmpfs none /dev/shm && exec "$@"'

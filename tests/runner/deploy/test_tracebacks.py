@@ -21,7 +21,7 @@ def average(config):
 """
 SCENARIO = """
 topology.edges = [["a", "b"]]
-mechanism = { name = "protocol", function = "wrong_row:average" }
+mechanism = { agent = "wrong_row:average" }
 record.every = 0
 """
 

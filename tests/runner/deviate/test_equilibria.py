@@ -18,9 +18,7 @@ PAIR = [("a", "b")]
 
 
 def find(mechanism, inputs, **options):
-    return vicinal.find_equilibria(
-        PAIR, mechanism=mechanism, private=dict(zip("ab", inputs, strict=True)), **options
-    )
+    return vicinal.find_equilibria(PAIR, mechanism, private=dict(zip("ab", inputs, strict=True)), **options)
 
 
 @pytest.mark.extended("takes over a quarter of a second")

@@ -40,9 +40,7 @@ def search(payoffs, **options):
     graph = nx.complete_graph(len(payoffs))
     overrides = {"mechanism.payoffs": " ".join(map(str, payoffs.ravel()))}
     private = dict.fromkeys(graph, "x")
-    return vicinal.find_equilibria(
-        graph, mechanism=TableGame, private=private, overrides=overrides, **options
-    )
+    return vicinal.find_equilibria(graph, TableGame, private=private, overrides=overrides, **options)
 
 
 def compare_with_brute_force(payoffs):
@@ -101,7 +99,7 @@ class Cournot(DirectMechanism[Annotated[int, Field(ge=0, le=12)]]):
 
 
 def test_bounds_may_be_declared_with_pydantic():
-    (found,) = vicinal.find_equilibria([("a", "b")], mechanism=Cournot, private={"a": 1, "b": 4})
+    (found,) = vicinal.find_equilibria([("a", "b")], Cournot, private={"a": 1, "b": 4})
     assert (found.reports, found.exact) == ({"a": 5, "b": 2}, True)
 
 

@@ -97,7 +97,7 @@ def test_further_arguments_change_a_loaded_scenario():
 
 
 def test_the_faults_of_a_scenario_are_left_out():
-    assert InputTrials(load(Prize, [1, 2], **{"faults.loss": 0.1})).run_honestly().has_passed()
+    assert InputTrials(load(Prize, [1, 2], **{"faults.loss": 0.1})).run_honestly().passed
 
 
 class PrizeWithReserve(Prize):

@@ -171,7 +171,7 @@ def test_a_broken_claim_is_named_by_the_search_and_marks_the_mean_of_a_sweep(tmp
     unsold = [
         seed
         for seed in range(4)
-        if not vicinal.run(path, seed=seed, lockstep=True, out=tmp_path / str(seed), plot=False).has_passed()
+        if not vicinal.run(path, seed=seed, lockstep=True, out=tmp_path / str(seed), plot=False).passed
     ]
     with pytest.raises(vicinal.RunFailed, match="`claims`"):
         search_false_inputs(path, seed=unsold[0])

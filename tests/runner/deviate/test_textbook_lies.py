@@ -49,7 +49,7 @@ CASES = {
 @pytest.mark.parametrize(("mechanism", "inputs", "gain"), CASES.values(), ids=CASES)
 def test_the_search_finds_nine_tenths_of_the_best_gain_and_none_if_truth_is_dominant(mechanism, inputs, gain):
     graph, private = nx.star_graph(len(inputs) - 1), dict(enumerate(inputs))
-    best, *others = vicinal.search_false_inputs(graph, mechanism=mechanism, private=private)
+    best, *others = vicinal.search_false_inputs(graph, mechanism, private=private)
     assert best.pays == bool(gain)
     assert 0.9 * gain <= best.gain <= gain + 1e-9
     assert all(one.usable_runs for one in (best, *others))

@@ -121,7 +121,7 @@ async def parse_numbers(node):
 
 @pytest.mark.parametrize("native", [True, False])
 def test_dropped_messages_are_counted_and_the_first_is_shown(native, caplog):
-    agents.Simulation(PAIR, parse_numbers, native=native, fifo=True).run()
+    agents.Simulation(PAIR, parse_numbers, fifo=True).run()
     (notice,) = list_notices(caplog)
     assert notice.name == "dropped-messages"
     assert all(part in notice for part in (" 2 ", "'granted'", "invalid literal"))

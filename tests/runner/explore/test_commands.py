@@ -28,8 +28,7 @@ topology = { nodes = ["a", "b"], edges = [["a", "b"]] }
 record = { plot = false }
 
 [mechanism]
-name = "async"
-function = "async_examples:chat"
+agent = "async_examples:chat"
 duration = 2
 always = ["async_examples:nobody_is_silent"]
 eventually = ["async_examples:nobody_is_silent"]

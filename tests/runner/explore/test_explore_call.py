@@ -52,7 +52,7 @@ class TestEachCallEqualsAReleasedOne:
         graph = draw_graph(kind, seed)
         options = {"seed": seed, "duration": 1, "faults": {"duplicate": 0.3}}
         net = vicinal.Simulation(graph, greet, **options).run()
-        assert net == agents.Simulation(graph, greet, native=True, **options).run()
+        assert net == agents.Simulation(graph, greet, **options).run()
         senders = graph.pred if graph.is_directed() else graph.adj
         heard = [(node, set(state["heard"])) for node, state in net.states.items()]
         assert heard == [(node, set(senders[node])) for node in graph]
@@ -66,9 +66,9 @@ class TestEachCallEqualsAReleasedOne:
     def test_explore(self, seed, kind):
         graph = draw_graph(kind, seed)
         options = {"seed": seed, "duration": 1, "steps": 1500, "always": [lambda net: net.now < 2]}
-        released = agents.explore(graph, greet, native=True, hold=True, stall=True, **options)
+        released = agents.explore(graph, greet, hold=True, stall=True, **options)
         assert vicinal.explore(graph, greet, **options) == released
-        assert released != agents.explore(graph, greet, native=True, **options)
+        assert released != agents.explore(graph, greet, **options)
 
     def test_the_failure_of_explore(self, seed, kind):
         graph = draw_graph(kind, seed)

@@ -10,7 +10,8 @@ import pytest
 
 import vicinal
 from tests.runner.explore import group_examples as agents
-from vicinal.agents import Simulation, launch
+from vicinal import Simulation
+from vicinal.agents import launch
 from vicinal.runner._deploy.compose.plan import generate_secret_files, plan_deployment
 from vicinal.runner._launch.hosts.host_groups import uses_local_delivery, warn_of_fallback
 from vicinal.runner._record.run_files.final_reports import REPORTS_FILE
@@ -36,7 +37,7 @@ def describe(function, **rules):
 
 def run(graph, mechanism, connections, client, **arguments):
     overrides = {"broker.connections": connections, "broker.client": client, "record.every": 0}
-    result = vicinal.run(graph, mechanism=mechanism, hosts=2, overrides=overrides, **arguments)
+    result = vicinal.run(graph, agent=mechanism, hosts=2, overrides=overrides, **arguments)
     return result, [json.loads(line) for line in Path(result.run_dir, REPORTS_FILE).read_text().splitlines()]
 
 

@@ -384,7 +384,10 @@ def test_a_hold_of_a_class_that_no_body_can_have_is_refused(caplog):
 
     with pytest.raises(TypeError, match="no message arrives as a Release"):
         vicinal.Simulation(STAR, greet_and_lock).hold(match=Release)
-    with agents.Simulation(STAR, greet_and_lock, native=True) as sim:  # as released, but with a notice
+    with agents.Simulation(
+        STAR,
+        greet_and_lock,
+    ) as sim:  # as released, but with a notice
         held = sim.hold("a", "server", Release)
         sim.advance(1)
         assert [message.body for message in held.messages] == [Hello("a")]

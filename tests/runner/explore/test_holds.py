@@ -6,9 +6,9 @@ import re
 import pytest
 
 from benchmarks.etcd_bugs import STORIES
+from tests.harness.network import Network, parts_of, to_directed_graph
 from vicinal import Failure, Simulation
 from vicinal.agents import launch
-from vicinal.runner.testing import Network, parts_of, to_directed_graph
 from vicinal.topologies import ScenarioError, load_scenario
 
 PAIR = [("a", "b")]

@@ -8,6 +8,7 @@ from dataclasses import replace
 import anyio
 import pytest
 
+from tests.harness.network import parts_of
 from tests.runner.explore import hosted_examples
 from vicinal.broker import codec, topics
 from vicinal.node._async import limits
@@ -19,7 +20,6 @@ from vicinal.node._process.async_agents.hosted_agent import HostedAsyncAgent
 from vicinal.node._process.ticker import tick_agents_forever
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._record.measurements.batch import decode_batch
-from vicinal.runner.testing import parts_of
 
 pytestmark = pytest.mark.asyncio
 

@@ -270,8 +270,7 @@ topology = {{ nodes = ["client", "server"], edges = [["client", "server"]] }}
 record = {{ plot = false }}
 
 [mechanism]
-name = "async"
-function = "{__name__}:counter"
+agent = "{__name__}:counter"
 always = ["{__name__}:counts_once"]
 duration = 0.5
 intercept = true

@@ -4,7 +4,8 @@ import networkx as nx
 import pytest
 
 from tests.runner.explore import hosted_examples as agents
-from vicinal.agents import Failure, Simulation, launch
+from vicinal import Failure, Simulation
+from vicinal.agents import launch
 from vicinal.runner.errors import RunFailed
 
 pytestmark = pytest.mark.processes

@@ -84,7 +84,7 @@ def test_a_message_after_the_end_gives_a_notice_that_fails_no_strict_run(time, i
     result = vicinal.run(
         [("a", "b")], publish_at, duration=10, rules={"at": time}, overrides=overrides, virtual=True
     )
-    assert result.has_passed()
+    assert result.passed
     assert ["never sends the message to 'valve/set'" in text for text in result.notices] == [True] * is_late
 
 

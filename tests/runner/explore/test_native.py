@@ -10,7 +10,8 @@ import pytest
 
 import vicinal
 from tests.runner.native_protocols import greet, spell_out
-from vicinal.agents import Failure, Simulation, explore, launch, search
+from vicinal import Failure, Simulation, explore, search
+from vicinal.agents import launch
 
 NODES = [10, (0, 1), "Bus 2"]
 RING = nx.cycle_graph(NODES, nx.DiGraph)
@@ -35,8 +36,8 @@ def has_greeted(net):
 
 
 def test_a_simulation_keeps_nodes_arrows_keys_tuples_and_arrays():
-    has_greeted(Simulation(RING, greet, native=True, eventually=[has_greeted], **INPUTS).run())
-    assert search(RING, greet, seeds=range(2), native=True, eventually=[has_greeted], **INPUTS) == 2
+    has_greeted(Simulation(RING, greet, eventually=[has_greeted], **INPUTS).run())
+    assert search(RING, greet, seeds=range(2), eventually=[has_greeted], **INPUTS) == 2
 
 
 @pytest.mark.broker
@@ -65,9 +66,7 @@ def test_a_run_of_async_agents_keeps_them_too(options):
         "eventually": [f"{__name__}:has_greeted"],
         "history": True,
     }
-    result = vicinal.run(
-        RING, mechanism=mechanism, private=INPUTS["private"], native=True, plot=False, **options
-    )
+    result = vicinal.run(RING, agent=mechanism, private=INPUTS["private"], plot=False, **options)
     assert result.checks[0].verdict == "pass"
     for shown in (result, vicinal.open_run(result.run_dir)):
         assert spell_out((shown.states, shown.values)) == spell_out((STATES, RESULTS))
@@ -89,7 +88,7 @@ def test_conditions_follow_crashes_in_the_graphs_order():
     seen = []
     faults = {"drift": 0.1, "event": [{"kind": "crash", "at": 1, "agents": [10, (0, 1)], "down": 1}]}
     always = [lambda net: seen.append(list(net.states)) or net.time(10) != net.now]
-    with Simulation(RING, count_starts, native=True, faults=faults, always=always) as sim:
+    with Simulation(RING, count_starts, faults=faults, always=always) as sim:
         sim.advance(1.5)
         assert list(sim.states) == ["Bus 2"]
         sim.advance(1)
@@ -102,7 +101,7 @@ def test_conditions_follow_crashes_in_the_graphs_order():
 
 
 def test_a_hold_names_nodes_and_sees_the_keys():
-    with Simulation(RING, greet, native=True, **INPUTS) as sim:
+    with Simulation(RING, greet, **INPUTS) as sim:
         held = sim.hold(10, (0, 1), match=lambda body: 10 in body[1])
         sim.advance(1)
         assert held.messages[0][:3] == (10, (0, 1), ("hello", {10: (1, 2)}))
@@ -120,7 +119,7 @@ def has_one_leader(net):
 
 def test_explore_finds_a_bug_that_needs_the_nodes_and_repeats_it():
     with pytest.raises(Failure, match="native=True"):
-        explore(nx.Graph([(0, 11)]), claim, native=True, duration=1, always=[has_one_leader])
+        explore(nx.Graph([(0, 11)]), claim, duration=1, always=[has_one_leader])
 
 
 async def send_to_text(node):
@@ -129,7 +128,10 @@ async def send_to_text(node):
 
 def test_an_id_is_no_receiver():
     with pytest.raises(Failure, match=r"cannot send to '11', which is not a neighbour"):
-        Simulation([(0, 11)], send_to_text, native=True).run()
+        Simulation(
+            [(0, 11)],
+            send_to_text,
+        ).run()
 
 
 def answer(reader, writer):
@@ -150,15 +152,26 @@ async def call_server(node):
 
 
 def test_a_node_is_a_host_under_intercept():
-    final = Simulation([((0, 0), (0, 1))], call_server, native=True, intercept=True).run()
+    final = Simulation([((0, 0), (0, 1))], call_server, intercept=True).run()
     assert final.results[0, 1] == "hi"
 
 
 def test_another_kind_of_node_is_refused_by_name():
     with pytest.raises(ValueError, match=r"the graph has the node frozenset\(\{1\}\)"):
-        Simulation([(frozenset({1}), 2)], greet, native=True)
+        Simulation(
+            [(frozenset({1}), 2)],
+            greet,
+        )
 
 
 def test_false_keeps_the_digest():
-    digests = {Simulation([(0, 11)], claim, native=native).run().digest for native in (None, False)}
+    digests = {
+        Simulation(
+            [(0, 11)],
+            claim,
+        )
+        .run()
+        .digest
+        for native in (None, False)
+    }
     assert len(digests) == 1

@@ -124,7 +124,7 @@ def test_the_conversion_is_blamed_only_for_what_it_has_changed(native, value, lo
         return value
 
     with pytest.raises(Failure) as caught:
-        agents.explore(PAIR, agent, native=native, eventually=[lambda net: False])
+        agents.explore(PAIR, agent, eventually=[lambda net: False])
     assert str(caught.value).partition("changed each ")[2].partition(".")[0] == lost
 
 
@@ -178,7 +178,14 @@ def test_a_state_may_be_as_deep_as_json_allows(native):
         for _ in range(600):  # over half of Python's limit on recursion
             node.state = {"previous": node.state}
 
-    assert list(agents.Simulation([("a", "b")], build_chain, native=native).run().states["a"]) == ["previous"]
+    assert list(
+        agents.Simulation(
+            [("a", "b")],
+            build_chain,
+        )
+        .run()
+        .states["a"]
+    ) == ["previous"]
 
 
 def test_an_attribute_of_the_user_does_not_seed_the_generator():

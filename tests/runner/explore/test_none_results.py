@@ -238,7 +238,7 @@ def test_only_a_none_that_was_read_by_async_agents_fails_a_strict_run(mode, user
         overrides = {"mechanism.eventually": [f"{module.__name__}:{condition}"], "notices.strict": True}
         result = vicinal.run(PAIR, agent, overrides=overrides, **options)
         assert [notice.name for notice in result.notices] == ["none-as-true"]
-        assert result.has_passed() == passes
+        assert result.passed == passes
 
 
 @pytest.mark.extended(but=["virtual"])
@@ -249,6 +249,6 @@ def test_a_scenario_passes_with_the_notice(mode, user_module):
     ).__name__
     mechanism = {"function": f"{name}:never_done", "eventually": [f"{name}:is_done"], "duration": 60}
     options = {"virtual": True} if mode == "virtual" else {"hosts": 1}
-    result = vicinal.run(PAIR, mechanism={"name": "async", **mechanism}, plot=False, **options)
+    result = vicinal.run(PAIR, agent={"name": "async", **mechanism}, plot=False, **options)
     assert result.passed
     assert [notice.name for notice in result.notices] == ["none-as-true"]

@@ -7,8 +7,9 @@ import pytest
 
 from tests.runner.explore import cached_register
 from tests.runner.explore.cached_register import consistent, register
+from vicinal import Failure
 from vicinal._cli.entry_point import main
-from vicinal.agents import Failure, Snapshot, launch
+from vicinal.agents import Snapshot, launch
 from vicinal.node._async.history import CompleteHistory
 from vicinal.node._process.async_agents.history_log import HistoryLog, read_history_logs
 from vicinal.runner._record.run_files.history_file import read_history, write_history
@@ -19,8 +20,7 @@ topology = { nodes = ["client", "server"], edges = [["client", "server"]] }
 record = { every = 0, plot = false }
 
 [mechanism]
-name = "async"
-function = "stored_register:register"
+agent = "stored_register:register"
 eventually = ["stored_register:consistent"]
 history = true
 """

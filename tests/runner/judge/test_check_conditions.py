@@ -157,8 +157,8 @@ def judge(name):
 @pytest.mark.parametrize(("name", "numbers", "failed"), CASES)
 def test_a_condition_fails_its_own_check(name, numbers, failed):
     result = replace(judge(name), numbers=judge(name).numbers | numbers)
-    assert [check.name for check in result.list_run_checks() if check.verdict == "fail"] == failed
-    assert result.has_passed() == (not failed)
+    assert [check.name for check in result.checks if check.verdict == "fail"] == failed
+    assert result.passed == (not failed)
 
 
 def find_line(name, numbers, check):

@@ -89,7 +89,7 @@ class Program:
             overrides["mechanism.eventually"] = [f"{PROGRAMS}:{condition}"]
         return vicinal.run(
             graph,
-            protocol=drawn_programs.largest,
+            agent=drawn_programs.largest,
             world=drawn_programs.tell_largest if self.has_world else None,
             private={i: int(i == 10 and not self.is_right) for i in graph},
             rules={
@@ -100,7 +100,6 @@ class Program:
             },
             expected=self.list_answers() if self.has_expected else None,
             overrides=overrides,
-            native=self.is_native,
             virtual=True,
             plot=False,
         )

@@ -3,10 +3,10 @@
 import pytest
 
 import vicinal
+from tests.harness.network import Network
 from vicinal.interface.registry import protocol_of
 from vicinal.runner._check.run_checks import verify_run_directory as check
 from vicinal.runner._record.run_files import final_reports
-from vicinal.runner.testing import Network
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

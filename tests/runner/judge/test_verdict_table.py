@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from tests.harness.network import Network, Trace, parts_of
 from tests.runner.judge import verdict_subjects as subjects
 from tests.runner.judge.verdict_subjects import all_ok, all_return_42, answer, greet, store
 from vicinal import Simulation, agents, explore, search
@@ -19,7 +20,6 @@ from vicinal._cli import entry_point
 from vicinal.agents import Operation, Register, launch, linearizable
 from vicinal.mechanisms import testing as kit
 from vicinal.runner._show.page.gallery import _summarise_run
-from vicinal.runner.testing import Network, Trace, parts_of
 
 pytestmark = pytest.mark.vicinal_unchecked
 

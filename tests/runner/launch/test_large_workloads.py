@@ -7,12 +7,13 @@ import networkx as nx
 import pytest
 
 import vicinal
+from tests.harness.network import Network, parts_of
 from tests.runner.launch import workloads
-from vicinal.agents import Simulation, launch
+from vicinal import Simulation
+from vicinal.agents import launch
 from vicinal.broker.workload import Workload
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.runner._launch.launchers.preloading import list_modules_to_preload
-from vicinal.runner.testing import Network, parts_of
 from vicinal.topologies import ScenarioError, load_scenario
 
 PAIR = nx.path_graph(2)

@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("a
 SCALED_TIMEOUT = 4.0
 SCENARIO = """
 topology.edges = [["a", "b"]]
-mechanism = { name = "protocol", function = "late_crash:train" }
+mechanism = { agent = "late_crash:train" }
 recovery = { restart = true, durable = "snapshot" }
 record.plot = false
 """

@@ -86,7 +86,7 @@ def test_an_agent_that_is_told_to_leave_during_its_imports_leaves(monkeypatch, t
     (tmp_path / "held_import.py").write_text(HELD_IMPORT.format(runner=os.getpid(), gate=str(gate_path)))
     (tmp_path / "leave.toml").write_text("""
         topology.edges = [["a", "b"], ["b", "c"]]
-        mechanism = { name = "protocol", function = "held_import:count_neighbours" }
+        mechanism = { agent = "held_import:count_neighbours" }
         faults.event = [{ kind = "leave", at = 0.0, agents = ["a"] }]
     """)
     make_leave = FaultInjector._make_agents_leave

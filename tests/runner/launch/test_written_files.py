@@ -69,7 +69,7 @@ def test_the_others_have_run_their_finally_blocks_when_a_failure_is_raised(mode)
 
     # The error's traceback would keep the generators alive.
     with pytest.raises(RunFailed, match="on purpose") as _caught:
-        run([("a", "b"), ("c", "d")], protocol=fail_in_c, plot=False, **{mode: True})
+        run([("a", "b"), ("c", "d")], agent=fail_in_c, plot=False, **{mode: True})
     assert sorted(ended) == ["a", "b", "c", "d"]
 
 
@@ -132,7 +132,7 @@ async def clean_up_slowly(node):
 def run_with_cleanup(folder, seconds):
     overrides = {"mechanism.name": "async", "mechanism.duration": 0.1, "notices.strict": True}
     rules = {"folder": str(folder), "seconds": seconds}
-    return run([("a", "b")], protocol=clean_up_slowly, rules=rules, overrides=overrides, plot=False)
+    return run([("a", "b")], agent=clean_up_slowly, rules=rules, overrides=overrides, plot=False)
 
 
 @pytest.mark.processes

@@ -9,7 +9,7 @@ from pathlib import Path
 SCENARIO = """
 topology.edges = [["a", "b"]]
 record = { every = 0, plot = false }
-mechanism = { name = "protocol", function = "writers:keep_writing" }
+mechanism = { agent = "writers:keep_writing" }
 """
 WORDS = ["one", "two", "finally", "handler"]
 _NUMBERS = itertools.count()

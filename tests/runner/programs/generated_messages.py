@@ -117,7 +117,7 @@ def compare_modes(seed, threads):
             assert library["num_threads"] == threads
     result = assert_same_in_all_modes(
         [("a", "b"), ("b", "c")],
-        protocol=exchange,
+        agent=exchange,
         seed=seed,
         hosts=1,
         overrides={"synchrony.exact": True, "record.every": 0},

@@ -7,6 +7,7 @@ import math
 import numpy as np
 import pytest
 
+from tests.harness.network import parts_of
 from vicinal.broker import codec, topics
 from vicinal.broker.virtual import Stalled
 from vicinal.node.protocol import Say, shapes
@@ -15,7 +16,6 @@ from vicinal.node.protocol.in_rounds import in_rounds
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.runner.errors import RunFailed
-from vicinal.runner.testing import parts_of
 
 PATH = [("a", "b"), ("b", "c")]
 CASES = [

@@ -130,7 +130,7 @@ def test_consensus_passes_its_check_without_the_record_that_its_count_came_from(
     environment = {"kind": "consensus", "values": {"a": 0.0, "b": 2.0}}
     run = tmp_path / "run"
     result = vicinal.run(
-        [("a", "b")], mechanism=mechanism, environment=environment, lockstep=True, plot=False, out=run
+        [("a", "b")], agent=mechanism, environment=environment, lockstep=True, plot=False, out=run
     )
     assert result.rounds_to_tolerance is not None
     (run / "telemetry.parquet").unlink()

@@ -103,7 +103,7 @@ def test_a_reader_waits_for_the_rest_of_a_line(file):
     assert not trace.refresh()
     file.write_bytes(data)
     assert trace.refresh()
-    assert (trace.events, trace.list_notices()) == (expected, [])
+    assert (trace.events, trace.notices) == (expected, [])
 
 
 def test_a_recorder_does_not_continue_the_half_line_of_a_killed_one(tmp_path):
@@ -125,8 +125,8 @@ def test_no_message_arrives_before_it_is_sent_or_is_lost_if_a_copy_arrives():
 
 def test_a_finished_trace_counts_the_messages_that_only_their_receivers_reported():
     lines, nodes = ['["b",0,1.0,"arrive","a","0.7"]'], {"a": "a", "b": "b"}
-    assert RunTrace(lines, nodes, is_timed=True).list_notices() == []  # the sender's line may still come
-    [notice] = RunTrace([*lines, '{"end": true}'], nodes, is_timed=True).list_notices()
+    assert RunTrace(lines, nodes, is_timed=True).notices == []  # the sender's line may still come
+    [notice] = RunTrace([*lines, '{"end": true}'], nodes, is_timed=True).notices
     assert "lacks 1 of" in notice
 
 

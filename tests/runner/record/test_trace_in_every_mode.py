@@ -118,7 +118,7 @@ def test_a_simulation_under_faults_traces_what_was_noted_and_changes_nothing(see
     ],
 )
 def test_a_run_of_async_agents_traces_what_was_noted(options):
-    result = vicinal.run(GRAPH, mechanism=ASYNC_MECHANISM, trace=True, plot=False, **options)
+    result = vicinal.run(GRAPH, agent=ASYNC_MECHANISM, trace=True, plot=False, **options)
     check_messages(result, result.values, is_simulated="virtual" in options)
 
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.harness.network import parts_of
 from vicinal.node.consensus.ratio import ratio
 from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._virtual.virtual_time import run_virtual
-from vicinal.runner.testing import parts_of
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:

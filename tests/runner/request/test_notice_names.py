@@ -32,7 +32,7 @@ BOTH = ["islands", "changed-types"]
 SCENARIO = """
 topology.edges = [["a", "b"], ["c", "d"]]
 environment.values = { a = 1, b = 2, c = 3, d = 4 }
-mechanism = { name = "protocol", function = "sender:send_list", expected = 1 }
+mechanism = { agent = "sender:send_list", expected = 1 }
 record.plot = false
 """
 
@@ -60,7 +60,7 @@ def run(protocol=send_list, **settings):
     given = []
     overrides = {f"notices.{key}": value for key, value in settings.items()}
     result = vicinal.run(
-        ISLANDS, protocol=protocol, overrides=overrides, lockstep=True, plot=False, warn=given.append
+        ISLANDS, agent=protocol, overrides=overrides, lockstep=True, plot=False, warn=given.append
     )
     return result, [notice.name for notice in given]
 
@@ -105,7 +105,7 @@ def test_either_name_silences_the_islands_of_a_matrix_unless_more_is_in_doubt(ig
     overrides["topology.format"] = "matrix"
     given = []
     result = vicinal.run(
-        "g.csv", protocol=send_list, overrides=overrides, lockstep=True, plot=False, warn=given.append
+        "g.csv", agent=send_list, overrides=overrides, lockstep=True, plot=False, warn=given.append
     )
     assert [notice.name for notice in result.notices if "not connected" in notice] == ["doubtful-file"]
     assert result.passed == (not given) == passes
@@ -177,7 +177,7 @@ def test_an_advisory_notice_fails_no_strict_run_or_sweep(advisory, scenario, mon
     monkeypatch.setattr(LoadedScenario, "notes", property(lambda loaded: (*notes.__get__(loaded), notice)))
     result, given = run(strict=True, ignore=BOTH)
     assert "slow" in given
-    assert result.has_passed() == advisory
+    assert result.passed == advisory
     for _ in ("computed", "read from its file"):
         assert sweep(scenario, tmp_path, strict=True, ignore=BOTH)["kept"].to_pylist() == [advisory]
 
@@ -222,7 +222,7 @@ def test_the_notice_on_max_rounds_comes_while_an_endless_function_runs(mode):
 
     options = {mode: True, "plot": False, "overrides": {"stopping.max_rounds": 5}}
     with pytest.raises(Exception, match="round-limit"):
-        vicinal.run([("a", "b")], protocol=stay, warn=stop, **options)
+        vicinal.run([("a", "b")], agent=stay, warn=stop, **options)
 
 
 @pytest.mark.extended(but=["True-ignored0"])
@@ -250,7 +250,7 @@ def test_a_sweep_gives_the_notice_on_max_rounds_during_a_long_run(lockstep, igno
 def test_unused_weights_are_no_notice_for_a_users_function():
     graph = nx.Graph([("a", "b", {"weight": 2.0})])
     options = {"lockstep": True, "plot": False, "overrides": {"synchrony.exact": True}}
-    assert vicinal.run(graph, protocol=send_list, **options).notices == []
+    assert vicinal.run(graph, agent=send_list, **options).notices == []
 
 
 def test_a_floor_is_not_advised_where_it_is_refused():

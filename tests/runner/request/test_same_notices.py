@@ -72,9 +72,7 @@ def logged(caplog):
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_run_sweep_compare_and_page_give_the_same_notices(tmp_path, logged, name):
     source, mechanism, arguments, words = SCENARIOS[name]
-    result = vicinal.run(
-        source, mechanism=mechanism, virtual=True, plot=False, out=tmp_path / "run", **arguments
-    )
+    result = vicinal.run(source, agent=mechanism, virtual=True, plot=False, out=tmp_path / "run", **arguments)
     loaded = vicinal.topologies.load_scenario(tmp_path / "run/resolved.json")
     about_result = [x for x in result.notices if not x.startswith("not checked")]
     assert any(words in notice for notice in about_result)

@@ -104,7 +104,7 @@ def test_a_sparse_matrix_differs_after_a_change_but_not_after_reading():
 def test_a_misspelt_name_of_the_script_is_explained(script):
     script(MIX)
     with pytest.raises(vicinal.UserError, match=r"mixx.*Check the spelling"):
-        vicinal.run(PAIR, protocol="__main__:mixx", lockstep=True)
+        vicinal.run(PAIR, agent="__main__:mixx", lockstep=True)
 
 
 def test_a_sweep_says_that_a_scripts_generator_ignores_the_seeds(script, caplog):

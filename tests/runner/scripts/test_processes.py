@@ -78,7 +78,7 @@ def test_the_pickle_is_not_published_or_stored_or_loaded_from_a_run(script, tmp_
 
     monkeypatch.setattr(_Launch, "_start_embedded_broker", start_tapped_broker)
     monkeypatch.setattr(_Launch, "_build_start_message", keep_message)
-    result = vicinal.run(PAIR, protocol=main.mix, out="stored", plot=False)
+    result = vicinal.run(PAIR, agent=main.mix, out="stored", plot=False)
     assert result.values["a"] == len(main.MARK)
     assert holds(json.dumps(start_messages).encode(), main.MARK)
     assert holds(b"".join(traffic), b"in a message " * 9)
@@ -171,5 +171,5 @@ def test_a_local_mechanism_class_runs_in_processes(tmp_path):
         def utility(self, value, allocation):
             return value * allocation[0]
 
-    result = vicinal.run(PAIR, mechanism=Auction, private=INPUTS, out=tmp_path / "run", **UNRECORDED)
+    result = vicinal.run(PAIR, agent=Auction, private=INPUTS, out=tmp_path / "run", **UNRECORDED)
     assert result.to_frame("pyarrow")["payment"].to_pylist() == [0.0, 1.5]

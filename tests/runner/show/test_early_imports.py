@@ -9,8 +9,7 @@ from vicinal.topologies import load_scenario
 def test_not_beside_a_users_code(user_module, tmp_path):
     module = user_module("def greet(config):\n    yield Say(1)")
     (scenario := tmp_path / "own.toml").write_text(
-        'topology.edges = [["a", "b"]]\n'
-        f'mechanism = {{name = "protocol", function = "{module.__name__}:greet"}}'
+        f'topology.edges = [["a", "b"]]\nmechanism = {{agent = "{module.__name__}:greet"}}'
     )
     assert not _may_load_plot_early(load_scenario(scenario))
 

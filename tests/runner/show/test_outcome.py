@@ -47,7 +47,7 @@ def test_goods_and_nodes_keep_their_names(run, tmp_path, capsys):
 
 def test_a_vote_names_its_winner_although_alternatives_are_numbers(run):
     scores = {voter: {"1": 0, "2": 9, "3": 1} for voter in "abc"}
-    result = run(nx.path_graph("abc"), utilities=scores, mechanism={"name": "apex-voting", "rounds": 40})
+    result = run(nx.path_graph("abc"), utilities=scores, agent={"name": "apex-voting", "rounds": 40})
     columns = final_value_columns(result)
     assert columns["winner"] == ["2"] * 3
     assert columns["chance[2]"] == columns["chance.1"]
@@ -55,7 +55,7 @@ def test_a_vote_names_its_winner_although_alternatives_are_numbers(run):
 
 
 def test_partners_and_their_chances_are_mutual(run):
-    result = run("apex-matching-9", mechanism={"name": "apex-matching", "rounds": 20})
+    result = run("apex-matching-9", agent={"name": "apex-matching", "rounds": 20})
     partner, chance = result.outcome_table.named[:2]
     assert partner.entries[""] == {i: name or "(unmatched)" for i, name in result.drawn_names.items()}
     for agent in result.allocation:

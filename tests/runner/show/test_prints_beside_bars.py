@@ -296,7 +296,7 @@ def agent(config):
 """
 SCENARIO = """
 topology = {nodes = ["a", "b"], edges = [["a", "b"]]}
-mechanism.function = "study:agent"
+mechanism.agent = "study:agent"
 record.plot = false
 """
 

@@ -68,7 +68,7 @@ def test_the_figure_names_the_start_the_function_the_scale_and_the_unit():
 def test_the_record_and_the_count_of_rounds_are_those_without_native():
     native, plain = (
         run(lockstep=True),
-        run(lockstep=True, agent=None, protocol=average, native=False, plot=False),
+        run(lockstep=True, agent=average, plot=False),
     )
     first, second = (one.to_frame("pyarrow", of="record").drop(["time"]) for one in (native, plain))
     assert first == second

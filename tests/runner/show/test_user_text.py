@@ -78,9 +78,7 @@ def complain(*_):
 def test_a_condition_keeps_its_text_in_the_result_and_in_a_check(tmp_path, capsys):
     overrides = {"mechanism.eventually": [f"{__name__}:complain"]}
     result = run(return_text, lockstep=True, overrides=overrides, out=tmp_path / "run")
-    assert [(check.flaw, type(check.flaw)) for check in result.list_run_checks() if check.flaw] == [
-        (TEXT, str)
-    ]
+    assert [(check.flaw, type(check.flaw)) for check in result.checks if check.flaw] == [(TEXT, str)]
     assert main(["check", str(tmp_path / "run")]) == 1
     assert "Bus_1" in capsys.readouterr().out
 

@@ -81,7 +81,7 @@ def test_partners_are_nodes_and_rounds_are_not_decisions(capsys):
     scores = {0: {2: 1, 3: 0}, 1: {2: 0, 3: 1}, 4: {2: 1, 3: 1}}
     scores |= {2: {0: 1, 1: 0, 4: 0}, 3: {0: 0, 1: 1, 4: 0}}
     mechanism = {"name": "apex-matching", "rounds": 10}
-    result = run(nx.star_graph(4), utilities=scores, environment={"side": [2, 3]}, mechanism=mechanism)
+    result = run(nx.star_graph(4), utilities=scores, environment={"side": [2, 3]}, agent=mechanism)
     assert result.to_frame("pyarrow")["partner"].to_pylist() == [2, 3, 0, 1, None]
     assert main(["show", str(result.run_dir)]) == 0
     assert "for 10 decisions" in capsys.readouterr().out
@@ -115,7 +115,7 @@ def assert_nodes_are_keys(by_agent):
 @pytest.mark.parametrize("keep_arrays", [False, True])
 def test_get_and_in_accept_nodes_in_values_and_in_the_inputs_of_expected(keep_arrays):
     problem = {"private": {2: 5, 10: 7}, "expected": assert_nodes_are_keys, "keep_arrays": keep_arrays}
-    result = run(nx.Graph([(2, 10)]), protocol=echo, **problem)
+    result = run(nx.Graph([(2, 10)]), agent=echo, **problem)
     assert result.passed
     assert_nodes_are_keys(result.values)
 
@@ -123,7 +123,7 @@ def test_get_and_in_accept_nodes_in_values_and_in_the_inputs_of_expected(keep_ar
 @pytest.mark.extended(only=["None"])
 @pytest.mark.parametrize("other", ["too far", None, []])
 def test_a_frame_has_a_row_for_an_agent_that_returns_no_number(other, caplog):
-    result = run([("a", "b"), ("b", "c")], protocol=echo, private={"a": 0, "b": other, "c": 2})
+    result = run([("a", "b"), ("b", "c")], agent=echo, private={"a": 0, "b": other, "c": 2})
     frame = result.to_frame("pyarrow")
     assert frame.to_pydict() == {"agent": ["a", "b", "c"], "value": [0.0, None, 2.0]}
     assert frame["value"].type == "double"
@@ -131,5 +131,5 @@ def test_a_frame_has_a_row_for_an_agent_that_returns_no_number(other, caplog):
 
 
 def test_a_frame_lists_the_agents_if_none_returns_anything():
-    result = run([("a", "b")], protocol=echo)
+    result = run([("a", "b")], agent=echo)
     assert result.to_frame("pyarrow").to_pydict() == {"agent": ["a", "b"]}

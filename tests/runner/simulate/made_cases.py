@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
+from tests.harness.network import parts_of
 from vicinal.interface.game import Workload
 from vicinal.node.protocol import Say
 from vicinal.runner._simulate.cases import SimulationCase
 from vicinal.runner._simulate.instances import SimulationInstance
-from vicinal.runner.testing import parts_of
 from vicinal.topologies.faults import FaultsSection
 
 PATH = [("a", "b"), ("b", "c")]

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, ROUNDS, count_members, count_rounds, make_case
 from tests.runner.simulate.test_cases import LOSSES, pause
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node.protocol import Say
 from vicinal.runner._simulate.instances import ReferenceRun
 from vicinal.runner._simulate.run_cases import SeedResult, SeedTally, _can_still_erase_state, simulate_case
-from vicinal.runner.testing import parts_of
 from vicinal.topologies.faults import LeaveEvent, LinkCutEvent, StateLossEvent
 
 

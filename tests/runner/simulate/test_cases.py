@@ -7,6 +7,7 @@ from dataclasses import replace
 import networkx as nx
 import pytest
 
+from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, make_case
 from vicinal.broker.virtual import DEFAULT_DELAY
 from vicinal.interface import plugins
@@ -17,7 +18,6 @@ from vicinal.runner._simulate.instances import (
     ReferenceRun,
     mechanisms_for_topology,
 )
-from vicinal.runner.testing import parts_of
 from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import (
     CrashEvent,

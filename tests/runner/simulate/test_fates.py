@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from tests.harness.network import Network, parts_of
 from tests.node.driver.test_recovery import mix
 from vicinal.broker._faults.virtual_links import REORDER_DELAY, FaultyLinks, LinkFaultRates, LinkOutage
 from vicinal.broker.virtual import DEFAULT_DELAY
@@ -15,7 +16,6 @@ from vicinal.node._driver.store import MemoryStore
 from vicinal.runner._virtual.link_faults import build_delivery_model
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner._virtual.virtual_time import run_virtual
-from vicinal.runner.testing import Network, parts_of
 from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import (
     BrokerRestartEvent,

@@ -8,12 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, ROUNDS, make_case
 from vicinal.node._driver.states import GONE, JOINING, LINGERING, PLAYING
 from vicinal.node.protocol import Say
 from vicinal.runner._simulate.async_checker import AsyncInvariantChecker
 from vicinal.runner._simulate.invariant_checker import MAX_VIOLATIONS, SyncInvariantChecker, TooManyViolations
-from vicinal.runner.testing import parts_of
 
 LAST = ROUNDS - 1
 

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, ROUNDS, count_members, make_case
 from tests.runner.simulate.test_invariants import show
 from vicinal.node._driver.states import JOINING, PLAYING
@@ -15,7 +16,6 @@ from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner._simulate.membership_checker import MembershipInvariantChecker
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
-from vicinal.runner.testing import parts_of
 
 
 class Changed:

@@ -21,8 +21,7 @@ utilities.file = "values.csv"
 record.plot = false
 
 [mechanism]
-name = "protocol"
-function = "edited_mean:average"
+agent = "edited_mean:average"
 expected = "edited_mean:mean"
 rules = { step = 0.1VERSION }
 """

@@ -31,7 +31,7 @@ SCENARIO = """
 topology = { generator = "path", agents = 2 }
 environment.values = { a00 = 1.0, a01 = 2.0 }
 stopping.tolerance = 0.5
-mechanism = { name = "protocol", function = "halves:shrink", expected = 0.0 }
+mechanism = { agent = "halves:shrink", expected = 0.0 }
 """
 CODE = """
 from vicinal.mechanisms import Say
@@ -147,7 +147,7 @@ def test_a_run_that_raises_an_error_keeps_its_curve(tmp_path):
 def test_async_agents_have_curves_against_seconds(tmp_path):
     runs = vicinal.sweep(
         GRAPH,
-        mechanism={"name": "async", "function": "tests.interface.gossiping:halve_forever", "duration": 2.0},
+        agent={"name": "async", "function": "tests.interface.gossiping:halve_forever", "duration": 2.0},
         private=dict.fromkeys(GRAPH, 4.0),
         expected=0.0,
         overrides={"synchrony.tick": 0.5, "stopping.tolerance": 0.5, "stopping.scale": 2.0},

@@ -19,5 +19,5 @@ def test_a_directed_file_that_is_swept_as_undirected_keeps_its_folder(options, f
     monkeypatch.chdir(tmp_path)
     nx.write_graphml(nx.DiGraph(["ac", "cb", "bd", "da"]), "ring.graphml")
     mechanism = {"name": "consensus", "primitive": "ratio"}
-    vicinal.sweep("ring.graphml", mechanism=mechanism, lockstep=True, library="pyarrow", **options)
+    vicinal.sweep("ring.graphml", agent=mechanism, lockstep=True, library="pyarrow", **options)
     assert [path.name for path in Path("runs").iterdir()] == [folder]

@@ -19,7 +19,7 @@ def test_a_graph_is_swept_and_other_utilities_do_not_resume_it(tmp_path):
         utilities = {i: {"theta": -0.5, "sigma": sigma} for i in (0, 1)}
         grid = {"environment.capacities": np.array([[2.0], [4.0]])}
         return vicinal.sweep(
-            [(0, 1)], grid, utilities=utilities, capacities=[1], mechanism="summary", out=tmp_path
+            [(0, 1)], grid, utilities=utilities, capacities=[1], agent="summary", out=tmp_path
         )
 
     frame = sweep(5.0)
@@ -83,9 +83,7 @@ def test_a_misspelt_argument_is_named(tmp_path):
 
 def sweep_one_round(source, out, grid=None, **options):
     protocol = "tests.runner.sweep.training:record_many"
-    return vicinal.sweep(
-        source, grid, protocol=protocol, lockstep=True, library="pyarrow", out=out, **options
-    )
+    return vicinal.sweep(source, grid, agent=protocol, lockstep=True, library="pyarrow", out=out, **options)
 
 
 def test_values_are_stored_as_they_would_be_typed_and_text_stays_text(tmp_path):
@@ -122,7 +120,7 @@ def test_arguments_change_a_named_scenario_and_seeds_that_change_nothing_get_a_n
 
 
 def test_the_notices_of_a_scenario_from_arguments_are_logged(tmp_path, caplog):
-    vicinal.sweep([(0, 1)], mechanism="summary", capacities=1, lockstep=True, library="pyarrow", out=tmp_path)
+    vicinal.sweep([(0, 1)], agent="summary", capacities=1, lockstep=True, library="pyarrow", out=tmp_path)
     notes = scenario_from_arguments([(0, 1)], mechanism="summary", capacities=1).notes
     assert notes
     assert set(notes) <= set(caplog.messages)

@@ -64,9 +64,7 @@ def test_only_bundled_code_stays_in_the_sweeps_own_process(tmp_path, monkeypatch
 
     monkeypatch.chdir(tmp_path)
     (tmp_path / "swept_agent.py").write_text("import vicinal.mechanisms as m\ndef f(c):\n    yield m.Say(1)")
-    (tmp_path / "own.toml").write_text(
-        'topology.edges = [["a", "b"]]\nmechanism = {name = "protocol", function = "swept_agent:f"}'
-    )
+    (tmp_path / "own.toml").write_text('topology.edges = [["a", "b"]]\nmechanism = {agent = "swept_agent:f"}')
     monkeypatch.setattr(sweep_command, "count_usable_processors", lambda: 2)
     monkeypatch.setattr(pool, "_WORKER_START_SECONDS", 1000)
     monkeypatch.setattr(pool, "map_in_processes", map_here)

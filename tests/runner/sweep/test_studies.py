@@ -490,7 +490,7 @@ def test_named_files_are_graphs():
 def test_a_dict_with_two_readings_keeps_the_released_one_and_names_the_other(source, nodes, notice):
     result = vicinal.run(source, degree, lockstep=True, out=False)
     assert list(result.values) == nodes
-    assert [notice in text for text in result.list_notices() if "read as" in text] == [True] * bool(notice)
+    assert [notice in text for text in result.notices if "read as" in text] == [True] * bool(notice)
 
 
 def test_a_frame_as_the_grid_is_told_a_way_that_works():

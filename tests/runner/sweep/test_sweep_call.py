@@ -79,7 +79,7 @@ def test_a_sweep_of_a_mechanism_equals_its_released_spelling_on_reversed_arrows(
     released = sweep(
         ARROWS.reverse(),
         grid={"mechanism.primitive": primitives},
-        mechanism="consensus",
+        agent="consensus",
         utilities=values,
         lockstep=True,
     )

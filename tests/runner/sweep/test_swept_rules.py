@@ -17,8 +17,7 @@ RULES = {"momentum": True, "step": 0.25, "w": [1, 2], "cap": 10, "unused": 1}
 SCENARIO = f"""
 topology.edges = [["a", "b"]]
 [mechanism]
-name = "protocol"
-function = "{__name__}:apply_rules"
+agent = "{__name__}:apply_rules"
 rules = {{ momentum = true, step = 0.25, w = [1, 2], cap = 10 }}
 """
 
@@ -96,7 +95,7 @@ def test_rows_that_were_computed_from_the_text_are_not_reused(monkeypatch, capsy
 def test_a_python_sweep_resumes_although_its_overrides_were_read_as_text(monkeypatch):
     def list_means(rules=RULES):
         options = {"overrides": ["mechanism.rules.momentum=False"], "lockstep": True, "out": "out"}
-        return list(vicinal.sweep(EDGES, protocol=apply_rules, rules=rules, **options)["mean"])
+        return list(vicinal.sweep(EDGES, agent=apply_rules, rules=rules, **options)["mean"])
 
     with monkeypatch.context() as as_in_version_0_8:
         as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
@@ -110,7 +109,7 @@ def test_a_python_sweep_resumes_although_its_overrides_were_read_as_text(monkeyp
 def test_a_python_sweep_resumes_although_an_index_was_read_as_a_name(monkeypatch, caplog):
     def list_means(rules=RULES):
         options = {"overrides": ["mechanism.rules.w[1]=6"], "lockstep": True, "out": "out"}
-        return list(vicinal.sweep(EDGES, protocol=apply_rules, rules=rules, **options)["mean"])
+        return list(vicinal.sweep(EDGES, agent=apply_rules, rules=rules, **options)["mean"])
 
     with monkeypatch.context() as as_in_version_0_8:
         as_in_version_0_8.setattr(key_paths, "_list_steps", lambda container, segment, subject: [segment])
@@ -157,7 +156,7 @@ def test_a_rule_that_matters_beside_one_value_of_another_gets_no_notice(caplog):
 
 @pytest.mark.extended("a further sweep")
 def test_a_rule_that_changes_only_returned_text_or_a_state_gets_no_notice(caplog):
-    sweep("momentum", [True, False], protocol=name_letter)
+    sweep("momentum", [True, False], agent=name_letter)
     vicinal.sweep(EDGES, keep_state, {"rules.step": [1, 2]})
     assert "give the same" not in caplog.text
 
@@ -181,5 +180,5 @@ def test_the_islands_of_a_file_are_named_once(caplog):
 
 
 def test_the_column_of_a_grid_keeps_text_that_only_resembles_numbers():
-    table = sweep("momentum", [".1", ".2"], protocol=name_letter)
+    table = sweep("momentum", [".1", ".2"], agent=name_letter)
     assert list(table["mechanism.rules.momentum"]) == [".1", ".2"]

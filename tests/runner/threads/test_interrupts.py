@@ -45,11 +45,11 @@ async def spin(node):
 """
 SCENARIO = """
 topology = { edges = [["a", "b"], ["b", "c"]] }
-mechanism = { name = "protocol", function = "stuck:descend", rules = { how = "spins" } }
+mechanism = { agent = "stuck:descend", rules = { how = "spins" } }
 """
 ASYNC_SCENARIO = """
 topology = { edges = [["a", "b"]] }
-mechanism = { name = "async", function = "stuck:spin", duration = 1.0 }
+mechanism = { agent = "stuck:spin", duration = 1.0 }
 synchrony.step_timeout = 600
 """
 RUN = "vicinal.run('stuck.toml', lockstep=True, plot=False, out='run')"

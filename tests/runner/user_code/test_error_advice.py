@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from vicinal.agents import Failure, Simulation
+from vicinal import Failure, Simulation
 from vicinal.mechanisms import Say
 from vicinal.runner._show.result_table import result_sections
 from vicinal.topologies import ScenarioError
@@ -16,7 +16,7 @@ PATH = [(0, 1), (1, 2)]
 
 def run(protocol, **arguments):
     mode = {} if "virtual" in arguments else {"lockstep": True}
-    return vicinal.run(PATH, protocol=protocol, plot=False, **mode, **arguments)
+    return vicinal.run(PATH, agent=protocol, plot=False, **mode, **arguments)
 
 
 def echo(config):
@@ -66,7 +66,10 @@ def test_an_array_that_became_a_list_is_named_as_the_cause(mistake):
     private = {node: {"A": np.eye(2)} for node in range(3)}
     with pytest.raises(vicinal.RunFailed, match=r"become lists, unless you use vicinal\.run"):
         run(protocol, private=private)
-    assert run(protocol, private=private, native=True).passed
+    assert run(
+        protocol,
+        private=private,
+    ).passed
 
 
 def test_an_async_agent_is_told_that_its_id_is_no_index():
@@ -84,7 +87,7 @@ def test_a_condition_is_told_that_an_agent_which_is_not_up_has_no_state(native, 
 
     down = {"event": [{"kind": "crash", "at": 0, "agents": [2], "down": 1}]}
     with pytest.raises(KeyError, match=f"{last!r} has not started or is down"):
-        Simulation(PATH, agent, native=native, faults=down, always=[lambda net: net.states[last]["up"]]).run()
+        Simulation(PATH, agent, faults=down, always=[lambda net: net.states[last]["up"]]).run()
 
 
 def test_native_code_is_not_advised_to_pass_native():
@@ -93,7 +96,9 @@ def test_native_code_is_not_advised_to_pass_native():
         heard.messages[7]
 
     with pytest.raises(vicinal.RunFailed, match=r"has the keys 1$"):
-        run(protocol, native=True)
+        run(
+            protocol,
+        )
 
 
 def test_a_wrong_attribute_of_an_async_message_lists_the_right_ones():

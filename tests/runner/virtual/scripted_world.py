@@ -2,11 +2,11 @@
 
 import math
 
+from tests.harness.network import Trace, parts_of
 from vicinal.broker import topics
 from vicinal.mechanisms import Say
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
-from vicinal.runner.testing import Trace, parts_of
 from vicinal.topologies.faults import FaultsSection
 
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
+from tests.harness.network import parts_of
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Say
 from vicinal.node._driver import telemetry
@@ -17,7 +18,6 @@ from vicinal.runner._record.measurements.estimate_targets import write_estimate_
 from vicinal.runner._record.measurements.parquet import ChunkWriter, RecordError, read_record
 from vicinal.runner._virtual import virtual_time
 from vicinal.runner.errors import Interrupted, RunFailed
-from vicinal.runner.testing import parts_of
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies.faults import FaultsSection

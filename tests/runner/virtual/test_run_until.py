@@ -2,8 +2,8 @@
 
 import networkx as nx
 
+from tests.harness.network import Network, parts_of
 from vicinal.mechanisms import Say
-from vicinal.runner.testing import Network, parts_of
 
 
 def test_none_waits_until_every_agent_has_finished(caplog):

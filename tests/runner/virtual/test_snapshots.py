@@ -20,7 +20,7 @@ LIST_NOTICE = "type list, which comes back as tuple after a crash; store it as t
 
 
 def run(protocol, overrides=CRASH, *, virtual=True):
-    return vicinal.run(PAIR, protocol=protocol, overrides=DURABLE | overrides, virtual=virtual, plot=False)
+    return vicinal.run(PAIR, agent=protocol, overrides=DURABLE | overrides, virtual=virtual, plot=False)
 
 
 def keep(value, rounds=80, since=0):

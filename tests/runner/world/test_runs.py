@@ -211,7 +211,7 @@ def test_a_failing_world_is_named(world, text, mode):
 def test_the_former_spelling_refuses_an_infinite_reading(mode):
     text = r"the world, step 1: .*the reading of agent b is inf: .*test_runs.py, line \d+"
     with pytest.raises(RunFailed, match=text):
-        vicinal.run(LINE, protocol=gather, world=gives_infinity, **mode)
+        vicinal.run(LINE, agent=gather, world=gives_infinity, **mode)
 
 
 @pytest.mark.parametrize(

@@ -99,7 +99,17 @@ def test_an_undeclared_class_is_converted_with_one_advisory_notice(body, name, p
         node.broadcast(body)  # a repetition gets no second notice
         return repr((await node.receive()).body)  # a Level or a Point would equal its plain form
 
-    assert list(agents.Simulation(PAIR, agent, native=native).run().results.values()) == [repr(plain)] * 2
+    assert (
+        list(
+            agents.Simulation(
+                PAIR,
+                agent,
+            )
+            .run()
+            .results.values()
+        )
+        == [repr(plain)] * 2
+    )
     (notice,) = list_notices(caplog, "changed-types")
     assert notice.advisory
     assert name in notice

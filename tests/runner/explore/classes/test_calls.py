@@ -138,7 +138,10 @@ def test_a_slip_gets_its_remedy(slip, native, advice):
         await slip(node)
 
     with pytest.raises(Failure, match=advice):
-        agents.Simulation(PAIR, agent, native=native).run()
+        agents.Simulation(
+            PAIR,
+            agent,
+        ).run()
 
 
 def test_an_agent_without_native_may_wrap_its_send():

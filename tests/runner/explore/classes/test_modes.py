@@ -73,7 +73,7 @@ def test_an_instance_may_be_expected(price, passes):
 
     expected = Bid(price=price, days=[])
     result = vicinal.run(nx.Graph(PAIR), bid, expected=expected, lockstep=True)
-    assert result.has_passed() is passes
+    assert result.passed is passes
 
 
 def test_rounds_name_the_undeclared_classes_that_are_sent_or_returned(caplog):
@@ -105,7 +105,7 @@ def test_rounds_need_native():
         yield vicinal.Say(Entry(1))
 
     with pytest.raises(vicinal.RunFailed, match=r"Entry.*needs vicinal.explore"):
-        vicinal.run(nx.Graph(PAIR), protocol=protocol, lockstep=True)
+        vicinal.run(nx.Graph(PAIR), agent=protocol, lockstep=True)
 
 
 SCRIPT = """

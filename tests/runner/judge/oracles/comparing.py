@@ -37,13 +37,13 @@ def assert_numbers(result, **expected):
 
 def assert_check_numbers(result, expected):
     """Compare the number of the first check of each name."""
-    numbers = {check.name: check.number for check in reversed(result.list_run_checks())}
+    numbers = {check.name: check.number for check in reversed(result.checks)}
     assert_close({name: numbers[name] for name in expected}, expected)
 
 
 def find_check(result, name):
     """Return the first check of this name, or None."""
-    return next((check for check in result.list_run_checks() if check.name == name), None)
+    return next((check for check in result.checks if check.name == name), None)
 
 
 def maximise(objective, slack, size=4):

@@ -9,9 +9,8 @@ import networkx as nx
 import pytest
 
 import vicinal
-from vicinal import Say
+from vicinal import Failure, Say, Simulation
 from vicinal._cli.entry_point import main
-from vicinal.agents import Failure, Simulation
 from vicinal.runner._show.page import scene
 from vicinal.runner._show.page.html_export import render_html, save_page
 from vicinal.runner._show.page.run_follower import RunFollower
@@ -55,7 +54,7 @@ def pass_token(config):
 def token_run(tmp_path):
     graph = nx.Graph([(10, NAME, {"km": 41}), (2, 10, {"km": 42})])
     options = {"native": True, "lockstep": True, "plot": False, "trace": True}
-    vicinal.run(graph, protocol=pass_token, out=tmp_path / "run", **options)
+    vicinal.run(graph, agent=pass_token, out=tmp_path / "run", **options)
     return tmp_path / "run"
 
 
@@ -230,9 +229,7 @@ def test_a_page_claims_no_loss_and_no_state_that_its_trace_lacks(tmp_path, eyes,
 SCENARIO = """
 topology = { generator = "complete", agents = 3 }
 [mechanism]
-name = "async"
-function = "watched_agent:beat"
-native = true
+agent = "watched_agent:beat"
 """
 AGENT = """
 import asyncio, os

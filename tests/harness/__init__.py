@@ -1,0 +1,1 @@
+"""Networks for the tests of the driver, whose agents see ids as those of a mechanism do."""

@@ -1,0 +1,521 @@
+"""Networks for testing protocols, either in virtual time with faults or over real processes.
+
+The fixtures in ``fixtures.py`` create these networks. A protocol is a generator function
+that takes an AgentConfig and, optionally, a snapshot; see docs/guides/protocol.md.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import json
+import logging
+import math
+import re
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import lru_cache, partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.broker import codec, topics
+from vicinal.broker._faults.virtual_links import LinkOutage
+from vicinal.broker._spelling import choose_spelling
+from vicinal.broker.virtual import uniform_delay
+from vicinal.interface._importable import assign_import_path, find_import_root
+from vicinal.interface.errors import ScenarioError
+from vicinal.interface.registry import block_of
+from vicinal.node._driver.agent import SNAPSHOT_INTERVAL_ROUNDS
+from vicinal.node._driver.store import MemoryStore
+from vicinal.node._user_code.classes import prefer_successors
+from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, keep_given_code
+from vicinal.node.protocol import AgentConfig, AgentId, lockstep
+from vicinal.node.protocol._evidence import describe_hidden_verdict, log_unchecked
+from vicinal.node.protocol._islands import split_into_islands, step_islands
+from vicinal.node.protocol._resumable import add_resume_parameter
+from vicinal.node.protocol._stopping import SETTLING_KIND
+from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
+from vicinal.node.protocol.plain_data import to_plain_data
+from vicinal.runner._launch.faults.link_control import NetworkMembers
+from vicinal.runner._launch.faults.link_control import ProcessNetwork as ProcessNetwork
+from vicinal.runner._scripts.copying import copy_script_code
+from vicinal.runner._virtual.graph_configs import RUN as RUN
+from vicinal.runner._virtual.graph_configs import TICK as TICK
+from vicinal.runner._virtual.graph_configs import parts_of as parts_of
+from vicinal.runner._virtual.graph_configs import to_directed_graph as to_directed_graph
+from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
+from vicinal.runner._virtual.simulated_agents import SimulatedWorld
+from vicinal.topologies._graphs.connectivity import is_strongly_connected
+from vicinal.topologies._sections.overrides import parse_toml_value
+from vicinal.topologies.faults import FaultsSection, schedule
+
+if TYPE_CHECKING:
+    import random
+
+    from vicinal.broker.transport import OnMessage
+    from vicinal.broker.virtual import Fate, VirtualClient
+    from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node._driver.store import Store
+    from vicinal.topologies import LoadedScenario
+    from vicinal.topologies.faults import AnyEvent
+
+_TYPED_FORMAT = codec.WireFormat(typed_arrays=True)
+Edge = tuple[str, str]
+ProtocolOf = Callable[..., Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """One message delivered to an agent.
+
+    Attributes:
+        time: virtual seconds.
+        src, dst: sender and receiver.
+        round, kind: from the message header. A status has round -1 and kind ``status``. A malformed payload
+            has round -1 and the kind of the decoding error.
+    """
+
+    time: float
+    src: AgentId
+    dst: AgentId
+    round: int
+    kind: str
+
+
+_topic = lru_cache(maxsize=4096)(topics.Topic.parse)
+
+
+@lru_cache(maxsize=128)  # cached because a broadcast delivers the same payload to several agents
+def _message_headers(payload: bytes) -> tuple[tuple[int, str], ...]:
+    """Decode an MQTT payload, and return the round number and kind of each message in it.
+
+    A malformed payload gives a single pair: round -1 and the kind of decoding error.
+    """
+    try:
+        return tuple(
+            (message.round, message.kind.removesuffix(SETTLING_KIND))
+            for message in codec.decode_all(payload, _TYPED_FORMAT)[0]
+        )
+    except codec.Malformed as error:
+        return ((-1, error.kind),)
+
+
+@dataclass(slots=True)
+class Trace:
+    """The event history of a virtual network, in order of time.
+
+    Attributes:
+        deliveries: the messages delivered to agents, including duplicates.
+        faults: (time, description) of every injected fault.
+    """
+
+    deliveries: list[Delivery] = field(default_factory=list)
+    faults: list[tuple[float, str]] = field(default_factory=list)
+    _newest: dict[AgentId, int] = field(default_factory=dict)
+
+    def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
+        """Append a ``Delivery`` for each message in a payload that the agent ``dst`` received."""
+        parsed_topic = _topic(topic)
+        for round_, kind in (
+            ((-1, "status"),) if parsed_topic.channel == topics.STATUS else _message_headers(payload)
+        ):
+            self.deliveries.append(Delivery(now, parsed_topic.src, dst, round_, kind))
+
+    def stepped(self, now: float, agent: AgentDriver) -> None:
+        """Record the agent's current round."""
+        self._newest[agent.id] = agent.round
+
+    def happened(self, now: float, what: str) -> None:
+        """Record the start or end of a fault."""
+        self.faults.append((now, what))
+
+    def assert_only_along(self, parts: Mapping[AgentId, AgentConfig]) -> None:
+        """Assert that messages were delivered only between neighbours.
+
+        Raises:
+            AssertionError: naming the message.
+        """
+        if not self.deliveries:
+            log_unchecked("no message was delivered")
+        for delivery in self.deliveries:
+            config = parts[delivery.dst]
+            assert delivery.src in (*config.hears, *config.heard_by, delivery.dst), (
+                f"{delivery} crossed a non-edge"
+            )
+
+    def assert_kinds(self, *expected: str) -> None:
+        """Assert that the agents exchanged exactly these kinds of protocol message, and that the kinds first
+        appeared in this order.
+
+        Raises:
+            AssertionError: with the order that was seen.
+        """
+        kinds: list[str] = []
+        for delivery in sorted(
+            (delivery for delivery in self.deliveries if delivery.round >= 0),
+            key=lambda delivery: delivery.round,
+        ):
+            if delivery.kind not in kinds:
+                kinds.append(delivery.kind)
+        assert kinds == list(expected), f"message kinds came in the order {kinds}, expected {list(expected)}"
+
+
+class Network(NetworkMembers):
+    """A simulated network of agents that run a protocol in virtual time. A seed determines all delays and
+    faults.
+
+    Args:
+        parts: the agents' configurations, from ``parts_of``.
+        protocol: creates an agent's generator from its configuration and, optionally, a snapshot.
+        seed: the seed for delays and faults.
+        faults: a ``FaultsSection`` table or the equivalent dict. By default each message arrives once, after
+            a short random delay.
+        durable: whether agents have a store that survives crashes.
+        fate: a delivery model (``vicinal.broker.virtual.Fate``) that replaces the link faults in ``faults``.
+        store: creates the store for an agent id. By default stores are kept in memory.
+        snapshot_every: rounds between two snapshots.
+        ids: graph node -> agent id. By default the nodes are the ids.
+    Attributes:
+        ids: graph node -> agent id. Results are keyed by node; ``agents``, ``parts`` and ``trace`` use ids.
+        trace: the deliveries and faults so far.
+        world: the underlying simulation, for lower-level control.
+    """
+
+    def __init__(
+        self,
+        parts: Mapping[AgentId, AgentConfig],
+        protocol: ProtocolOf,
+        seed: int = 0,
+        faults: FaultsSection | Mapping[str, Any] | None = None,
+        *,
+        durable: bool = True,
+        fate: Fate | None = None,
+        store: Callable[[AgentId], Store] | None = None,
+        snapshot_every: int = SNAPSHOT_INTERVAL_ROUNDS,
+        ids: Mapping[Hashable, AgentId] | None = None,
+    ) -> None:
+        refuse_async_agent(protocol)
+        super().__init__(parts, ids)
+        protocol = add_resume_parameter(protocol)
+        self._nodes: dict[AgentId, Any] = {i: node for node, i in self.ids.items()}
+        self.protocol = protocol
+        self._code = GivenCode(GIVEN_CODE.get())  # each later step belongs to the call that made the network
+        self.trace = Trace()
+        table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
+        free = any(config.free for config in self.parts.values())
+        links = [(i, j) for i, config in self.parts.items() for j in config.hears]
+        events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.parts), links, seed)
+        if fate is None:
+            fate = uniform_delay() if table is None else build_timed_delivery_model(table, events, free=free)
+        self._delivery_model = fate
+        self._has_reported_gaps = False
+        self._outages: list[LinkOutage] = []
+        self.world = SimulatedWorld(
+            self.parts if table is None else apply_slowdowns(self.parts, table),
+            protocol,
+            seed,
+            fate=self._delivery_delays,
+            store=(store or (lambda name: MemoryStore())) if durable else None,
+            snapshot_every=snapshot_every,
+            watcher=self.trace,
+        )
+        self.world.apply_timing(table)
+        self.world.start(events)
+
+    @property
+    def now(self) -> float:
+        """The simulated time in seconds since the network started."""
+        return self.world.network.now
+
+    @property
+    def agents(self) -> dict[AgentId, AgentDriver]:
+        """The ``AgentDriver`` object of each running agent, by agent id."""
+        return self.world.agents
+
+    @property
+    def rejected(self) -> Counter[str]:
+        """The number of messages that the running agents have dropped, by reason."""
+        return sum((agent.rejected for agent in self.agents.values()), Counter())
+
+    def advance(self, seconds: float) -> None:
+        """Advance virtual time by ``seconds``."""
+        until = self.now + seconds
+        reached = [False]
+        self.world.network.call_later(seconds, lambda: reached.__setitem__(0, True))
+        self._run_world(until + 1.0, lambda: reached[0])
+
+    def run_until(self, condition: Callable[[], bool] | None, limit: float = 1000.0) -> None:
+        """Advance virtual time until the condition holds or, if it is None, until every agent has finished.
+
+        Raises:
+            vicinal.broker.virtual.Stalled: if it does not within ``limit`` virtual seconds from now.
+        """
+        if condition is None:
+            self._run_world(self.now + limit)
+            return
+
+        def holds() -> bool:
+            result = condition()
+            if result and (gap := describe_hidden_verdict("the condition of run_until", result)):
+                log_unchecked(gap)
+            return result
+
+        self._run_world(self.now + limit, holds)
+
+    def run(self, limit: float = 10_000.0) -> dict[Any, Any]:
+        """Run until every agent has finished, and return the protocols' results by node.
+
+        Raises:
+            vicinal.broker.virtual.Stalled: if an agent keeps rejecting a message that it needs, or the run
+                takes more than ``limit`` further virtual seconds.
+            AgentError: if a protocol or a validator raises.
+        """
+        self._run_world(self.now + limit)
+        self._report_gaps_once()
+        with self._code.use():
+            return self._index_by_node({name: agent.result for name, agent in self.agents.items()})
+
+    def _run_world(self, limit: float, until: Callable[[], bool] | None = None) -> None:
+        if len(self.world.lives) < len(self.parts):  # a test may define a class again to try an upgrade
+            prefer_successors(self._code)
+        with self._code.use():
+            self.world.run(limit, until)
+
+    def _index_by_node(self, results: Mapping[AgentId, Any]) -> dict[Any, Any]:
+        return {self._nodes[name]: result for name, result in results.items()}
+
+    def call_later(self, seconds: float, action: Callable[[], None]) -> None:
+        """Schedule an action to run after ``seconds`` of virtual time."""
+        self.world.network.call_later(seconds, action)
+
+    def kill(self, agent: Hashable, down: float = 1.0, *, forget: bool = False) -> None:
+        """Kill an agent now and restart it after ``down`` seconds, or never if ``down`` is infinite.
+
+        With ``forget``, the agent also loses its store.
+        """
+        self.world.kill(self._find_id(agent), down, forget=forget)
+
+    def leave(self, agent: Hashable) -> None:
+        """Make an agent leave the run permanently."""
+        self.world.leave(self._find_id(agent))
+
+    def client(self, name: str, on_message: OnMessage = lambda topic, payload: None) -> VirtualClient:
+        """Connect an extra client that can observe or inject messages. Topic permissions do not apply."""
+        return self.world.network.connect(name, on_message)
+
+    def pause(self, agent: Hashable, seconds: float) -> None:
+        """Pause an agent for ``seconds`` of virtual time."""
+        self.world.pause(self._find_id(agent), seconds)
+
+    def partition(self, *groups: Iterable[Hashable]) -> None:
+        """Drop all messages between these groups of agents until ``heal``. The agents that are not listed
+        form one more group. Messages that are already in transit still arrive.
+
+        Raises:
+            ValueError: if an agent is unknown or listed twice, or all agents are in one group.
+        """
+        side = self._number_groups(groups)
+        self._outages.append(LinkOutage(self.now, math.inf, side=side))
+        self.trace.happened(self.now, f"partition {side}")
+
+    def cut(self, first: Hashable, second: Hashable, *, one_way: bool = False) -> None:
+        """Drop all messages between two neighbours until ``heal``, or with ``one_way`` only those from
+        ``first`` to ``second``. Messages that are already in transit still arrive.
+
+        Raises:
+            ValueError: if the agents are not neighbours.
+        """
+        i, j = self._find_link(first, second)
+        self._outages.append(LinkOutage(self.now, math.inf, {(i, j)} if one_way else {(i, j), (j, i)}))
+        self.trace.happened(self.now, f"cut {i} {j}")
+
+    def heal(self) -> None:
+        """Undo every ``partition`` and ``cut``. Faults from the ``faults`` table keep their schedule."""
+        self._outages.clear()
+        self.trace.happened(self.now, "heal")
+
+    def _delivery_delays(
+        self, rng: random.Random, src: str, dst: str, topic: str, now: float
+    ) -> Sequence[float]:
+        if (
+            self._outages
+            and src in self.parts
+            and dst in self.parts
+            and any(outage.blocks_link(src, dst) for outage in self._outages)
+        ):
+            return ()
+        return self._delivery_model(rng, src, dst, topic, now)
+
+    def lockstep(self) -> lockstep.LockstepResult:
+        """Run the same protocol in lockstep, stepping all agents in turn without a network or faults. Return
+        the outcome, with results keyed by graph node, for comparison with the networked run.
+        """
+        results, rounds = self._run_in_lockstep()
+        with self._code.use():
+            return lockstep.LockstepResult(self._index_by_node(results), max(rounds.values()))
+
+    def _run_in_lockstep(self) -> tuple[dict[AgentId, Any], dict[AgentId, int]]:
+        """Return each agent's result, and its number of rounds."""
+        rounds: dict[AgentId, int] = {}
+        with self._code.use():
+            # The wrapper keeps a mechanism's vectorised version from standing in for its protocol.
+            blocks = [block_of(island, partial(self.protocol)) for island in split_into_islands(self.parts)]
+            ended = lockstep.run_block(
+                step_islands(blocks, self.parts, rounds), lambda round_, messages: None
+            )
+        return dict(sorted(ended.results.items())), rounds
+
+    def assert_equals_lockstep(self) -> None:
+        """Assert that every agent returned the same result, in the same round, as in a fault-free run without
+        a network (see ``lockstep``).
+
+        Raises:
+            AssertionError: naming the first agent that differs.
+        """
+        results, rounds = self._run_in_lockstep()
+        for name, result in results.items():
+            agent = self.agents[name]
+            assert _results_equal(agent.result, result), (
+                f"{name} returned {agent.result!r}, in lockstep {result!r}"
+            )
+            assert agent.protocol_instance.rounds_sent == rounds[name], f"{name} ended in round {agent.round}"
+        self._report_gaps_once()
+
+    def _report_gaps_once(self) -> None:
+        if not self._has_reported_gaps:
+            self._has_reported_gaps = True
+            self.world.count_evidence().report()
+
+
+def refuse_async_agent(protocol: object) -> None:
+    """Raise ``TypeError`` if an ``async def`` agent is given in place of a protocol."""
+    if inspect.iscoroutinefunction(protocol):
+        raise TypeError(
+            f"protocol: {getattr(protocol, '__name__', protocol)} is an `async def` agent; expected a "
+            "generator function. Run it with vicinal.Simulation, or in processes with vicinal.run"
+        )
+
+
+def _results_equal(first: object, second: object) -> bool:
+    """Compare two results exactly, including results that contain arrays."""
+    try:
+        return bool(first == second)
+    # Comparing arrays gives no single truth value, so compare the results as JSON instead.
+    except ValueError:
+        first_json, second_json = (
+            json.dumps(to_plain_data(x), default=lambda array: array.tolist()) for x in (first, second)
+        )
+        return first_json == second_json
+
+
+async def run_in_processes(
+    parts: Mapping[AgentId, AgentConfig],
+    protocol: str | ProtocolOf,
+    *,
+    hosts: int | None = None,
+    overrides: Sequence[str] = (),
+    faults: FaultsSection | Mapping[str, Any] | None = None,
+    during: Callable[[ProcessNetwork], Awaitable[None]] | None = None,
+    ids: Mapping[Hashable, AgentId] | None = None,
+    _private: Mapping[Any, Any] | None = None,
+    _loaded: LoadedScenario | None = None,
+) -> dict[AgentId, dict[str, Any]]:
+    """Run a protocol with one operating-system process per agent over an embedded broker.
+
+    Args:
+        parts: configurations from ``parts_of``; at least two agents.
+        protocol: a function, or its name as ``module:function``. A closure or a script's function is copied.
+        hosts: the number of processes to spread the agents over; by default one per agent.
+        overrides: ``dotted.key=value`` settings for the sections ``broker`` and ``recovery``.
+        faults: a ``FaultsSection`` table or the equivalent dict, which names agents by id.
+        during: an ``async def`` function that is called with the ``ProcessNetwork`` once every agent has
+            reported, to partition, cut and heal it. If it raises, the run ends with that exception.
+        ids: graph node -> agent id, for ``during``. By default the nodes are the ids.
+    Returns:
+        Agent id -> its final report. ``["result"]`` is the protocol's return value as JSON data: dataclasses
+            become dicts, and tuples and arrays become lists.
+    Raises:
+        RunFailed: naming the agent and the cause. All processes have exited by then.
+        AssertionError: if the agents finish before ``during`` does.
+    """
+    from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
+
+    # Look only at modules that are loaded already. The agents report a name that cannot be imported.
+    if not isinstance(protocol, str) or protocol.partition(":")[0] in sys.modules:
+        with contextlib.suppress(ValueError):
+            refuse_async_agent(import_object(protocol) if isinstance(protocol, str) else protocol)
+    with keep_given_code():
+        target = assign_import_path(protocol)
+        script = copy_script_code([target], logging.getLogger("vicinal").warning, [parts, _private])
+        root = None if isinstance(protocol, str) and _loaded is None else find_import_root(target)
+        folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
+        loaded = _loaded or _load_placeholder(
+            _describe_network(parts, target, faults) | parse_overrides(overrides)
+        )
+    network = ProcessNetwork(parts, ids)
+    with tempfile.TemporaryDirectory() as directory:
+        settings = LaunchSettings(
+            hosts,
+            None,
+            Path(directory),
+            network.update_progress,
+            lambda text: None,
+            protocol=target if _loaded is None else DEFAULT_PROTOCOL,
+            import_path=tuple(folders),
+            attach=network.attach,
+            script=script,
+        )
+        unrecorded_configs = {name: replace(config, record_every=0) for name, config in parts.items()}
+        running = run_processes(loaded, unrecorded_configs, RUN, settings)
+        reports, _, _ = await (running if during is None else network.run_beside(running, during))
+    return reports
+
+
+def parse_overrides(overrides: Sequence[str]) -> dict[str, object]:
+    """Return ``dotted.key=value`` strings as a dict."""
+    return {key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)}
+
+
+def _load_placeholder(overrides: Mapping[str, object]) -> LoadedScenario:
+    """Return a scenario for the launcher. Only its graph and its broker, recovery and fault settings are
+    used, because the agents' configurations are passed separately.
+
+    Raises:
+        ScenarioError: without the placeholder's file and options, which the user did not name.
+    """
+    from vicinal.topologies import load_scenario
+
+    try:
+        return load_scenario("ring-12", overrides)
+    except ScenarioError as error:
+        origin = choose_spelling(command="--set [^)]*", python="overrides=")
+        text = re.sub(rf"^.*?ring-12\.toml: | \(from {origin}\)", "", str(error), flags=re.MULTILINE)
+        raise ScenarioError(text) from None
+
+
+def _describe_network(
+    configs: Mapping[AgentId, AgentConfig], function: str, faults: FaultsSection | Mapping[str, Any] | None
+) -> dict[str, object]:
+    """Return the overrides that give a scenario these agents' graph, and these faults."""
+    directed = any(config.hears != config.heard_by for config in configs.values())
+    edges = [[j, i] for i, config in configs.items() for j in config.hears if directed or i < j]
+    overrides: dict[str, object] = {
+        "topology": {"nodes": list(configs), "edges": edges, "directed": directed},
+        "record.every": 0,
+    }
+    is_connected = is_strongly_connected(nx.DiGraph({i: config.hears for i, config in configs.items()}))
+    if len(configs) == 2 or not is_connected:  # the placeholder's mechanism needs three connected agents
+        overrides["mechanism"] = {"agent": DEFAULT_PROTOCOL if is_connected else function}
+        overrides["environment"] = {}
+    if faults is not None:
+        first = next(iter(configs.values()))
+        table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
+        overrides["faults"] = table.model_dump(mode="json", exclude_unset=True)
+        overrides["synchrony.mode"] = "free" if first.free else "rounds"
+        overrides["recovery.on_down"] = first.on_down
+    return overrides
