@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.harness.network import Network, ProcessNetwork, parts_of, run_in_processes, to_directed_graph
+from tests.harness.network import Network, parts_of, to_directed_graph
+from tests.harness.processes import ProcessNetwork, run_in_processes
 
 
 @pytest.fixture
@@ -87,7 +88,7 @@ def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
             faults=faults,
             during=during,
             ids=ids,
-            _private=private,
+            private=private,
         )
         return {node: reports[i] for node, i in ids.items() if i in reports}
 

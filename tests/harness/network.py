@@ -1,57 +1,42 @@
-"""Networks for testing protocols, either in virtual time with faults or over real processes.
+"""A network for testing protocols in virtual time, with faults.
 
-The fixtures in ``fixtures.py`` create these networks. A protocol is a generator function
-that takes an AgentConfig and, optionally, a snapshot; see docs/guides/protocol.md.
+A protocol is a generator function that takes an AgentConfig and, optionally, a snapshot.
 """
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 import json
-import logging
 import math
-import re
-import sys
-import tempfile
 from collections import Counter
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
 from vicinal.broker import codec, topics
 from vicinal.broker._faults.virtual_links import LinkOutage
-from vicinal.broker._spelling import choose_spelling
 from vicinal.broker.virtual import uniform_delay
-from vicinal.interface._importable import assign_import_path, find_import_root
-from vicinal.interface.errors import ScenarioError
+from vicinal.interface.game import Game
 from vicinal.interface.registry import block_of
 from vicinal.node._driver.agent import SNAPSHOT_INTERVAL_ROUNDS
+from vicinal.node._driver.failure_detector import SUSPICION_GRACE_SECONDS
 from vicinal.node._driver.store import MemoryStore
 from vicinal.node._user_code.classes import prefer_successors
-from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, keep_given_code
+from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
 from vicinal.node.protocol._evidence import describe_hidden_verdict, log_unchecked
 from vicinal.node.protocol._islands import split_into_islands, step_islands
 from vicinal.node.protocol._resumable import add_resume_parameter
 from vicinal.node.protocol._stopping import SETTLING_KIND
-from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
 from vicinal.node.protocol.plain_data import to_plain_data
-from vicinal.runner._launch.faults.link_control import NetworkMembers
-from vicinal.runner._launch.faults.link_control import ProcessNetwork as ProcessNetwork
-from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._virtual.graph_configs import RUN as RUN
-from vicinal.runner._virtual.graph_configs import TICK as TICK
-from vicinal.runner._virtual.graph_configs import parts_of as parts_of
-from vicinal.runner._virtual.graph_configs import to_directed_graph as to_directed_graph
+from vicinal.runner._virtual.graph_configs import RUN, assign_node_ids
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
-from vicinal.topologies._graphs.connectivity import is_strongly_connected
-from vicinal.topologies._sections.overrides import parse_toml_value
+from vicinal.topologies._loading.node_names import find_agent_id, number_groups
+from vicinal.topologies._python_api.sources import to_simple_graph
 from vicinal.topologies.faults import FaultsSection, schedule
 
 if TYPE_CHECKING:
@@ -61,12 +46,65 @@ if TYPE_CHECKING:
     from vicinal.broker.virtual import Fate, VirtualClient
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.store import Store
-    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.faults import AnyEvent
 
+# The default number of seconds between two steps (ticks) of an agent in asynchronous mode.
+TICK = 0.05
 _TYPED_FORMAT = codec.WireFormat(typed_arrays=True)
-Edge = tuple[str, str]
 ProtocolOf = Callable[..., Any]
+
+
+def to_directed_graph(source: object, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
+    """Convert a networkx graph, a dict of neighbours or a list of edges to a directed graph. Return that
+    graph and the agent id of each node.
+    """
+    if directed and not isinstance(source, nx.Graph):
+        source = nx.DiGraph(source)
+    graph = to_simple_graph(source).to_directed()
+    return graph, assign_node_ids(graph)
+
+
+def parts_of(
+    edges: Any,
+    *,
+    directed: bool = False,
+    contract: Mapping[str, Any] | None = None,
+    private: Mapping[Any, Any] | None = None,
+    synchrony: str = "rounds",
+    tick: float = TICK,
+    on_down: str = "wait",
+    grace: float = SUSPICION_GRACE_SECONDS,
+    rules: Mapping[str, Any] | None = None,
+    on_state_loss: str = "restart",
+    typed_arrays: bool = False,
+) -> dict[AgentId, AgentConfig]:
+    """Return the configuration of every agent in a graph, by agent id.
+
+    Args:
+        edges: a networkx graph, a dict of neighbours or a list of edges. Nodes are converted to agent ids as
+            in ``vicinal.run``. A directed edge (i, j) means that i receives messages from j.
+        directed: whether a list or dict describes directed edges. A networkx graph keeps its own type.
+        contract: another name for ``rules``.
+        private: node or agent id -> the agent's private input.
+        synchrony: ``rounds``, or ``free`` for asynchronous mode.
+        tick: seconds between two ticks in asynchronous mode.
+        on_down: whether to ``wait`` for a neighbour that is down, or ``continue`` without it.
+        grace: seconds for which a neighbour must be suspected before it counts as down.
+        rules: the public rules, which every agent receives.
+        on_state_loss: whether all agents ``restart`` when one has lost its state, or that agent starts over
+            alone to ``rejoin`` the others. Rejoining needs asynchronous mode.
+        typed_arrays: whether messages may hold float32 and integer arrays. Those of a protocol function may,
+            and those of a mechanism may not.
+    """
+    graph, ids = to_directed_graph(edges, directed)
+    private_by_node = {} if private is None else private
+    inputs = {i: private_by_node.get(node, private_by_node.get(i, {})) for node, i in ids.items()}
+    private_inputs = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
+    game = Game(dict(rules or contract or {}), {i: {} for i in private_inputs}, nx.relabel_nodes(graph, ids))
+    ticks = tick if synchrony == "free" else None
+    configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace, on_state_loss=on_state_loss)
+    wire = _TYPED_FORMAT if typed_arrays else None
+    return {i: replace(config, utility=private_inputs[i], _wire_format=wire) for i, config in configs.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +201,34 @@ class Trace:
             if delivery.kind not in kinds:
                 kinds.append(delivery.kind)
         assert kinds == list(expected), f"message kinds came in the order {kinds}, expected {list(expected)}"
+
+
+class NetworkMembers:
+    """The agents of a test network, and the validation of faults that name them.
+
+    Args:
+        parts: the agents' configurations.
+        ids: graph node -> agent id. By default the nodes are the ids.
+    """
+
+    def __init__(self, parts: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None) -> None:
+        self.parts = dict(parts)
+        self.ids: dict[Hashable, AgentId] = {i: i for i in parts} if ids is None else dict(ids)
+
+    def _find_id(self, agent: Hashable) -> AgentId:
+        """Return an agent's id, given either its node in the user's graph or the id itself."""
+        return find_agent_id(agent, self.ids, self.parts)
+
+    def _find_link(self, first: Hashable, second: Hashable) -> tuple[AgentId, AgentId]:
+        """Return the ids of two neighbours."""
+        i, j = self._find_id(first), self._find_id(second)
+        if j not in (*self.parts[i].hears, *self.parts[i].heard_by):
+            raise ValueError(f"cut: agents {first!r} and {second!r} are not neighbours")
+        return i, j
+
+    def _number_groups(self, groups: Iterable[Iterable[Hashable]]) -> dict[AgentId, int]:
+        """Return the number of each listed agent's group in a partition."""
+        return number_groups(groups, self.ids, self.parts)
 
 
 class Network(NetworkMembers):
@@ -411,111 +477,3 @@ def _results_equal(first: object, second: object) -> bool:
             json.dumps(to_plain_data(x), default=lambda array: array.tolist()) for x in (first, second)
         )
         return first_json == second_json
-
-
-async def run_in_processes(
-    parts: Mapping[AgentId, AgentConfig],
-    protocol: str | ProtocolOf,
-    *,
-    hosts: int | None = None,
-    overrides: Sequence[str] = (),
-    faults: FaultsSection | Mapping[str, Any] | None = None,
-    during: Callable[[ProcessNetwork], Awaitable[None]] | None = None,
-    ids: Mapping[Hashable, AgentId] | None = None,
-    _private: Mapping[Any, Any] | None = None,
-    _loaded: LoadedScenario | None = None,
-) -> dict[AgentId, dict[str, Any]]:
-    """Run a protocol with one operating-system process per agent over an embedded broker.
-
-    Args:
-        parts: configurations from ``parts_of``; at least two agents.
-        protocol: a function, or its name as ``module:function``. A closure or a script's function is copied.
-        hosts: the number of processes to spread the agents over; by default one per agent.
-        overrides: ``dotted.key=value`` settings for the sections ``broker`` and ``recovery``.
-        faults: a ``FaultsSection`` table or the equivalent dict, which names agents by id.
-        during: an ``async def`` function that is called with the ``ProcessNetwork`` once every agent has
-            reported, to partition, cut and heal it. If it raises, the run ends with that exception.
-        ids: graph node -> agent id, for ``during``. By default the nodes are the ids.
-    Returns:
-        Agent id -> its final report. ``["result"]`` is the protocol's return value as JSON data: dataclasses
-            become dicts, and tuples and arrays become lists.
-    Raises:
-        RunFailed: naming the agent and the cause. All processes have exited by then.
-        AssertionError: if the agents finish before ``during`` does.
-    """
-    from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
-
-    # Look only at modules that are loaded already. The agents report a name that cannot be imported.
-    if not isinstance(protocol, str) or protocol.partition(":")[0] in sys.modules:
-        with contextlib.suppress(ValueError):
-            refuse_async_agent(import_object(protocol) if isinstance(protocol, str) else protocol)
-    with keep_given_code():
-        target = assign_import_path(protocol)
-        script = copy_script_code([target], logging.getLogger("vicinal").warning, [parts, _private])
-        root = None if isinstance(protocol, str) and _loaded is None else find_import_root(target)
-        folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
-        loaded = _loaded or _load_placeholder(
-            _describe_network(parts, target, faults) | parse_overrides(overrides)
-        )
-    network = ProcessNetwork(parts, ids)
-    with tempfile.TemporaryDirectory() as directory:
-        settings = LaunchSettings(
-            hosts,
-            None,
-            Path(directory),
-            network.update_progress,
-            lambda text: None,
-            protocol=target if _loaded is None else DEFAULT_PROTOCOL,
-            import_path=tuple(folders),
-            attach=network.attach,
-            script=script,
-        )
-        unrecorded_configs = {name: replace(config, record_every=0) for name, config in parts.items()}
-        running = run_processes(loaded, unrecorded_configs, RUN, settings)
-        reports, _, _ = await (running if during is None else network.run_beside(running, during))
-    return reports
-
-
-def parse_overrides(overrides: Sequence[str]) -> dict[str, object]:
-    """Return ``dotted.key=value`` strings as a dict."""
-    return {key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)}
-
-
-def _load_placeholder(overrides: Mapping[str, object]) -> LoadedScenario:
-    """Return a scenario for the launcher. Only its graph and its broker, recovery and fault settings are
-    used, because the agents' configurations are passed separately.
-
-    Raises:
-        ScenarioError: without the placeholder's file and options, which the user did not name.
-    """
-    from vicinal.topologies import load_scenario
-
-    try:
-        return load_scenario("ring-12", overrides)
-    except ScenarioError as error:
-        origin = choose_spelling(command="--set [^)]*", python="overrides=")
-        text = re.sub(rf"^.*?ring-12\.toml: | \(from {origin}\)", "", str(error), flags=re.MULTILINE)
-        raise ScenarioError(text) from None
-
-
-def _describe_network(
-    configs: Mapping[AgentId, AgentConfig], function: str, faults: FaultsSection | Mapping[str, Any] | None
-) -> dict[str, object]:
-    """Return the overrides that give a scenario these agents' graph, and these faults."""
-    directed = any(config.hears != config.heard_by for config in configs.values())
-    edges = [[j, i] for i, config in configs.items() for j in config.hears if directed or i < j]
-    overrides: dict[str, object] = {
-        "topology": {"nodes": list(configs), "edges": edges, "directed": directed},
-        "record.every": 0,
-    }
-    is_connected = is_strongly_connected(nx.DiGraph({i: config.hears for i, config in configs.items()}))
-    if len(configs) == 2 or not is_connected:  # the placeholder's mechanism needs three connected agents
-        overrides["mechanism"] = {"agent": DEFAULT_PROTOCOL if is_connected else function}
-        overrides["environment"] = {}
-    if faults is not None:
-        first = next(iter(configs.values()))
-        table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
-        overrides["faults"] = table.model_dump(mode="json", exclude_unset=True)
-        overrides["synchrony.mode"] = "free" if first.free else "rounds"
-        overrides["recovery.on_down"] = first.on_down
-    return overrides
