@@ -6,6 +6,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from tests.broker.cables import break_connections
 from tests.broker.test_packets import packet, text
 from tests.node.process.memory_broker import ADDRESS
 from tests.node.process.virtual_time import elapsed, in_virtual_time
@@ -124,7 +125,7 @@ async def test_a_broken_connection_ends_at_once_on_both_sides(cause):
         if cause == "garbage":
             client.protocol.data_received(b"\xff" * 6)
         else:
-            proxy.break_connections()
+            break_connections(proxy)
         assert client.closed_at == broker.closed_at == 0
         assert proxy.counts["broken"] == (cause == "garbage")
 

@@ -22,6 +22,14 @@ IDS = ["Koln", "New_York", "Bonn"]
 MINIMUM = {"name": "consensus", "primitive": "minimum"}
 
 
+def read_agent_scores(path, agents, ranks, seed):
+    """Return the names of the alternatives in a file of preferences, and each agent's scores."""
+    file = preference_files.read_preference_file(path)
+    named = preference_files.match_voters_by_name(file, path.name, agents, {})
+    voters = named or preference_files.assign_voters_in_order(file, path.name, agents, ranks, seed)
+    return file.names, {i: scores for i, (_, scores) in voters.items()}
+
+
 def values(table, graph=TOWNS):
     return scenario_from_arguments(graph, utilities=table, mechanism=MINIMUM).resolved()["environment"][
         "values"
@@ -214,7 +222,7 @@ def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     for text in texts * 400:
         path.write_text(damage(text, rng).replace("9" * 400, "9" * 5000), "utf-8")
         try:
-            names, scores = preference_files.read_agent_scores(path, ["a", "b"], "linear", 0)
+            names, scores = read_agent_scores(path, ["a", "b"], "linear", 0)
         except Invalid as error:
             errors.append(str(error))
         else:

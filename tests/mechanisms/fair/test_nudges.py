@@ -8,8 +8,8 @@ import itertools
 import math
 
 import pytest
-from vicinal.mechanisms.fair._evaluation.equilibria import find_pure_equilibria
 
+from tests.mechanisms.fair.equilibria import find_pure_equilibria
 from vicinal.mechanisms.fair._protocol.agent import sharing
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem
 from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior

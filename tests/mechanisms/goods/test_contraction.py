@@ -20,7 +20,6 @@ from vicinal.mechanisms.goods._protocol.private_contraction import (
     curvature_range,
     decoding_weight_sum,
     excess_decoding_weight,
-    jacobian_row_sum,
     proof_delta,
     proof_eps,
     proof_halvings,
@@ -35,6 +34,11 @@ from vicinal.node.utilities import build
 LAWS = settings(deadline=None, max_examples=40, derandomize=True)
 graphs = st.builds(random_graph, n=st.integers(3, 12), seed=st.integers(0, 10_000), directed=st.booleans())
 ranges = st.tuples(st.floats(0.04, 25.0), st.floats(0.04, 25.0)).map(sorted)
+
+
+def jacobian_row_sum(routes, eps, delta, a):
+    """Return L_i(a), the absolute row sum of the Jacobian of a best-response demand, where a = -1/v''."""
+    return row_bound(routes, eps, delta, a, a)
 
 
 class Joint:

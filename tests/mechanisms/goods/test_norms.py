@@ -26,6 +26,11 @@ XI = 0.95
 CONDITIONS = {"private": private_contraction, "public": public_contraction}
 
 
+def jacobian_row_sum(routes, eps, delta, h):
+    """Return L_i(h), the absolute row sum of the Jacobian of a best-response demand, where h = -v''."""
+    return public_contraction.row_bound(routes, eps, delta, h, h)
+
+
 class Joint:
     """The joint best response of all agents, as a function of an array of their messages with shape (agents,
     agents + 1, goods).
@@ -100,7 +105,7 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
     for k, i in enumerate(beta.agents):
         for good in range(goods):
             h = float(-2 * utilities.theta[k, good])
-            row = public_contraction.jacobian_row_sum(beta.routes[i], 1 - XI, delta, h)
+            row = jacobian_row_sum(beta.routes[i], 1 - XI, delta, h)
             # Each Jacobian entry is the difference of two best responses of magnitude 100. The tolerances
             # below therefore allow a rounding error of 1e-14 per entry.
             assert sums[k, 0, good] == pytest.approx(row, rel=0, abs=1e-10)
@@ -115,9 +120,7 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
 def test_public_rows_are_the_exact_ones(graph, eps, h, delta):
     for route in routes(graph).values():
         exact = literal_row(route, 1 - Fraction(eps), Fraction(delta), Fraction(h))
-        assert public_contraction.jacobian_row_sum(route, eps, delta, h) == pytest.approx(
-            float(exact), rel=1e-11
-        )
+        assert jacobian_row_sum(route, eps, delta, h) == pytest.approx(float(exact), rel=1e-11)
 
 
 @LAWS
@@ -126,7 +129,7 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
     low, high = h
     inside = min(high, low + share * (high - low))
     for route in routes(graph).values():
-        row = public_contraction.jacobian_row_sum(route, eps, delta, inside)
+        row = jacobian_row_sum(route, eps, delta, inside)
         bound = public_contraction.row_bound(route, eps, delta, low, high)
         block = public_contraction.row_bound(route, eps, delta, low, high, block=True)
         assert row <= bound * (1 + 1e-12)
@@ -135,7 +138,7 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
             # In the block norm (Euclidean over goods), the contraction bound has two terms. If the price
             # scale delta is large, both terms are largest for the utility with the least curvature. The bound
             # must then equal the Jacobian's row sum for that utility.
-            lowest = public_contraction.jacobian_row_sum(route, eps, delta, low)
+            lowest = jacobian_row_sum(route, eps, delta, low)
             assert block == pytest.approx(lowest, rel=1e-12)
 
 

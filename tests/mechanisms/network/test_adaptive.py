@@ -8,12 +8,12 @@ import math
 from types import SimpleNamespace
 
 import pytest
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 import vicinal
 from tests.harness.network import Network
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.capacity_in_use import CapacityMonitor
+from tests.mechanisms.network.central_run import run_centrally
 from tests.mechanisms.network.test_leaving import in_lockstep
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from vicinal.interface.strategies import bundled

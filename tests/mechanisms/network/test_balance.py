@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.network.literal import off_equilibrium
+from tests.mechanisms.network.profiles import refund_power_sums
 from vicinal.mechanisms.network._protocol.contracts import refunds
 
 
@@ -19,7 +20,7 @@ def test_eight_power_sums_equal_the_literal_double_sums(n):
         c, eta = float(rng.uniform(1, 10)), float(rng.uniform(0.01, 10))
         for i in range(n):
             others = [j for j in range(n) if j != i]
-            sums = refunds.refund_power_sums([p[j] for j in others], [z[j] for j in others])
+            sums = refund_power_sums([p[j] for j in others], [z[j] for j in others])
             found = refunds.always_balanced_refund(n, sums, c, eta)
             scale = abs(off_equilibrium(p, z, i, c, eta)) + eta * c**2 * sum(p) ** 2
             assert abs(found - off_equilibrium(p, z, i, c, eta)) <= 1e-13 * scale

@@ -5,10 +5,11 @@ from __future__ import annotations
 import itertools
 
 import pytest
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
+from tests.mechanisms.network.central_run import run_centrally
+from tests.mechanisms.network.profiles import unicast_equilibrium_messages
+from vicinal.mechanisms.network._evaluation import naive_prices
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
 from vicinal.mechanisms.network._protocol.prices.best_response import (
@@ -61,9 +62,7 @@ def test_hiding_demand_pays_only_without_the_mechanism():
     assert found[1.0] == pytest.approx((2.933, 0.5220), abs=5e-4)
     assert found[0.7] == pytest.approx((2.768, 0.5534), abs=5e-4)
     assert 100.0 * (found[0.7][1] / found[1.0][1] - 1.0) == pytest.approx(6.0, abs=0.05)
-    tables = group_quotes_by_link(
-        outcome_measures.unicast_equilibrium_messages(contracts, planned(contracts))
-    )
+    tables = group_quotes_by_link(unicast_equilibrium_messages(contracts, planned(contracts)))
     lie = best_quotes_for_demand(contracts["a1"], tables, NO_LIMIT, 0.7 * tables["corn"]["a1"][0])
     assert payoff_given_quotes(contracts["a1"], tables, NO_LIMIT, lie) < payoff_given_quotes(
         contracts["a1"], tables, NO_LIMIT

@@ -8,9 +8,17 @@ import itertools
 
 import numpy as np
 import pytest
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.central_run import run_centrally
+from tests.mechanisms.network.profiles import (
+    largest_deviation_gains,
+    one_shot_regrets,
+    play_best_responses,
+    price_spread,
+    scale_demands_to_fit,
+    unicast_equilibrium_messages,
+)
 from tests.mechanisms.network.test_dynamics import error, optimum_of, run
 from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
 from vicinal.mechanisms.network._evaluation.precheck import find_precheck_problem
@@ -18,9 +26,7 @@ from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, gr
 from vicinal.mechanisms.network._protocol.contracts.multicast import ring_neighbours
 from vicinal.mechanisms.network._protocol.prices.best_response import (
     best_quotes_for_demand,
-    one_shot_regrets,
     payoff_given_quotes,
-    play_best_responses,
     scaling_limit_of_other_links,
     scaling_limits_by_link,
 )
@@ -41,7 +47,7 @@ def shares_of(contracts, tables):
 def test_unicast_equilibria(kind, strong, scale):
     contracts = getattr(instances, kind)(strong=strong)
     optimum = optimum_of(contracts)
-    tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum, scale))
+    tables = group_quotes_by_link(unicast_equilibrium_messages(contracts, optimum, scale))
     found = shares_of(contracts, tables)
     for i, c in contracts.items():
         assert found[i].allocation == pytest.approx(optimum.allocation[i], abs=1e-11)
@@ -52,7 +58,7 @@ def test_unicast_equilibria(kind, strong, scale):
     total, size = outcome_measures.tax_sums(found)
     assert abs(total) <= 1e-9 * size if strong else total == pytest.approx(size)
     assert min(outcome_measures.participation_gains(contracts, found).values()) >= 0.0
-    assert max(outcome_measures.largest_deviation_gains(contracts, tables).values()) <= 1e-9
+    assert max(largest_deviation_gains(contracts, tables).values()) <= 1e-9
     assert outcome_measures.worst_overload(contracts, {i: s.allocation for i, s in found.items()}) == 0.0
 
 
@@ -62,7 +68,7 @@ def test_multicast_play_ends_at_an_equilibrium(rules):
     _, steps = run(contracts, PriceDynamics("fast"), 120)
     total, size = outcome_measures.tax_sums(steps[-1].shares)
     assert abs(total) <= 1e-9 * size if rules["strong"] else total > 0
-    assert max(outcome_measures.largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
+    assert max(largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
     assert min(outcome_measures.participation_gains(contracts, steps[-1].shares).values()) >= 0.0
 
 
@@ -103,7 +109,7 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
 def test_linear_equilibria_exist_for_every_eta(balance, eta):
     contracts = instances.five(balance=balance, eta=eta)
     _, steps = run(contracts, PriceDynamics("padr"), 200)
-    assert max(outcome_measures.largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
+    assert max(largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
     total, size = outcome_measures.tax_sums(steps[-1].shares)
     assert balance == "weak" or abs(total) <= 1e-9 * size
 
@@ -113,7 +119,7 @@ def test_local_public_goods_end_balanced_and_nobody_deviates():
     _, steps = run(contracts, PriceDynamics("fast"), 200)
     total, size = outcome_measures.tax_sums(steps[-1].shares)
     assert abs(total) <= 1e-9 * size
-    assert max(outcome_measures.largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
+    assert max(largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
 
 
 def test_an_eta_that_is_too_large_leaves_no_equilibrium():
@@ -123,8 +129,8 @@ def test_an_eta_that_is_too_large_leaves_no_equilibrium():
     for eta, gains in ((0.02, False), (3.0, True)):
         contracts = instances.line(eta=eta)
         optimum = optimum_of(contracts)
-        tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
-        assert (max(outcome_measures.largest_deviation_gains(contracts, tables).values()) > 1e-3) is gains
+        tables = group_quotes_by_link(unicast_equilibrium_messages(contracts, optimum))
+        assert (max(largest_deviation_gains(contracts, tables).values()) > 1e-3) is gains
     assert outcome_measures.safe_eta_limit(instances.line(), optimum) < 3.0
 
 
@@ -143,7 +149,7 @@ def test_an_equilibrium_outside_the_feasible_demands_has_a_deficit():
     theta, table = 0.0005, steps[-1].tables["row"]
     outside = {"row": {i: (theta + 1.5 * (q[0] - theta), q[1]) for i, q in table.items()}}
     found = shares_of(contracts, outside)
-    assert max(outcome_measures.largest_deviation_gains(contracts, outside).values()) <= 1e-9
+    assert max(largest_deviation_gains(contracts, outside).values()) <= 1e-9
     total, _ = outcome_measures.tax_sums(found)
     assert total == pytest.approx(
         table["a1"][1]
@@ -199,7 +205,7 @@ def test_the_naive_iteration_pays_an_agent_that_hides_demand_and_the_mechanism_d
             assert prices["corn"] == pytest.approx(optimum.prices["corn"], rel=1e-6)
     assert payoffs[0.7] > 1.1 * payoffs[1.0]
     # At the mechanism's equilibrium, understating the demand by the same factor lowers the payoff.
-    tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
+    tables = group_quotes_by_link(unicast_equilibrium_messages(contracts, optimum))
     c, rest = contracts["a3"], NO_LIMIT
     y = tables["corn"]["a3"][0]
     lie = best_quotes_for_demand(c, tables, rest, 0.7 * y)
@@ -210,10 +216,7 @@ def test_naive_transients_exceed_the_capacity_until_projected():
     contracts = instances.corn()
     _, demands = next(naive_prices.iterate_dual_prices(contracts, 0.1, start=0.1))
     assert outcome_measures.worst_overload(contracts, demands) > 0.1
-    assert (
-        outcome_measures.worst_overload(contracts, naive_prices.scale_demands_to_fit(contracts, demands))
-        <= 4.5e-16
-    )
+    assert outcome_measures.worst_overload(contracts, scale_demands_to_fit(contracts, demands)) <= 4.5e-16
 
 
 def test_every_round_of_play_is_feasible_for_all_mechanisms():
@@ -230,5 +233,5 @@ def test_every_round_of_play_is_feasible_for_all_mechanisms():
 def test_prices_on_a_link_are_equal_in_every_round():
     contracts = instances.line()
     _, steps = run(contracts, PriceDynamics("fast"), 30)
-    assert all(outcome_measures.price_spread(step.tables) == 0.0 for step in steps)
+    assert all(price_spread(step.tables) == 0.0 for step in steps)
     assert error(steps[-1], optimum_of(contracts)) < 1e-3

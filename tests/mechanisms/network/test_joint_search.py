@@ -5,10 +5,11 @@ import math
 
 import numpy as np
 import pytest
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 import vicinal
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.central_run import run_centrally
+from tests.mechanisms.network.profiles import vectorised_payoff_function
 from vicinal.mechanisms.network._evaluation import iteration_metrics
 from vicinal.mechanisms.network._protocol.contracts.contract import group_quotes_by_link
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
@@ -17,7 +18,6 @@ from vicinal.mechanisms.network._protocol.prices import best_response
 from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
 from vicinal.mechanisms.network._protocol.prices.payoff_scan import (
     payoff_function_of_views,
-    vectorised_payoff_function,
 )
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.utilities._fitted_slope import Undefined

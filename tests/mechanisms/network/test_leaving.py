@@ -9,9 +9,9 @@ from dataclasses import replace
 from functools import cache, partial
 
 import pytest
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
 
 from tests.harness.network import Network
+from tests.mechanisms.network.capacity_in_use import CapacityMonitor
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 from vicinal.node.protocol import lockstep

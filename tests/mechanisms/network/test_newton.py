@@ -11,11 +11,11 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
 from tests.harness.network import Network
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.capacity_in_use import CapacityMonitor
+from tests.mechanisms.network.central_run import compute_final_taxes, run_centrally
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program

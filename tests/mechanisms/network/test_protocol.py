@@ -10,10 +10,10 @@ from dataclasses import replace
 from functools import cache
 
 import pytest
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
 from tests.harness.network import Network
+from tests.mechanisms.network.capacity_in_use import CapacityMonitor
+from tests.mechanisms.network.central_run import compute_final_taxes, run_centrally
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
 from vicinal.mechanisms.network._protocol.agent.local_problem import read_price_dynamics
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent

@@ -8,11 +8,12 @@ import itertools
 import math
 
 import pytest
-from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
-from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
 from tests.harness.network import Network
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.capacity_in_use import CapacityMonitor
+from tests.mechanisms.network.central_run import compute_final_taxes, run_centrally
+from tests.mechanisms.network.profiles import one_shot_regrets
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import outcome_measures
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
@@ -84,7 +85,7 @@ def test_best_responses_stay_away_from_the_optimum_and_regret_does_not_vanish(st
     for step in steps[-20:]:
         off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
         assert off > 0.1 * largest
-    assert max(best_response.one_shot_regrets(contracts, steps[-1].tables).values()) > 1e-2
+    assert max(one_shot_regrets(contracts, steps[-1].tables).values()) > 1e-2
 
 
 def distances(contracts, steps):

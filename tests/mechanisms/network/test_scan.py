@@ -10,12 +10,12 @@ import itertools
 
 import numpy as np
 import pytest
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.central_run import run_centrally
+from tests.mechanisms.network.profiles import vectorised_payoff_function
 from vicinal.mechanisms.network._protocol.prices import best_response
 from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
-from vicinal.mechanisms.network._protocol.prices.payoff_scan import vectorised_payoff_function
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 BALANCES = {

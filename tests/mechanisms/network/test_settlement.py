@@ -10,10 +10,10 @@ from functools import cache
 
 import numpy as np
 import pytest
-from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
 
 from tests.harness.network import Network
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.central_run import compute_final_taxes, run_centrally
 from vicinal.mechanisms.network._evaluation import judge, outcome_measures
 from vicinal.mechanisms.network._protocol.agent.progress import MAX_UNREFUNDED_FRACTION
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent

@@ -5,10 +5,10 @@ import itertools
 
 import numpy as np
 import pytest
-from vicinal.mechanisms.network._evaluation.central_run import run_centrally
 
 import vicinal
 from tests.mechanisms.network import instances
+from tests.mechanisms.network.central_run import run_centrally
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network._protocol.prices import receiver_prices, shared_result

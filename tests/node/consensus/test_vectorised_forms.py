@@ -6,6 +6,7 @@ import networkx as nx
 import numpy as np
 import pytest
 
+from tests.node.consensus.bitmasks import decode_agent_bitmask
 from tests.node.consensus.small_graph import GRAPH, configure
 from tests.node.instances import hears, random_graph
 from tests.node.stepping import feed, join_blocks, trace, trace_block
@@ -36,7 +37,7 @@ def format_bits(say):
         ids, largest = body
         if type(largest) is tuple:
             bits, largest = largest
-            ids = size_discovery.decode_agent_bitmask(ids, bits)
+            ids = decode_agent_bitmask(ids, bits)
         body = sorted(ids), largest
     return repr((say.kind, body, say.to, say.record))
 

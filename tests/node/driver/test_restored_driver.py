@@ -6,6 +6,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from tests.costs import list_logged_costs
 from tests.node.driver.scripted import ASYNCHRONOUS, CONFIG, ScriptedAgent
 from vicinal.broker import codec
 from vicinal.node._driver.store import DiskStore, MemoryStore, StoredState
@@ -82,7 +83,7 @@ def test_a_users_protocol_resumes_from_a_state_without_costs(store):
     config = replace(CONFIG, _is_user_protocol=True)
     ScriptedAgent(config, store=store).start().play(1)
     log = ScriptedAgent(config, store=store).driver.protocol_instance.send_log
-    assert log.list_costs().tolist() == [[0, 2, 2], [1, 2, 2]]  # one byte for each of two neighbours
+    assert list_logged_costs(log).tolist() == [[0, 2, 2], [1, 2, 2]]  # one byte for each of two neighbours
 
 
 def inner_protocol(snapshot):
@@ -189,7 +190,7 @@ def play_on_disk(folder, rounds):
     config = replace(CONFIG, _is_user_protocol=True)
     with closing(DiskStore(folder, "b", sync=False)) as disk:
         agent = ScriptedAgent(config, protocol=varying_protocol, store=disk, snapshot_every=10)
-        return agent.start().play(rounds).driver.protocol_instance.send_log.list_costs().tolist()
+        return list_logged_costs(agent.start().play(rounds).driver.protocol_instance.send_log).tolist()
 
 
 def list_varying_costs(rounds):

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.costs import list_logged_costs
 from tests.node.driver.scripted import ASYNCHRONOUS, CONFIG, ScriptedAgent
 from vicinal.broker import codec
 from vicinal.node._driver.rejections import MIN_REJECTIONS
@@ -50,7 +51,7 @@ def test_a_broadcast_costs_nothing_against_the_direction_of_an_edge(body, to, re
     config = replace(ASYNCHRONOUS, hears=("a",), heard_by=("c",), _is_user_protocol=True)
     agent = ScriptedAgent(config, protocol=protocol).start()
     assert [receiver for receiver, _ in agent.take_messages()] == receivers
-    assert agent.driver.protocol_instance.send_log.list_costs().tolist() == [[0, *costs]]
+    assert list_logged_costs(agent.driver.protocol_instance.send_log).tolist() == [[0, *costs]]
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ import zlib
 import numpy as np
 import pytest
 
+from tests.costs import list_logged_costs
 from vicinal.node.protocol import AgentConfig, _cost_spans
 from vicinal.node.protocol._cost_spans import CostSpans, split_packed_rows
 from vicinal.node.protocol._send_log import SendLog
@@ -67,10 +68,10 @@ def test_a_log_returns_to_a_snapshot_inside_a_compressed_block(small_pieces):
         log.add_costs(*row)
     restored = create_log()
     restored.restore(state, log.spans)
-    assert restored.list_costs().tolist() == rows[:6]
+    assert list_logged_costs(restored).tolist() == rows[:6]
     restored.add_costs(6, 2, 99)
-    assert restored.list_costs().tolist() == [*rows[:6], [6, 2, 99]]
-    assert log.list_costs().tolist() == rows
+    assert list_logged_costs(restored).tolist() == [*rows[:6], [6, 2, 99]]
+    assert list_logged_costs(log).tolist() == rows
 
 
 def test_costs_are_packed_only_if_the_runner_would_unpack_them(monkeypatch):
@@ -93,4 +94,4 @@ def test_the_costs_of_a_world_take_less_than_a_byte_for_each_round():
     finally:
         tracemalloc.stop()
     assert kept < rounds
-    assert log.list_costs()[:, 2].sum() == 6 * rounds
+    assert list_logged_costs(log)[:, 2].sum() == 6 * rounds

@@ -5,6 +5,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from tests.costs import list_logged_costs
 from tests.node.stepping import script, trace_block
 from vicinal.broker import codec
 from vicinal.node.protocol import AgentConfig, Say
@@ -33,7 +34,13 @@ def send_from_hub(*says, exact=False, **validators):
 def test_a_broadcast_counts_once_per_listener_and_a_lost_or_empty_message_not_at_all():
     wire, _ = send_from_hub(Say(1.5), Say(1.5), Say("x"), Say(to={"a": 1.5, "b": None, "z": 1.5}), Say())
     # MessagePack needs nine bytes for a float, and two for a letter.
-    assert wire.logs[HUB].list_costs().tolist() == [[0, 2, 18], [1, 2, 18], [2, 2, 4], [3, 1, 9], [4, 0, 0]]
+    assert list_logged_costs(wire.logs[HUB]).tolist() == [
+        [0, 2, 18],
+        [1, 2, 18],
+        [2, 2, 4],
+        [3, 1, 9],
+        [4, 0, 0],
+    ]
 
 
 def test_exact_lockstep_gives_each_receiver_its_own_decoded_copy():

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.costs import read_costs
 from tests.runner import native_protocols
 from tests.runner.launch import held
 from tests.runner.record import noting_agents
@@ -20,7 +21,6 @@ from vicinal._cli.entry_point import main
 from vicinal.runner import api
 from vicinal.runner._deploy.dask import run as placing
 from vicinal.runner._deploy.dask import worker_tasks
-from vicinal.runner._record.measurements.costs import read_costs
 from vicinal.topologies import load_scenario
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes]

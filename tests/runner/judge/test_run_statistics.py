@@ -12,7 +12,7 @@ from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Allocation
 from vicinal.node.protocol import AgentConfig, lockstep
 from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._judge.run_statistics import RunReports, compute_run_statistics, run_length_in_rounds
+from vicinal.runner._judge.run_statistics import RunReports, compute_run_statistics
 from vicinal.runner._judge.simulated_run import find_result_errors, find_tax_sum_errors, graph_diameter
 from vicinal.runner.errors import RunFailed
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
@@ -85,9 +85,8 @@ def test_counters_add_up_over_everybody_and_the_rest_is_a_maximum():
     ],
 )
 def test_a_split_run_ends_with_its_last_component(mode, rounds, stopped, stop_round):
-    statistics, finished, _ = compute(mode, rounds, stopped)
+    statistics, _, _ = compute(mode, rounds, stopped)
     assert (statistics["rounds"], statistics["stopped_in_round"]) == (20, stop_round)
-    assert run_length_in_rounds("rounds", dict(zip("abcdef", rounds, strict=True)), finished, mode) == 20
 
 
 def test_without_a_launch_time_the_first_round_has_no_duration():

@@ -4,7 +4,8 @@ import numpy as np
 import pyarrow.parquet as pq
 import pytest
 
-from vicinal.runner._record.measurements.costs import read_costs, read_total_costs, write_costs_by_agent
+from tests.costs import read_costs
+from vicinal.runner._record.measurements.costs import read_total_costs, write_costs_by_agent
 from vicinal.runner.errors import UserError
 
 ROWS = {"b": [(1, 2, 30), (0, 2, 20)], "a": [0, 1, 5, 3, 1, 7], "silent": []}

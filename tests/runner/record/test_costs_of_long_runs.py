@@ -9,6 +9,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import vicinal
+from tests.costs import read_costs
 from vicinal.node._process.agent_reports import add_send_log
 from vicinal.node.protocol import AgentConfig, _cost_spans
 from vicinal.node.protocol._send_log import SendLog
@@ -126,4 +127,4 @@ def test_an_agent_that_is_killed_in_a_long_run_restores_its_costs():
     assert result.restarts == 1
     assert 22.0 / result.seconds * 2500 > 1200  # the round of the crash; a block has 1,024 spans
     sizes = [1 + k % 3 for k in range(2500)]  # a string has a header of one byte
-    assert costs.read_costs(Path(result.run_dir)).bytes.tolist() == 2 * sizes
+    assert read_costs(Path(result.run_dir)).bytes.tolist() == 2 * sizes

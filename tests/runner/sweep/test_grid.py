@@ -22,7 +22,6 @@ from vicinal.runner._sweep.planning.grid import (
     plugin_setting_keys,
     scenario_format_keys,
     seeds_matter,
-    validate_grid_values,
 )
 from vicinal.runner._sweep.planning.grid_functions import NamedGrid
 from vicinal.runner._sweep.planning.source import InlineScenario
@@ -93,14 +92,14 @@ def test_every_key_that_a_bundled_scenario_uses_is_known():
 def test_value_that_fits_no_combination_is_refused():
     grid = parse_grid(["mechanism.parameters=tuned,eta", "mechanism.xi=0.9"])
     with pytest.raises(UserError, match=r"mechanism.xi.*from grid="):
-        validate_grid_values("star-9", (), grid, 0)
+        load_grid_variants("star-9", (), grid, 0)
 
 
 def test_value_that_fits_some_combinations_is_accepted():
     # A grid is accepted if each value is valid in at least one combination. Here the only invalid combination
     # is asynchronous ("free") mode with exponential averaging.
     grid = parse_grid(["synchrony.mode=free,rounds", "learning.dynamics=exponential,cournot"])
-    assert validate_grid_values("star-9", (), grid, 4).spec.seed == 4
+    assert load_grid_variants("star-9", (), grid, 4)[0].spec.seed == 4
 
 
 def test_numbers_stay_numbers_and_the_rest_is_text():
@@ -200,4 +199,4 @@ def test_an_invalid_scenario_is_not_blamed_on_a_valid_key(tmp_path):
     path.write_text('topology = { generator = "rnig" }\nmechanism.agent = "vicinal.averages:ratio"')
     grid = parse_grid(["mechanism.max_message_mib=1,2"], str(path))
     with pytest.raises(UserError, match=r"topology.generator.*rnig"):
-        validate_grid_values(str(path), (), grid, 0)
+        load_grid_variants(str(path), (), grid, 0)

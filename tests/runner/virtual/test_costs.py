@@ -9,13 +9,13 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.costs import read_costs
 from tests.runner.user_module import user_module  # noqa: F401
 from vicinal import Simulation
 from vicinal.mechanisms import Say
 from vicinal.node._driver.store import DiskStore, StoredState
 from vicinal.node.protocol import AgentConfig
 from vicinal.node.protocol._send_log import SendLog, unpack_costs
-from vicinal.runner._record.measurements.costs import read_costs
 from vicinal.runner._record.measurements.parquet import read_record
 from vicinal.runner._record.run_files.timeline import read_virtual_start
 from vicinal.runner._show.result_table import result_sections

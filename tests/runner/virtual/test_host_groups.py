@@ -5,6 +5,7 @@ import random
 import networkx as nx
 import pytest
 
+from tests.costs import read_costs
 from tests.runner import group_protocols
 from vicinal.broker.virtual import Stalled
 from vicinal.interface.registry import block_of
@@ -14,7 +15,6 @@ from vicinal.node.protocol._send_log import unpack_costs
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, warn_of_fallback
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
-from vicinal.runner._record.measurements.costs import read_costs
 from vicinal.runner._record.recording.send_logs import take_reported_logs
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner._virtual.virtual_time import run_virtual

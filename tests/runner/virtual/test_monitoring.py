@@ -7,13 +7,13 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
+from tests.costs import read_costs
 from tests.harness.network import parts_of
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Say
 from vicinal.node._driver import telemetry
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._modes import lockstep
-from vicinal.runner._record.measurements.costs import read_costs
 from vicinal.runner._record.measurements.estimate_targets import write_estimate_targets
 from vicinal.runner._record.measurements.parquet import ChunkWriter, RecordError, read_record
 from vicinal.runner._virtual import virtual_time

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import numpy as np
 import pytest
@@ -19,18 +20,24 @@ from vicinal.mechanisms.goods._experiments.reproduction.cases import (
     GoodsCase,
 )
 from vicinal.mechanisms.goods._experiments.reproduction.claims import (
-    Line,
     check_broker_matches_lockstep,
     check_thesis_claims,
     fit_log_tail,
-    unexpected_differences,
 )
+
+if TYPE_CHECKING:
+    from vicinal.interface.reproduction import Claim
 
 GRAPH = {"tree": "tree", "er": "ER"}
 KNOWN = "any on ER before any on tree"
 
 
-def lines_of(curves, agreed=None) -> dict[tuple[str, str], Line]:
+def unexpected_differences(lines):
+    """Return the claims that differ from the thesis, except for known differences."""
+    return [line for line in lines if line.verdict == "differs" and not line.known]
+
+
+def lines_of(curves, agreed=None) -> dict[tuple[str, str], Claim]:
     lines = check_thesis_claims(curves.values(), samples.table_1_parameters() if agreed is None else agreed)
     found = {(line.where, line.claim): line for line in lines}
     assert len(found) == len(lines)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.broker.cables import break_connections
 from tests.broker.conftest import RUN, WAIT, Client, fake_server
 from vicinal.broker import access
 from vicinal.broker._faults import proxy as proxy_module
@@ -159,7 +160,7 @@ async def test_a_cut_connection_is_seen_on_both_sides():
     async with net() as n:
         b = await n.connect(READER, STATUS)
         a = await n.connect(SPEAKER, will=Will(STATUS, b"down"))
-        n.proxy.break_connections()
+        break_connections(n.proxy)
         await a.until(lambda: a.lost)
         b = await n.connect(READER, STATUS)
         # The broker published the disconnected client's last will and retained it for this late subscriber.

@@ -7,11 +7,11 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.costs import read_costs
 from tests.runner import group_protocols
 from vicinal._cli.entry_point import main
 from vicinal.agents import launch
 from vicinal.runner._launch.stall_timer import StallTimer
-from vicinal.runner._record.measurements.costs import read_costs
 from vicinal.runner.testing import assert_same_in_all_modes
 
 GROUPS = {"broker.connections": "group"}
