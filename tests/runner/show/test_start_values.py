@@ -65,15 +65,10 @@ def test_the_figure_names_the_start_the_function_the_scale_and_the_unit():
     assert "3 agents, average," in read_headline(figure)
 
 
-def test_the_record_and_the_count_of_rounds_are_those_without_native():
-    native, plain = (
-        run(lockstep=True),
-        run(lockstep=True, agent=average, plot=False),
-    )
-    first, second = (one.to_frame("pyarrow", of="record").drop(["time"]) for one in (native, plain))
-    assert first == second
-    assert native.rounds_to_tolerance == plain.rounds_to_tolerance == 1
-    assert list_drawn_starts(plain.plot("estimate")) == []
+def test_the_start_is_no_round_of_the_record_and_of_the_count_of_rounds():
+    result = run(lockstep=True)
+    assert set(result.to_frame("pyarrow", of="record")["round"].to_pylist()) == {0, 1}
+    assert result.rounds_to_tolerance == 1
 
 
 @pytest.mark.parametrize("recovery", [{}, {"recovery.durable": "snapshot"}], ids=["epoch", "snapshot"])

@@ -12,7 +12,8 @@ from vicinal._functions.answer_check import ROUNDS_TO_TOLERANCE
 from vicinal.interface._component import Component
 from vicinal.interface.checks import measured, shown, unchecked
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
-from vicinal.runner._show.result_table import final_values_table, print_result, result_sections
+from vicinal.runner._show.outcome_text import format_outcome
+from vicinal.runner._show.result_table import print_result, result_sections
 
 PASS = measured("fair", 0, 1, "")
 
@@ -116,8 +117,8 @@ def test_the_record_has_the_path_under_which_the_user_sees_it():
 
 
 def test_the_table_of_final_values_has_the_optimum_of_each_agent():
-    table = final_values_table(result_of(2, optimal_allocation={"n00": [7.0], "n01": [8.0]}))
-    cells = {str(each.header): list(map(str, each.cells)) for each in table.columns}
+    table = format_outcome(result_of(2, optimal_allocation={"n00": [7.0], "n01": [8.0]}), None)
+    cells = {title: [row[k] for row in table.rows] for k, title in enumerate(table.header)}
     assert (cells["allocation"], cells["optimum"]) == (["1", "2"], ["7", "8"])
 
 

@@ -7,7 +7,6 @@ import pytest
 import vicinal
 from vicinal import Failure, Simulation
 from vicinal._cli.entry_point import main
-from vicinal.agents import launch
 from vicinal.topologies import ScenarioError
 
 BUSES = [("Bus 1", "Bus 2")]  # with the ids Bus_1 and Bus_2
@@ -61,9 +60,9 @@ def test_an_exception_keeps_its_text(function, mode, text, tmp_path):
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-def test_an_exception_keeps_its_text_under_launch():
-    with pytest.raises(vicinal.RunFailed, match=f"agent Bus 1 raised ValueError: {TEXT}"):
-        launch(BUSES, raise_at_once, native=True, rules={"text": TEXT})
+def test_an_exception_keeps_its_text_in_async_processes():
+    with pytest.raises(vicinal.RunFailed, match=f"agent Bus 1.*ValueError: {TEXT}"):
+        run(raise_at_once, rules={"text": TEXT}, duration=5)
 
 
 def return_text(config):

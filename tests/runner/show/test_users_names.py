@@ -105,22 +105,19 @@ def echo(config):
 
 
 def assert_nodes_are_keys(by_agent):
-    assert list(by_agent) == ["10", "2"]
-    assert by_agent[2] == by_agent.get(2) == by_agent.get("2") == 5
-    assert [key in by_agent for key in (2, "2", 3, None)] == [True, True, False, False]
+    assert list(by_agent) == [2, 10]
+    assert by_agent[2] == by_agent.get(2) == 5
+    assert [key in by_agent for key in (2, 3, None)] == [True, False, False]
     assert by_agent.get(3, "absent") == "absent"
     return by_agent
 
 
-@pytest.mark.parametrize("keep_arrays", [False, True])
-def test_get_and_in_accept_nodes_in_values_and_in_the_inputs_of_expected(keep_arrays):
-    problem = {"private": {2: 5, 10: 7}, "expected": assert_nodes_are_keys, "keep_arrays": keep_arrays}
-    result = run(nx.Graph([(2, 10)]), agent=echo, **problem)
+def test_get_and_in_accept_nodes_in_values_and_in_the_inputs_of_expected():
+    result = run(nx.Graph([(2, 10)]), agent=echo, private={2: 5, 10: 7}, expected=assert_nodes_are_keys)
     assert result.passed
     assert_nodes_are_keys(result.values)
 
 
-@pytest.mark.extended(only=["None"])
 @pytest.mark.parametrize("other", ["too far", None, []])
 def test_a_frame_has_a_row_for_an_agent_that_returns_no_number(other, caplog):
     result = run([("a", "b"), ("b", "c")], agent=echo, private={"a": 0, "b": other, "c": 2})

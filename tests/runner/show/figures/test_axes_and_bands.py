@@ -147,7 +147,6 @@ def test_virtual_and_real_seconds_are_never_drawn_alike(halving, asynchronous, t
     with pytest.raises(UserError, match="a has virtual seconds and b real ones"):
         draw({"a": halving, "b": real})
     assert draw(real, x="seconds").get_xlabel() == "real seconds"
-    # Version 0.5 drew these two together, so they are told apart instead of refused.
     assert read_legend(draw({"a": asynchronous, "b": real})) == ["a (virtual time)", "b (real time)"]
 
 

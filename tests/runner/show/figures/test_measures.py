@@ -15,7 +15,6 @@ from vicinal.runner._record.measurements.parquet import ChunkWriter, read_record
 from vicinal.runner._show.figures.error_measures import (
     max_error_per_round,
     observed_convergence_rate,
-    relative_allocation_errors,
     relative_budget_imbalance,
 )
 
@@ -24,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def test_the_errors_are_the_largest_deviation_over_the_largest_share(tmp_path: Path):
-    errors = relative_allocation_errors(recorded(tmp_path, n=4, rounds=3, rate=0.5), optimum(4))
+    errors = max_error_per_round(recorded(tmp_path, n=4, rounds=3, rate=0.5), "allocation", optimum(4))
     assert errors.rounds.tolist() == [60, 61, 62]
     np.testing.assert_allclose(errors.values, [1 / 4, 0.5 / 4, 0.25 / 4], rtol=1e-12)
 
@@ -41,9 +40,9 @@ def test_an_agent_without_an_optimum_does_not_count(tmp_path: Path):
     record = recorded(tmp_path, n=4, rounds=3)
     best = optimum(4)
     del best["n03"]
-    assert relative_allocation_errors(record, best).values[0] == pytest.approx(1 / 3)
-    assert np.isnan(relative_allocation_errors(record, {}).values).all()
-    assert np.isnan(relative_allocation_errors(record, optimum(4, goods=2)).values).all()
+    assert max_error_per_round(record, "allocation", best).values[0] == pytest.approx(1 / 3)
+    assert np.isnan(max_error_per_round(record, "allocation", {}).values).all()
+    assert np.isnan(max_error_per_round(record, "allocation", optimum(4, goods=2)).values).all()
 
 
 @pytest.mark.parametrize("rate", [0.5, 0.9, 0.976, 0.999])

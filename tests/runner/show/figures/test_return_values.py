@@ -109,7 +109,7 @@ def test_a_notice_and_the_figure_say_that_a_function_started_again(down, value, 
     recovery = {"on_down": "continue", "durable": "round"}
     result = run(nx.cycle_graph(3), spread, overrides={"faults.event": [crash], "recovery": recovery})
     assert result.values[1] == value
-    assert any(x.name == "faults" and x.advisory for x in result.notices) == starts_again
+    assert any(x.name == "faults" for x in result.notices) == starts_again
     assert ("started again" in read_footnote(result.plot())) == starts_again
 
 

@@ -53,7 +53,7 @@ def pass_token(config):
 @pytest.fixture
 def token_run(tmp_path):
     graph = nx.Graph([(10, NAME, {"km": 41}), (2, 10, {"km": 42})])
-    options = {"native": True, "lockstep": True, "plot": False, "trace": True}
+    options = {"lockstep": True, "plot": False, "trace": True}
     vicinal.run(graph, agent=pass_token, out=tmp_path / "run", **options)
     return tmp_path / "run"
 
@@ -119,7 +119,7 @@ def test_a_counterexample_shows_the_late_message_and_what_the_restart_lost(tmp_p
         {"kind": "hold", "at": 0.5, "links": [["client", NAME]], "lasts": 4},
         {"kind": "crash", "at": 2.5, "agents": [NAME], "down": 1},
     ]
-    options = {"native": True, "always": [one_grant], "faults": {"event": events}, "duration": 6}
+    options = {"always": [one_grant], "faults": {"event": events}, "duration": 6}
     with pytest.raises(Failure) as caught:
         Simulation([("client", NAME)], grant_once, **options).run()
     caught.value.save_page(tmp_path / "bug.html")

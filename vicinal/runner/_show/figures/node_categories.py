@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._arrays.references import list_files
 from vicinal.runner._show.figures.canvas import PALETTE, blank_control_characters, room_beside_panel
 from vicinal.runner._show.figures.keys import add_side_legend
-from vicinal.runner._show.figures.plotted_run import runs_users_function
 from vicinal.runner._show.figures.wrapping import wrap_text
 
 if TYPE_CHECKING:
@@ -47,7 +46,7 @@ def find_returned_categories(runs: Sequence[PlottedRun]) -> Categories:
 
 def _read_return_values(run: PlottedRun) -> dict[str, Any]:
     """Return what a user's function returned by agent id, without None. Files of arrays are not loaded."""
-    stored = run.result.numbers.get("values") if runs_users_function(run.loaded) else None
+    stored = run.result.numbers.get("values") if run.loaded._runs_function else None
     if not stored or list_files(stored):
         return {}
     ids = {node: agent for agent, node in run.loaded._user_nodes.items()}

@@ -96,7 +96,7 @@ class _TicksWithZero(LogLocator):
         return format_scientific(y) if y == rule.level else self._label_power(y) or format_scientific(y)
 
 
-def place_zero_level(axes: Axes, smallest: float, *, has_zero: bool, negligible: float = 0.0) -> float:
+def place_zero_level(axes: Axes, smallest: float, *, has_zero: bool, negligible: float) -> float:
     """Return the value that stands for 0 on a logarithmic axis: a decade below the ``smallest`` new value.
 
     Values up to ``negligible`` are shown on the same level. Panels that share the axis have one such level,

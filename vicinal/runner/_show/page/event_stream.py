@@ -9,8 +9,6 @@ import json
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._show.figures.plotted_run import runs_users_function
-
 if TYPE_CHECKING:
     from vicinal.runner._show.page.frames import FrameBuffer
     from vicinal.runner._show.page.run_follower import RunFollower
@@ -157,7 +155,7 @@ def initial_page_data(follower: RunFollower) -> dict[str, object]:
         "ids": scene.agents,
         "links": scene.edges,
         "places": scene.places.round(4).tolist(),
-        "own": runs_users_function(scene.loaded),
+        "own": scene.loaded._runs_function,
         "private": scene.private is not None,
         "sketch": follower.status_to_json(),
     }

@@ -7,7 +7,7 @@ const FLOAT32_DIGITS = 7;
 
 const decode = (text) => new Float32Array(Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)).buffer);
 
-// Return what people call an agent: its node with `native`, and else its id.
+// Return what people call an agent: its node, or its id if it has none.
 export const nameOf = (run, i) => (run.nodes ?? run.ids)[i];
 
 export class Data {
