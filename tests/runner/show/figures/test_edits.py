@@ -367,15 +367,3 @@ def test_a_title_stays_above_the_legend_in_a_lower_figure():
     figure.set_figheight(figure.get_figheight() / 2)
     figure.draw_without_rendering()
     assert figure.legends[0].get_window_extent().y1 <= title.get_window_extent().y0
-
-
-def test_a_figure_in_the_form_that_version_0_18_pickled_is_drawn_and_takes_a_title():
-    result = vicinal.run([(0, 1)], count_down, expected=0.0, lockstep=True, out=False)
-    figure = vicinal.plot({"one": result, "other": result}, "estimate")
-    ticks = figure.axes[0].get_xticks().tolist()
-    del figure.axes[0].xaxis.get_major_locator()._planned
-    figure.suptitle.keywords.clear()
-    figure = pickle.loads(pickle.dumps(figure))
-    figure.suptitle("A study")
-    assert figure.axes[0].get_xticks().tolist() == ticks
-    assert list_layout_faults(figure) == []

@@ -13,7 +13,7 @@ from vicinal.runner._show.figures.canvas import SHADE_COLOUR_MAP
 from vicinal.runner._show.figures.figure import build_figure
 from vicinal.runner.errors import UserError
 
-# Only a and b listen to each other.
+# Only a and b send to each other.
 DIRECTED = ("topology.directed=true", 'topology.edges=[["a", "b"], ["b", "a"], ["b", "c"], ["c", "a"]]')
 
 
@@ -89,7 +89,7 @@ def test_one_way_links_have_arrows_and_suppliers_are_squares_as_the_title_explai
         ["b"],
     ]
     assert len(squares.get_paths()[0]) == 5
-    assert all(word in read_title(axes) for word in ("listens", "suppliers"))
+    assert all(word in read_title(axes) for word in ("sends", "suppliers"))
 
 
 @pytest.mark.parametrize(("limit", "count"), [(3, 6), (2, 1)])

@@ -35,7 +35,7 @@ from vicinal.runner._show.figures.horizontal_axis import (
     place_on_axis,
     require_no_fall,
 )
-from vicinal.runner._show.figures.plotted_run import PlottedRun, build_placeholder_result, runs_users_function
+from vicinal.runner._show.figures.plotted_run import PlottedRun, build_placeholder_result
 from vicinal.runner._show.figures.thinning import Thinning, find_gaps, select_extremes
 from vicinal.runner._sweep.options import (
     CURVE_ENDING,
@@ -122,7 +122,7 @@ def extract_curves(
             placed[x] = place_on_axis(run, x, temporary.step_lengths)
     if sample := count_sample(loaded):
         warn(describe_sample(sample))
-    if not runs_users_function(loaded):
+    if not loaded._runs_function:
         return _extract_error(run, placed)
     columns = _extract_error(run, placed) if loaded._expected is not None else {}
     names = _list_scalar_names(run.record)
