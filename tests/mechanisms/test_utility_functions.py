@@ -99,7 +99,7 @@ def test_a_function_need_not_be_defined_below_its_floor(floor, expected):
 
 def test_what_an_agent_is_told_does_not_depend_on_the_others_costs():
     cheap, costly = (
-        scenario_from_arguments(TRIANGLE, utilities={0: log, 1: log, 2: cost}, mechanism="public-goods")
+        scenario_from_arguments(TRIANGLE, utilities={0: log, 1: log, 2: cost}, agent="public-goods")
         for cost in (lambda x: -x, lambda x: -1e3 * x)
     )
     assert (cheap.private["0"], cheap.rules) == (costly.private["0"], costly.rules)
@@ -198,7 +198,7 @@ class OwnMechanism(Mechanism):
 
 def test_a_users_mechanism_gets_the_fields_of_a_callable_object():
     utilities = {i: Demand(2.5) for i in TRIANGLE}
-    loaded = scenario_from_arguments(TRIANGLE, utilities=utilities, mechanism=OwnMechanism)
+    loaded = scenario_from_arguments(TRIANGLE, utilities=utilities, agent=OwnMechanism)
     assert loaded.private["0"] == {"value": [f"{__name__}:Demand", 2.5]}  # as in 0.11.0
 
 

@@ -215,7 +215,7 @@ DIRECTED_SOURCES = {
 @pytest.mark.parametrize("case", DIRECTED_SOURCES)
 def test_edges_that_are_declared_directed_keep_their_directions(case):
     source, edges = DIRECTED_SOURCES[case]
-    loaded = scenario_from_arguments(source, protocol=follow, overrides={"topology.directed": True})
+    loaded = scenario_from_arguments(source, agent=follow, overrides={"topology.directed": True})
     assert {(int(a), int(b)) for a, b in loaded.graph.edges} == set(edges)
     notices = " ".join(loaded.notes)
     assert "undirected" not in notices
@@ -231,10 +231,10 @@ def test_a_grid_can_declare_listed_edges_directed():
 
 
 def test_a_one_sided_dict_stays_undirected_with_a_notice():
-    loaded = scenario_from_arguments({"a": [], "b": ["a"]}, protocol=follow)
+    loaded = scenario_from_arguments({"a": [], "b": ["a"]}, agent=follow)
     assert not loaded.directed
     assert "pass nx.DiGraph(neighbours), in which 'b' listens to 'a'" in loaded.notes[0]
-    assert not scenario_from_arguments({"a": ["b"], "b": ["a"]}, protocol=follow).notes
+    assert not scenario_from_arguments({"a": ["b"], "b": ["a"]}, agent=follow).notes
 
 
 def test_a_follower_that_leaves_is_pointed_to_async_agents():

@@ -110,7 +110,7 @@ def test_graph_and_table_test_covers_every_mechanism():
 @pytest.mark.parametrize("mechanism", EVERY)
 def test_every_mechanism_can_be_given_a_graph_and_a_table(mechanism):
     graph, given = EVERY[mechanism]
-    loaded = from_python.scenario_from_arguments(graph, mechanism=mechanism, **given)
+    loaded = from_python.scenario_from_arguments(graph, agent=mechanism, **given)
     assert loaded.spec.mechanism.name == mechanism
     assert set(loaded.nodes.values()) == set(graph)
 

@@ -45,7 +45,7 @@ FUNCTIONS = {"protocol": f"{__name__}:count", "async": f"{__name__}:count_async"
 
 def load(agents, settings):
     mechanism = {"name": agents, "function": FUNCTIONS[agents]}
-    return scenario_from_arguments(EDGES, mechanism=mechanism, overrides=settings)
+    return scenario_from_arguments(EDGES, agent=mechanism, overrides=settings)
 
 
 def run(loaded, **options):

@@ -70,7 +70,7 @@ def test_the_names_of_a_graph_file_can_be_chosen():
     )
 
     def load(names):
-        return scenario_from_arguments("pair.gml", mechanism=CONSENSUS, overrides=f"topology.names={names}")
+        return scenario_from_arguments("pair.gml", agent=CONSENSUS, overrides=f"topology.names={names}")
 
     assert list(load("ids").agents) == ["1", "2"]
     assert list(load("labels").agents) == ["a", "b"]
@@ -84,7 +84,7 @@ def test_the_names_of_a_graph_file_can_be_chosen():
 )
 def test_weights_that_are_dropped_get_a_notice(convert, weight):
     graph = nx.Graph(np.array([[0, weight, 0], [weight, 0, 1], [0, 1, 0]]))
-    notes = scenario_from_arguments(convert(graph), mechanism=CONSENSUS).notes
+    notes = scenario_from_arguments(convert(graph), agent=CONSENSUS).notes
     assert sum("the weights of the edges are not used" in note for note in notes) == (weight != 1)
 
 

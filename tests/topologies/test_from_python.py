@@ -143,7 +143,7 @@ def test_agent_preferences_map_to_their_model_fields():
 
 def test_mechanism_implies_its_environment_and_capacities_become_shared_links():
     table = pd.DataFrame({"agent": range(4), "family": "log", "w": [3.0, 4.0, 5.0, 6.0]})
-    loaded = scenario_from_arguments(RING, utilities=table, capacities={"corn": 4.0}, mechanism="unicast")
+    loaded = scenario_from_arguments(RING, utilities=table, capacities={"corn": 4.0}, agent="unicast")
     links = loaded.resolved()["environment"]["links"]
     assert list(links) == ["corn"]
     assert links["corn"]["capacity"] == 4.0
@@ -152,12 +152,12 @@ def test_mechanism_implies_its_environment_and_capacities_become_shared_links():
 
 def test_values_that_are_no_tables_come_from_the_only_column_or_from_all():
     mean = {"name": "consensus", "primitive": "ratio"}
-    one = scenario_from_arguments(RING, utilities={0: 1.0, 1: 2.0, 2: 3.0, 3: 4.0}, mechanism=mean)
+    one = scenario_from_arguments(RING, utilities={0: 1.0, 1: 2.0, 2: 3.0, 3: 4.0}, agent=mean)
     two = pd.DataFrame({"agent": range(4), "mine": [1.0, 2.0, 3.0, 4.0]})
-    assert scenario_from_arguments(RING, utilities=two, mechanism=mean).hash == one.hash
+    assert scenario_from_arguments(RING, utilities=two, agent=mean).hash == one.hash
     liked = pd.DataFrame({"agent": range(4), "park": [1.0, 2.0, 3.0, 4.0], "pool": 2.0})
     voting = scenario_from_arguments(
-        RING, utilities=liked, mechanism="apex-voting", environment={"alternatives": ["park", "pool"]}
+        RING, utilities=liked, agent="apex-voting", environment={"alternatives": ["park", "pool"]}
     )
     assert voting.resolved()["environment"]["scores"]["3"] == [4.0, 2.0]
 

@@ -54,9 +54,7 @@ def test_processes_get_the_attributes_and_the_run_stores_them(tmp_path):
 def test_a_configuration_holds_nothing_of_other_nodes_and_edges():
     graph = nx.Graph([(0, 1, {"w": "mine"}), (0, 2), (1, 2, {"w": "theirs"}), (1, 1, {"w": "theirs"})])
     graph.nodes[1]["w"] = "theirs"
-    text = json.dumps(
-        scenario_from_arguments(graph, protocol=report, native=True).parts("run")["0"].as_dict()
-    )
+    text = json.dumps(scenario_from_arguments(graph, agent=report).parts("run")["0"].as_dict())
     assert "mine" in text
     assert "theirs" not in text
 
@@ -110,7 +108,7 @@ def test_an_attribute_that_cannot_be_sent_raises_only_when_it_is_used(weights, r
 
 def test_the_hash_omits_attributes():
     graphs = nx.Graph([(0, 1)]), nx.Graph([(0, 1, {"weight": 2})])
-    assert len({scenario_from_arguments(g, protocol=report, native=True).hash for g in graphs}) == 1
+    assert len({scenario_from_arguments(g, agent=report).hash for g in graphs}) == 1
 
 
 @pytest.mark.parametrize("kind", [nx.Graph, nx.DiGraph])

@@ -21,7 +21,7 @@ def read(text, name="g.txt", **keys):
     """Return the edges, each as its sorted ends with a blank between them, and all notices as one text."""
     Path(name).write_text(text, "utf-8")
     overrides = {f"topology.{key}": value for key, value in keys.items()}
-    loaded = scenario_from_arguments(name, protocol=silent, native=False, overrides=overrides)
+    loaded = scenario_from_arguments(name, agent=silent, overrides=overrides)
     edges = {" ".join(sorted(loaded.labels.get(i, i) for i in edge)) for edge in loaded.graph.edges}
     return edges, "\n".join(loaded.notes)
 
@@ -342,9 +342,7 @@ def test_a_doubtful_table_gets_one_remedy(text, remedy):
 )
 def test_ignoring_islands_or_unused_input_hides_no_other_doubt(text, name):
     Path("g.txt").write_text(text)
-    assert [
-        notice.name for notice in scenario_from_arguments("g.txt", protocol=silent, native=False).notes
-    ] == [name]
+    assert [notice.name for notice in scenario_from_arguments("g.txt", agent=silent).notes] == [name]
 
 
 def test_a_row_that_is_longer_than_a_known_header_is_named():

@@ -55,7 +55,7 @@ def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
     rows = {i: shuffled({name: rng.uniform(1, 9) for name in NAMES}, rng) for i in RING}
     wants = {i: {"theta": -0.5, "sigma": row} for i, row in rows.items()}
     goods = scenario_from_arguments(RING, utilities=wants, capacities=dict.fromkeys(NAMES, 4.0)).own
-    vote = scenario_from_arguments(RING, utilities=rows, mechanism="apex-voting").own
+    vote = scenario_from_arguments(RING, utilities=rows, agent="apex-voting").own
     vectors = scenario_from_arguments(RING, utilities=rows, **SUM).own
     for i, row in rows.items():
         assert goods[i]["sigma"] == [row[name] for name in NAMES]
@@ -68,7 +68,7 @@ def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
 @pytest.mark.parametrize("capacities", [{"late": 1, "early": 3}, pd.Series({"late": 1, "early": 3}), [3, 1]])
 def test_capacities_of_items_are_matched(capacities):
     rows = {i: {"early": 2, "late": 1} for i in RING}
-    loaded = scenario_from_arguments(RING, utilities=rows, capacities=capacities, mechanism="apex-allocation")
+    loaded = scenario_from_arguments(RING, utilities=rows, capacities=capacities, agent="apex-allocation")
     assert (loaded.own["a"]["names"], loaded.own["a"]["capacities"]) == (["early", "late"], [3, 1])
 
 
@@ -76,7 +76,7 @@ def test_coefficients_of_needs_are_matched():
     rows = {"a": {"ram": 4, "cpu": 1}, "b": {"cpu": 3, "ram": 1}, "c": {"cpu": 2}}
     frame, capacities = pd.DataFrame.from_dict(rows, orient="index"), {"cpu": 9, "ram": 18}
     loaded = scenario_from_arguments(
-        nx.complete_graph(rows), utilities=frame, capacities=capacities, mechanism="maxmin"
+        nx.complete_graph(rows), utilities=frame, capacities=capacities, agent="maxmin"
     )
     assert {i: own["coefficients"] for i, own in loaded.own.items()} == rows
 
@@ -84,7 +84,7 @@ def test_coefficients_of_needs_are_matched():
 def test_partners_are_named_by_their_nodes():
     rows = {"São": {2: 1, 10: 9}, 2: {"São": 3}, 10: {"São": 4}}
     loaded = scenario_from_arguments(
-        nx.cycle_graph(rows), utilities=rows, mechanism="apex-matching", environment={"side": [2, 10]}
+        nx.cycle_graph(rows), utilities=rows, agent="apex-matching", environment={"side": [2, 10]}
     )
     # An agent's scores for its partners are sorted by the partners' ids. Ids are strings, so "10" comes
     # before "2".
@@ -160,7 +160,7 @@ def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, ca
 def test_columns_that_name_no_alternative_are_matched_by_position():
     rows = [{"agent": i, "s1": 0, "s2": 5, "s3": 1} for i in RING]
     loaded = scenario_from_arguments(
-        RING, utilities=rows, mechanism="apex-voting", environment={"alternatives": ["z", "x", "y"]}
+        RING, utilities=rows, agent="apex-voting", environment={"alternatives": ["z", "x", "y"]}
     )
     assert loaded.own["c"]["scores"] == [0, 5, 1]
     assert any("s1, s2, s3 were matched by position to z, x, y" in note for note in loaded.notes)
@@ -168,5 +168,5 @@ def test_columns_that_name_no_alternative_are_matched_by_position():
 
 def test_columns_that_name_no_partner_are_matched_by_position():
     rows = [{"agent": i, "s1": 2, "s2": 5} for i in "abcd"]
-    loaded = scenario_from_arguments(nx.cycle_graph("abcd"), utilities=rows, mechanism="apex-matching")
+    loaded = scenario_from_arguments(nx.cycle_graph("abcd"), utilities=rows, agent="apex-matching")
     assert loaded.own["c"]["scores"] == [2, 5]

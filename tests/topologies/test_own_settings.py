@@ -30,7 +30,7 @@ def echo(config):
 
 def override(*overrides, rules=RULES):
     """Return the rules that differ from ``rules``, and the notices."""
-    loaded = scenario_from_arguments([("a", "b")], protocol=echo, rules=rules, overrides=overrides)
+    loaded = scenario_from_arguments([("a", "b")], agent=echo, rules=rules, overrides=overrides)
     changed = {k: x for k, x in loaded.spec.mechanism.rules.items() if repr(x) != repr(rules.get(k))}
     return changed, list(loaded.notes)
 
@@ -91,7 +91,7 @@ def test_text_that_may_be_something_else_stays_text_with_a_notice_until_it_is_qu
 
 def test_none_can_be_passed_from_python():
     overrides = {"mechanism.rules.step": None}
-    loaded = scenario_from_arguments([("a", "b")], protocol=echo, rules=RULES, overrides=overrides)
+    loaded = scenario_from_arguments([("a", "b")], agent=echo, rules=RULES, overrides=overrides)
     assert (loaded.rules["rules"]["step"], loaded.notes) == (None, ())
 
 
@@ -156,10 +156,10 @@ ADDRESSES = [("10.0.0.1", "10.0.0.2")]
     ],
 )
 def test_a_name_that_is_no_id_is_named_with_its_id(arguments, holder):
-    (notice,) = scenario_from_arguments(ADDRESSES, protocol=echo, **arguments("10.0.0.1")).notes
+    (notice,) = scenario_from_arguments(ADDRESSES, agent=echo, **arguments("10.0.0.1")).notes
     assert f'{holder} "10.0.0.1"' in notice
     assert '"10_0_0_1"' in notice
-    loaded = scenario_from_arguments(ADDRESSES, protocol=echo, **arguments("10_0_0_1"))
+    loaded = scenario_from_arguments(ADDRESSES, agent=echo, **arguments("10_0_0_1"))
     assert (loaded.agents[0], loaded.notes) == ("10_0_0_1", ())
 
 
@@ -172,7 +172,7 @@ def test_a_simulation_names_it_too(caplog):
 
 
 def test_an_agent_may_get_its_own_name():
-    assert scenario_from_arguments(ADDRESSES, protocol=echo, private={i: i for i in ADDRESSES[0]}).notes == ()
+    assert scenario_from_arguments(ADDRESSES, agent=echo, private={i: i for i in ADDRESSES[0]}).notes == ()
 
 
 def test_faults_can_name_nodes():
@@ -182,7 +182,7 @@ def test_faults_can_name_nodes():
             {"kind": "partition", "at": 1, "lasts": 1, "groups": [[a], [b]]},
         ]
         faults = {"event": events, "link": [{"links": [[a, b]], "loss": 0.5}], "slow": {b: 2.0}}
-        return scenario_from_arguments(ADDRESSES, protocol=echo, overrides={"faults": faults})
+        return scenario_from_arguments(ADDRESSES, agent=echo, overrides={"faults": faults})
 
     assert load(*ADDRESSES[0]).hash == load("10_0_0_1", "10_0_0_2").hash
     with pytest.raises(ScenarioError, match=r"10\.0\.0\.3"):

@@ -117,7 +117,7 @@ def test_refused_attributes_keep_the_digest_by_which_stored_sweeps_know_them():
     reason = "the graph's attribute 'weight' differs between the parallel edges of 0 and 1; merge them first"
     edge = {"weight": {TAG: ["left out", reason]}}
     released = {"nodes": {}, "edges": {"0": {"1": edge}, "1": {"0": edge}}}
-    loaded = scenario_from_arguments(LINES[:2], protocol=read_weights, native=True)
+    loaded = scenario_from_arguments(LINES[:2], agent=read_weights)
     assert loaded._attributes_digest == digest_attributes(released)
 
 

@@ -31,9 +31,7 @@ def read_agent_scores(path, agents, ranks, seed):
 
 
 def values(table, graph=TOWNS):
-    return scenario_from_arguments(graph, utilities=table, mechanism=MINIMUM).resolved()["environment"][
-        "values"
-    ]
+    return scenario_from_arguments(graph, utilities=table, agent=MINIMUM).resolved()["environment"]["values"]
 
 
 def save(frame, folder, rng):
@@ -61,7 +59,7 @@ def test_order_and_dialect_change_nothing(seed, tmp_path):
     for path in save(
         pd.DataFrame({"Agent": ["KOLN", "new york", "Bonn"], "p": sigma, "q": 0.5}), tmp_path, rng
     )[1:]:
-        own = scenario_from_arguments(TOWNS, mechanism="apex-voting", environment={"file": str(path)}).own
+        own = scenario_from_arguments(TOWNS, agent="apex-voting", environment={"file": str(path)}).own
         assert [own[i]["scores"][own[i]["names"].index("p")] for i in IDS] == sigma
     lines = pd.DataFrame({"line": [1, 2, 3], "from_bus": [2, 3, 1], "to_bus": 4, "km": 0.5})
     for table in save(lines, tmp_path, rng):
@@ -70,7 +68,7 @@ def test_order_and_dialect_change_nothing(seed, tmp_path):
         ]
     for table in save(pd.DataFrame({"link": ["x", "y"], "capacity": [2.5, 7]}), tmp_path, rng):
         assert (
-            scenario_from_arguments(TOWNS, capacities=table, mechanism="unicast")
+            scenario_from_arguments(TOWNS, capacities=table, agent="unicast")
             .spec.environment.links["x"]
             .capacity
             == 2.5
@@ -107,7 +105,7 @@ def test_a_western_excel_file_is_read_with_a_notice(tmp_path):
     path = tmp_path / "t.csv"
     path.write_text("agent;value;Größe (m³)\r\nKöln;1;\r\nNew York;2;\r\nBonn;3;\r\n", "cp1252")
     loaded = scenario_from_arguments(
-        TOWNS, utilities={"file": str(path), "columns": ["value"]}, mechanism=MINIMUM
+        TOWNS, utilities={"file": str(path), "columns": ["value"]}, agent=MINIMUM
     )
     assert loaded.resolved()["environment"]["values"] == dict(zip(IDS, ([1], [2], [3]), strict=True))
     assert any('read as cp1252; set `encoding` if "Größe" is wrong' in note for note in loaded.notes)
@@ -168,15 +166,13 @@ def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
 
 def test_matrices_triples_and_links_as_nodes():
     cycle = np.roll(np.eye(3), 1, axis=1)
-    assert list(scenario_from_arguments(cycle, mechanism=MINIMUM).graph.edges) == [
+    assert list(scenario_from_arguments(cycle, agent=MINIMUM).graph.edges) == [
         ("0", "1"),
         ("1", "2"),
         ("2", "0"),
     ]
-    assert not scenario_from_arguments(cycle + cycle.T, mechanism=MINIMUM).directed
-    loaded = scenario_from_arguments(
-        [("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, mechanism="maxmin"
-    )
+    assert not scenario_from_arguments(cycle + cycle.T, agent=MINIMUM).directed
+    loaded = scenario_from_arguments([("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, agent="maxmin")
     assert loaded.own["x"]["holds"] == {"x": 6.0}
 
 
@@ -286,13 +282,13 @@ def test_two_header_rows_above_capacities_of_edges(head):
 def test_lines_out_of_service_are_left_out(kind, tmp_path):
     frame = pd.DataFrame({"from_bus": [*"abcc"], "to_bus": [*"bcad"], "in_service": map(kind, [1, 1, 0, 0])})
     for source in save(frame, tmp_path, random.Random(0)):
-        loaded = scenario_from_arguments(source, mechanism=MINIMUM)
+        loaded = scenario_from_arguments(source, agent=MINIMUM)
         assert sorted(map(sorted, nx.Graph(loaded.graph).edges)) == [["a", "b"], ["b", "c"]]
         assert any("2 rows with in_service false" in note for note in loaded.notes)
         assert any(note.endswith("left out: d") for note in loaded.notes)
     for state, message in (("maybe", "write true or false"), (False, "false in every row")):
         with pytest.raises(ScenarioError, match=message):
-            scenario_from_arguments(frame.assign(in_service=state), mechanism=MINIMUM)
+            scenario_from_arguments(frame.assign(in_service=state), agent=MINIMUM)
 
 
 @pytest.mark.parametrize(

@@ -44,8 +44,7 @@ def follow_function_override(data: dict[str, Any], key: str, overridden: Collect
 
 
 def blame_function_key(problem: Problem, data: Mapping[str, Any]) -> Problem:
-    """Return the problem under the key ``mechanism.agent``, unless the scenario has only ``function``."""
+    """Return the problem under the key ``mechanism.agent``, which users write for ``function``."""
     if problem.key != "mechanism.function" or not may_name_function(data):
         return problem
-    has_former_key = "function" in data["mechanism"] and "agent" not in data["mechanism"]
-    return problem if has_former_key else replace(problem, key="mechanism.agent")
+    return problem if problem.got == "unknown key" else replace(problem, key="mechanism.agent")

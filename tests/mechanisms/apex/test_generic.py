@@ -183,9 +183,7 @@ def test_budgeting_takes_16_projects_and_its_refusal_says_what_the_page_does():
         projects = [f"p{k}" for k in range(count)]
         mechanism = {"name": "vicinal.mechanisms:Budgeting", "projects": projects, "funds": 1.0}
         private = {i: list(range(count)) for i in (0, 1)}
-        return scenario_from_arguments(
-            [(0, 1)], mechanism=mechanism | {"costs": [1.0] * count}, private=private
-        )
+        return scenario_from_arguments([(0, 1)], agent=mechanism | {"costs": [1.0] * count}, private=private)
 
     suits = "suits a few dozen voters and at most 16 projects"
     load(16)

@@ -36,7 +36,7 @@ def run(grid, overrides=ASKED, **options):
 
 def load(grid, overrides=()):
     problem = state_problem(grid)
-    return scenario_from_arguments(nx.Graph(grid.lines), mechanism="clearing", **problem, overrides=overrides)
+    return scenario_from_arguments(nx.Graph(grid.lines), agent="clearing", **problem, overrides=overrides)
 
 
 def list_slow_notices(notices):

@@ -43,7 +43,7 @@ def matrix_game(rewards, stages=1):
 
 def load(game, overrides):
     sections = {"topology": {"edges": [["a", "b"]]}, "environment": game}
-    return scenario_from_arguments(sections, mechanism="dynamic-game", overrides=overrides)
+    return scenario_from_arguments(sections, agent="dynamic-game", overrides=overrides)
 
 
 def play_bluffing(**options):

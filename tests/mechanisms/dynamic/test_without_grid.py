@@ -32,7 +32,7 @@ def load(rewards, *overrides):
     players = {i: {**common, "rewards": own.tolist()} for i, own in zip("ab", rewards, strict=True)}
     environment = {"kind": "typed-game", "stages": 1, "players": players}
     sections = {"topology": {"edges": [["a", "b"]]}, "environment": environment}
-    return scenario_from_arguments(sections, mechanism="dynamic-game", overrides=overrides)
+    return scenario_from_arguments(sections, agent="dynamic-game", overrides=overrides)
 
 
 @pytest.mark.parametrize(

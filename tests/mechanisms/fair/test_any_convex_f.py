@@ -115,7 +115,7 @@ def test_a_concave_or_undefined_f_is_refused(f, message):
 
 def test_an_absent_f_is_neither_stored_nor_sent():
     loaded = scenario_from_arguments(
-        [(0, 1)], mechanism=FairSharing, private={0: 2, 1: 1}, rules=RULES | {"eps": 0}
+        [(0, 1)], agent=FairSharing, private={0: 2, 1: 1}, rules=RULES | {"eps": 0}
     )
     keys = {"types", "priors", "minimums", "valuation", "eps", "cost", "capacity", "incentives"}
     assert set(loaded.rules["parameters"]) == keys

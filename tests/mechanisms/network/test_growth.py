@@ -111,7 +111,7 @@ def test_a_crowded_link_stops_when_only_rounding_error_is_left():
     weights = np.random.default_rng(1).uniform(1, 2, 200)
     utilities = {i: {"family": "log", "w": w} for i, w in enumerate(weights.tolist())}
     loaded = from_python.scenario_from_arguments(
-        nx.star_graph(199), utilities=utilities, capacities=[200.0], mechanism="linear"
+        nx.star_graph(199), utilities=utilities, capacities=[200.0], agent="linear"
     )
 
     def observe(round_, messages):

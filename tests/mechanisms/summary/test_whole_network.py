@@ -43,7 +43,7 @@ def draw_scenario(seed):
             rng.choice(["defaults=1", "mechanism.parameters=eta"]),
         ]
     return from_python.scenario_from_arguments(
-        graph, utilities=utilities, environment=environment, mechanism="summary", overrides=overrides
+        graph, utilities=utilities, environment=environment, agent="summary", overrides=overrides
     )
 
 

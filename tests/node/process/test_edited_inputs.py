@@ -33,7 +33,7 @@ FORMAT_2 = {
 def test_only_an_edited_utility_opens_a_new_epoch(agent, sigma, epoch, shares, tmp_path):
     wants = {i: {"theta": -0.5, "sigma": 7.0 + k % 3} for k, i in enumerate("abcdef")}
     parts = scenario_from_arguments(
-        nx.cycle_graph(wants), utilities=wants, capacities=[18.0], mechanism="summary"
+        nx.cycle_graph(wants), utilities=wants, capacities=[18.0], agent="summary"
     ).parts("run")
     with ExitStack() as stack:
 

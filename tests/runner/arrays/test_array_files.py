@@ -85,5 +85,5 @@ def test_only_the_owner_reads_the_arrays_in_a_public_folder(size):
 @pytest.mark.parametrize("count", [2_000, 2_001])
 def test_thousands_of_arrays_get_the_advice_to_stack_them(count, keep_arrays):
     private = {"a": [np.full(51, k) for k in range(count)], "b": []}
-    loaded = scenario_from_arguments(PAIR, protocol="arrays:echo", private=private, keep_arrays=keep_arrays)
+    loaded = scenario_from_arguments(PAIR, agent="arrays:echo", private=private, keep_arrays=keep_arrays)
     assert any("numpy.stack" in note for note in loaded.notes) == (count > 2_000)

@@ -109,7 +109,7 @@ def test_a_market_reads_both_spellings():
     def load(consumer):
         supplier = {"cost": {"form": "quadratic", "slope": 1.0}}
         return from_python.scenario_from_arguments(
-            EDGES, mechanism="proportional-gossip", utilities={0: consumer, 1: supplier, 2: supplier}
+            EDGES, agent="proportional-gossip", utilities={0: consumer, 1: supplier, 2: supplier}
         ).hash
 
     assert load({"w": 2.0, "s": 3.0}) == load({"valuation": {"form": "log", "weight": 2.0, "scale": 3.0}})

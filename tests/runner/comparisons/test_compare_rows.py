@@ -126,7 +126,7 @@ def test_the_scenarios_mechanism_keeps_its_settings_and_the_others_are_told_of_t
 
 
 def test_a_scenario_of_the_users_class_keeps_its_settings_and_inputs_unless_others_are_given(measure):
-    auction = scenario_from_arguments(STAR, mechanism={"name": FirstPrice, "reserve": 2.0}, private=BIDS)
+    auction = scenario_from_arguments(STAR, agent={"name": FirstPrice, "reserve": 2.0}, private=BIDS)
     assert next(iter(compare(auction, None))).endswith(":FirstPrice")
     compare(auction, [FirstPrice, f"{SecondPrice.__module__}:SecondPrice"])
     compare(auction, [SecondPrice], private=dict.fromkeys("abc", 4.0))
@@ -173,7 +173,7 @@ def test_a_scenario_keeps_its_kind_of_problem_when_its_inputs_are_replaced(measu
 def test_a_class_beside_the_scenarios_file_gets_its_problem(measure, tmp_path):
     (tmp_path / "beside.py").write_text(f"from {__name__} import EqualShares\nclass Own(EqualShares): pass")
     utilities = {i: {"w": x, "s": 1.0} for i, x in BIDS.items()}
-    loaded = scenario_from_arguments(STAR, mechanism="unicast", utilities=utilities, capacities=6)
+    loaded = scenario_from_arguments(STAR, agent="unicast", utilities=utilities, capacities=6)
     (tmp_path / "s.json").write_text(json.dumps(loaded.resolved()))
     compare(tmp_path / "s.json", ["beside:Own"])
     (posed,) = list_posed(measure)

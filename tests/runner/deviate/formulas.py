@@ -59,7 +59,7 @@ def load(mechanism, inputs, **overrides):
     private = dict(zip("abcdefghijklmnopqrstuvwxyz", inputs, strict=False))
     star = [("a", i) for i in private if i != "a"]
     overrides = {"stopping.tolerance": TOLERANCE} | overrides
-    return scenario_from_arguments(star, mechanism=mechanism, private=private, overrides=overrides)
+    return scenario_from_arguments(star, agent=mechanism, private=private, overrides=overrides)
 
 
 @dataclass

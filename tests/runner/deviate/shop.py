@@ -112,7 +112,7 @@ class Shop(Mechanism):
 def load_shop(kind="Customers", overrides=None, **environment):
     return scenario_from_arguments(
         [("a", "b"), ("b", "c")],
-        mechanism=Shop,
+        agent=Shop,
         environment={"kind": f"{__name__}:{kind}", **environment},
         overrides=overrides or {},
     )

@@ -21,9 +21,7 @@ ROUTES = ["up", "down"]
 
 def load(mechanism, inputs):
     private = dict(zip("abcd", inputs, strict=False))
-    return scenario_from_arguments(
-        [("a", i) for i in private if i != "a"], mechanism=mechanism, private=private
-    )
+    return scenario_from_arguments([("a", i) for i in private if i != "a"], agent=mechanism, private=private)
 
 
 def check(mechanism, inputs):

@@ -180,7 +180,7 @@ def test_mistakes_exit_with_2(arguments, message, capsys):
 
 def test_scaling_a_list_finds_the_lowest_bids_that_still_win():
     private = {"a": [1, 1], "b": [8, 8]}
-    trials = InputTrials(scenario_from_arguments(PAIR, mechanism=textbook.PayAsBidInCents, private=private))
+    trials = InputTrials(scenario_from_arguments(PAIR, agent=textbook.PayAsBidInCents, private=private))
     climb = Climb(trials, "b", trials.run_honestly())
     list(climb.scale_lists())
     assert climb.gain == 2 * (8 - 2)

@@ -28,7 +28,7 @@ BALLOTS = {"a": list("BACD"), "b": list("ABCD"), "c": list("ABCD")}
 
 
 def load(mechanism, private):
-    return scenario_from_arguments(PATH, mechanism=mechanism, private=private)
+    return scenario_from_arguments(PATH, agent=mechanism, private=private)
 
 
 def search(mechanism, private, runs=None):

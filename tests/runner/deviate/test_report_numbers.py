@@ -83,7 +83,7 @@ def test_finer_sizes_start_at_the_peak_of_a_parabola(gain, steps, finer):
 
 
 def test_an_unconverged_trial_is_the_mean_of_the_last_rounds_that_all_agents_have():
-    loaded = scenario_from_arguments([("a", "b")], mechanism=Menu, private={"a": 2.0, "b": 5.0})
+    loaded = scenario_from_arguments([("a", "b")], agent=Menu, private={"a": 2.0, "b": 5.0})
     results = {"a": {"satisfied": True, "play_rounds": 7}, "b": {"satisfied": False, "play_rounds": 9}}
     rows = {"a": [(90.0, 90.0), (1.0, 4.0), (5.0, -2.0)], "b": [(-1.0, -3.0), (2.0, -5.0)]}
     last_rounds = {i: [(np.array([x]), tax) for x, tax in row] for i, row in rows.items()}

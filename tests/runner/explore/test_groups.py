@@ -90,7 +90,7 @@ def test_launch_delays_the_messages_within_a_host_and_says_that_it_falls_back(ca
 
 def load(connections="group", **overrides):
     overrides["broker.connections"] = connections
-    return scenario_from_arguments(EDGE, mechanism=describe(agents.chatter), overrides=overrides)
+    return scenario_from_arguments(EDGE, agent=describe(agents.chatter), overrides=overrides)
 
 
 @pytest.mark.parametrize(

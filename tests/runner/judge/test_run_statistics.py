@@ -149,7 +149,7 @@ def test_the_taxes_of_a_simulated_run_must_have_a_finite_sum(taxes, errors):
 
 def test_a_simulated_run_is_checked_against_the_optimum_of_its_environment():
     values = {"a": 100.0, "b": 40.0}
-    configs = scenario_from_arguments([("a", "b")], mechanism=Auction, private=values).parts("run")
+    configs = scenario_from_arguments([("a", "b")], agent=Auction, private=values).parts("run")
     results = {"a": Allocation([0.0]), "b": Allocation([1.0])}
     (error,) = find_result_errors(configs, results, [])
     assert error.startswith("efficiency")

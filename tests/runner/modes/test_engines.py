@@ -14,7 +14,7 @@ ASYNC = {"name": "async", "function": "tests.runner.sweep.training:descend_async
 
 def run(mechanism, mode, overrides=(), **observers):
     loaded = scenario_from_arguments(
-        [("a", "b")], mechanism=mechanism, private={"a": 16, "b": 32}, overrides=overrides
+        [("a", "b")], agent=mechanism, private={"a": 16, "b": 32}, overrides=overrides
     )
     return run_in_this_process(
         loaded, loaded.parts("run"), RunObservers(**observers), lockstep=mode == "lockstep"

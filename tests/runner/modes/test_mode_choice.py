@@ -25,7 +25,7 @@ HOLD = {"kind": "hold", "at": 1.0, "links": [["a", "b"]], "lasts": 1.0}
     ],
 )
 def test_virtual_time_accepts_what_the_other_modes_refuse(mechanism, overrides, in_lockstep, in_processes):
-    loaded = scenario_from_arguments([("a", "b")], mechanism=mechanism, overrides=overrides)
+    loaded = scenario_from_arguments([("a", "b")], agent=mechanism, overrides=overrides)
     for mode, expected in (({"virtual": True}, False), ({"lockstep": True}, in_lockstep), ({}, in_processes)):
         options = api.Options(**mode, warn=pytest.fail)
         if isinstance(expected, bool):
@@ -36,7 +36,7 @@ def test_virtual_time_accepts_what_the_other_modes_refuse(mechanism, overrides, 
 
 
 def test_only_lockstep_ignores_latency_and_says_so():
-    loaded = scenario_from_arguments([("a", "b")], mechanism=ROUNDS, overrides={"faults.latency": 0.5})
+    loaded = scenario_from_arguments([("a", "b")], agent=ROUNDS, overrides={"faults.latency": 0.5})
     notices = []
     assert not api._uses_lockstep(loaded, api.Options(virtual=True, warn=pytest.fail))
     assert api._uses_lockstep(loaded, api.Options(lockstep=True, warn=notices.append))
@@ -45,7 +45,7 @@ def test_only_lockstep_ignores_latency_and_says_so():
 
 def test_a_large_run_switches_to_lockstep_from_virtual_time_only(monkeypatch):
     monkeypatch.setattr(api, "LOCKSTEP_FROM", 2)
-    loaded = scenario_from_arguments([("a", "b")], mechanism=ROUNDS)
+    loaded = scenario_from_arguments([("a", "b")], agent=ROUNDS)
     assert api._uses_lockstep(loaded, api.Options(virtual=True))
     assert not api._uses_lockstep(loaded, api.Options())
 

@@ -50,19 +50,17 @@ class Gift(DirectMechanism[float]):
 
 def test_the_agents_code_includes_utilities_but_not_the_expected_answer(user_module):
     name = user_module(MIX + HOME).__name__
-    protocol = scenario_from_arguments(PAIR, protocol=f"{name}:mix", expected=f"{name}:answer")
+    protocol = scenario_from_arguments(PAIR, agent=f"{name}:mix", expected=f"{name}:answer")
     assert list_scenario_agent_code(protocol) == [f"{name}:mix"]
     utilities = {"family": "custom", "class": f"{name}:Home", "agents": {"a": {}, "b": {}}}
-    homes = scenario_from_arguments(
-        PAIR, mechanism="summary", capacities=1, overrides={"utilities": utilities}
-    )
+    homes = scenario_from_arguments(PAIR, agent="summary", capacities=1, overrides={"utilities": utilities})
     assert list_scenario_agent_code(homes) == [f"{name}:Home"]
 
 
 @pytest.mark.parametrize("graph", [PAIR, [*PAIR, ("b", "c")]])
 def test_a_change_that_is_undone_is_still_noticed(user_module, graph):
     module = user_module(MIX)
-    loaded = scenario_from_arguments(graph, protocol=module.mix)
+    loaded = scenario_from_arguments(graph, agent=module.mix)
     notices = []
     with watch_shared_state(loaded, lambda: False, notices.append) as stopped:
         module.SCALE.append(2)
@@ -73,7 +71,7 @@ def test_a_change_that_is_undone_is_still_noticed(user_module, graph):
 
 def test_a_worker_names_a_changed_variable_in_each_of_its_runs(user_module):
     changed, unchanged = user_module(MIX), user_module(MIX)
-    variants = [scenario_from_arguments(PAIR, protocol=module.mix) for module in (changed, unchanged)]
+    variants = [scenario_from_arguments(PAIR, agent=module.mix) for module in (changed, unchanged)]
     code = WorkerCode.from_scenarios([*variants, load_scenario("star-9")], copies_script=False)
     changed.SCALE = [2]
     for _ in range(2):
@@ -85,12 +83,12 @@ def test_a_worker_names_a_changed_variable_in_each_of_its_runs(user_module):
 def test_a_workers_copy_of_a_script_has_the_conditions_too(script):
     script(MIX)
     mechanism = {"name": "async", "function": "__main__:wait", "always": ["__main__:holds"]}
-    code = WorkerCode.from_scenarios([scenario_from_arguments(PAIR, mechanism=mechanism)], copies_script=True)
+    code = WorkerCode.from_scenarios([scenario_from_arguments(PAIR, agent=mechanism)], copies_script=True)
     assert set(code.script.load()) == {"__main__:wait", "__main__:holds"}
 
 
 def test_each_run_of_a_scripts_class_gets_new_plugins(script):
-    loaded = scenario_from_arguments(PAIR, mechanism=script(GIFT).Gift, private={"a": 1.0, "b": 2.0})
+    loaded = scenario_from_arguments(PAIR, agent=script(GIFT).Gift, private={"a": 1.0, "b": 2.0})
     code = WorkerCode.for_this_process([loaded], pytest.fail)
 
     def load_plugins():
@@ -106,7 +104,7 @@ def test_each_run_of_a_scripts_class_gets_new_plugins(script):
 def test_agents_get_a_scripts_class_without_a_notice_on_its_declarations(script):
     main = script(GIFT + "    measures = ('gifts',)\n    name = 'gift'\n    wishes = [1]")
     notices = []
-    loaded = scenario_from_arguments(PAIR, mechanism=main.Gift, private={"a": 1.0, "b": 2.0})
+    loaded = scenario_from_arguments(PAIR, agent=main.Gift, private={"a": 1.0, "b": 2.0})
     assert set(copy_agent_code(loaded, notices.append).load()) == {"__main__:Gift"}
     assert "copy of Gift.wishes;" in notices[0]
 
@@ -115,7 +113,7 @@ def test_a_copy_lists_the_modules_that_it_imports_and_their_digests(script, user
     modules = [user_module(MIX), user_module(MIX)]
     whole, part = (module.__name__ for module in modules)
     script(f"import {whole}\nfrom {part} import mix\ndef f(): return {whole}, mix")
-    loaded = scenario_from_arguments(PAIR, protocol=(own := user_module(MIX)).mix)
+    loaded = scenario_from_arguments(PAIR, agent=(own := user_module(MIX)).mix)
     digest = hashlib.sha256(Path(own.__file__).read_bytes()).hexdigest()
     for copy, expected in ((None, [own]), (copy_script_code(["__main__:f"]), [own, *modules])):
         found = list_module_digests(loaded, "vicinal.interface.registry:protocol_of", copy)
@@ -126,7 +124,7 @@ def test_an_edit_during_a_run_matters_only_for_files_that_may_still_be_read(user
     module = user_module(MIX + "def later():\n    import imported_later")
     Path("imported_later.py").touch()
     notices = []
-    with warn_of_edits(scenario_from_arguments(PAIR, protocol=module.mix), notices.append):
+    with warn_of_edits(scenario_from_arguments(PAIR, agent=module.mix), notices.append):
         for file in (module.__file__, "imported_later.py"):
             Path(file).write_text("# edited")
     assert ["imported_later.py" in notice for notice in notices] == [True]
@@ -171,7 +169,7 @@ def test_a_cached_closure_of_a_module_is_copied(script, user_module):
 def test_a_parameter_that_the_agents_get_from_the_scenario_is_not_compared(user_module):
     gift = user_module(GIFT).Gift
     variables = digest_agent_variables(
-        scenario_from_arguments(PAIR, mechanism=gift, private={"a": 1.0, "b": 2.0})
+        scenario_from_arguments(PAIR, agent=gift, private={"a": 1.0, "b": 2.0})
     )
     gift.amount = 5.0
     assert variables.list_differences() == []
@@ -186,5 +184,5 @@ def test_a_class_that_a_notebook_has_redefined_replaces_the_old_one_in_a_grid(sc
 
 def test_the_agents_code_includes_the_classes_that_a_mechanism_declares(user_module):
     module = user_module(HOME + GIFT + "    def classes(self, spec): return {'home': __name__ + ':Home'}")
-    loaded = scenario_from_arguments(PAIR, mechanism=module.Gift, private={"a": 1.0, "b": 2.0})
+    loaded = scenario_from_arguments(PAIR, agent=module.Gift, private={"a": 1.0, "b": 2.0})
     assert list_scenario_agent_code(loaded) == [f"{module.__name__}:{name}" for name in ("Gift", "Home")]

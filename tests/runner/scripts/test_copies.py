@@ -183,7 +183,7 @@ def test_what_cannot_be_copied_is_refused_by_name_before_the_start(script, tmp_p
 
 async def test_every_way_to_processes_refuses_code_that_reaches_all_inputs(script, process_network):
     main = script("BIDS = {'a': 1, 'b': 2}\nasync def agent(node): return BIDS" + MIX.format("len(BIDS)"))
-    loaded = scenario_from_arguments(PAIR, protocol=main.mix, private=main.BIDS)
+    loaded = scenario_from_arguments(PAIR, agent=main.mix, private=main.BIDS)
     for start in (
         partial(vicinal.run, loaded),
         partial(vicinal.run, loaded, seed=1),
@@ -205,7 +205,7 @@ def test_a_protocol_may_be_a_method_or_a_callable_object(script):
 
 def test_a_closure_is_kept_only_as_long_as_its_scenario(script):
     main = script(MIX.format(3))
-    loaded = scenario_from_arguments(PAIR, protocol=partial(main.mix))
+    loaded = scenario_from_arguments(PAIR, agent=partial(main.mix))
     path = loaded.spec.mechanism.function
     result = vicinal.run(loaded, lockstep=True, plot=False)
     del loaded

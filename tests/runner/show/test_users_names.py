@@ -63,16 +63,14 @@ def test_a_network_announces_valuations_that_are_drawn_by_default(text, folder):
 def test_links_can_be_nodes_with_any_name(needs):
     graph = nx.path_graph(["a", "Süd 1", "b", 7, "c"])
     loaded = scenario_from_arguments(
-        graph, capacities={"Süd 1": 1.0, 7: 4.0}, utilities=needs, mechanism="maxmin"
+        graph, capacities={"Süd 1": 1.0, 7: 4.0}, utilities=needs, agent="maxmin"
     )
     assert [set(loaded.private[i]["needs"]) for i in "abc"] == [{"Sud_1"}, {"Sud_1", "7"}, {"7"}]
     assert run(loaded).allocation == {i: [0.5] for i in "abc"}
 
 
 def test_a_link_with_a_space_in_its_name_gets_an_id():
-    loaded = scenario_from_arguments(
-        nx.path_graph("abc"), capacities={"Main feeder": 2.0}, mechanism="unicast"
-    )
+    loaded = scenario_from_arguments(nx.path_graph("abc"), capacities={"Main feeder": 2.0}, agent="unicast")
     assert loaded.spec.environment.links["Main_feeder"].capacity == 2.0
     assert any('"Main feeder" as Main_feeder' in note for note in loaded.notes)
 
@@ -89,7 +87,7 @@ def test_partners_are_nodes_and_rounds_are_not_decisions(capsys):
 
 def test_an_unknown_mechanism_is_the_only_error():
     with pytest.raises(ScenarioError, match=r"did you mean clarke\?\)\Z"):
-        scenario_from_arguments(nx.path_graph("abc"), mechanism="vcg")
+        scenario_from_arguments(nx.path_graph("abc"), agent="vcg")
 
 
 @pytest.mark.parametrize(("cell", "got"), [("n/a", '"n/a"'), ("", "no amount")])

@@ -17,7 +17,7 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
 def load(**arguments):
-    return scenario_from_arguments([("a", "b")], protocol="tests.interface.gossiping:halve", **arguments)
+    return scenario_from_arguments([("a", "b")], agent="tests.interface.gossiping:halve", **arguments)
 
 
 def extract(folder, record, loaded):

@@ -121,6 +121,6 @@ def test_arguments_change_a_named_scenario_and_seeds_that_change_nothing_get_a_n
 
 def test_the_notices_of_a_scenario_from_arguments_are_logged(tmp_path, caplog):
     vicinal.sweep([(0, 1)], agent="summary", capacities=1, lockstep=True, library="pyarrow", out=tmp_path)
-    notes = scenario_from_arguments([(0, 1)], mechanism="summary", capacities=1).notes
+    notes = scenario_from_arguments([(0, 1)], agent="summary", capacities=1).notes
     assert notes
     assert set(notes) <= set(caplog.messages)

@@ -118,7 +118,7 @@ class Rebate(SecondPrice):
 
 @pytest.fixture(scope="module")
 def auction():
-    return scenario_from_arguments([("a", "b")], mechanism=Rebate, private={"a": 5.0, "b": 3.0})
+    return scenario_from_arguments([("a", "b")], agent=Rebate, private={"a": 5.0, "b": 3.0})
 
 
 def test_the_metrics_of_a_one_class_mechanism_in_virtual_time(auction):
@@ -130,7 +130,7 @@ def test_the_metrics_of_a_one_class_mechanism_in_virtual_time(auction):
 
 def test_async_agents_have_no_rounds_but_the_measures_of_their_expected_answer():
     mechanism = {"name": "async", "function": "tests.interface.gossiping:return_input"}
-    loaded = scenario_from_arguments([(0, 1)], mechanism=mechanism, private={0: 2.0, 1: 1.0}, expected=2.0)
+    loaded = scenario_from_arguments([(0, 1)], agent=mechanism, private={0: 2.0, 1: 1.0}, expected=2.0)
     _, row = measure_scenario(loaded, lockstep=False, gain=False)
     assert [row[name] for name in ("rounds", "play_rounds", "seconds_to_tolerance")] == [None] * 3
     assert row["distance"] == 0.5

@@ -203,7 +203,7 @@ def test_a_sweep_gives_the_notice_once_and_stores_it_with_its_rows(write_protoco
 
 def list_differences(module):
     """Compare with a new import of the user's modules."""
-    variables = digest_agent_variables(scenario_from_arguments(TRIANGLE, protocol=module.protocol))
+    variables = digest_agent_variables(scenario_from_arguments(TRIANGLE, agent=module.protocol))
     with mock.patch.dict(sys.modules):
         for name in [name for name in sys.modules if name.startswith("algs")]:
             del sys.modules[name]
@@ -309,7 +309,7 @@ def test_a_mechanisms_parameter_reaches_the_agents_without_a_notice(user_module)
                 return value
     """)
     module.Auction.reserve = 5.0
-    loaded = scenario_from_arguments(TRIANGLE, mechanism=module.Auction, private=PRIVATE)
+    loaded = scenario_from_arguments(TRIANGLE, agent=module.Auction, private=PRIVATE)
     assert loaded.rules["parameters"] == {"reserve": 5.0}
     variables = digest_agent_variables(loaded)
     module.Auction.reserve = 0.0

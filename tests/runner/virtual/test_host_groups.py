@@ -28,7 +28,7 @@ COUNTED = ("result", "rounds", "received", "heard_from", "neighbours")
 
 def load(graph, protocol, private, rules=None, **overrides):
     return scenario_from_arguments(
-        graph, protocol=protocol, private=private, rules=rules, overrides=GROUPS | overrides
+        graph, agent=protocol, private=private, rules=rules, overrides=GROUPS | overrides
     )
 
 

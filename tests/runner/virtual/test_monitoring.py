@@ -33,7 +33,7 @@ def count_rounds(config, resume=None):
 
 
 def configure(graph=PAIR, **rules):
-    return scenario_from_arguments(graph, protocol=count_rounds, rules=rules).parts("run")
+    return scenario_from_arguments(graph, agent=count_rounds, rules=rules).parts("run")
 
 
 def play(configs, directory=None, events=(), latency=0.25, protocol=protocol_of, **options):
@@ -132,7 +132,7 @@ def test_each_long_estimate_is_compared_before_the_next_displaces_it(
     monkeypatch.setattr(telemetry, "MAX_VECTOR_BYTES", 40_000)  # two vectors
     loaded = scenario_from_arguments(
         PAIR,
-        protocol=estimate_vectors,
+        agent=estimate_vectors,
         rules={"length": length},
         expected=np.ones(2000),
         overrides={"mechanism.keep_arrays": True},

@@ -93,6 +93,11 @@ _WAYS = (
     ),
     _Way(
         _RUNS,
+        "protocol mechanism function algorithm",
+        "pass what the agents run as the second argument, agent",
+    ),
+    _Way(
+        _RUNS,
         "loss delay",
         'pass links={"NAME": ...} for a function in rounds, or faults={"NAME": ...} for other agents',
     ),
@@ -134,17 +139,10 @@ def explain_grid_key(key: str) -> str:
     return ""
 
 
-def refuse_unknown_keywords(
-    call: str, given: Iterable[str], known: Collection[str], hidden: Collection[str] = ()
-) -> None:
-    """Raise ``TypeError`` for a keyword that ``call`` lacks. Only one that no call has may be a misspelling.
-
-    Args:
-        known: the keywords that the error may suggest.
-        hidden: those that are accepted too, such as former spellings.
-    """
+def refuse_unknown_keywords(call: str, given: Iterable[str], known: Collection[str]) -> None:
+    """Raise ``TypeError`` for a keyword that ``call`` lacks. Only one that no call has may be misspelt."""
     for name in given:
-        if name not in known and name not in hidden:
+        if name not in known:
             hint = explain_keyword(call, name) or _explain_unknown_keyword(call, name, known)
             raise TypeError(f"{call}() has no argument {name!r}{hint}")
 

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.node.protocol.imports import import_object
-from vicinal.runner._request.agent_argument import CONDITION_ARGUMENTS
 from vicinal.runner._scripts.code_digest import digest_value
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._sweep.arguments import (
@@ -33,6 +32,7 @@ from vicinal.runner._sweep.problems.draw import DrawnProblem, ProblemPickler
 from vicinal.runner._sweep.problems.problem_functions import describe_draw
 from vicinal.runner._sweep.problems.row_digests import read_overrides
 from vicinal.runner.errors import UserError
+from vicinal.topologies._python_api.agent_argument import CONDITION_ARGUMENTS
 from vicinal.topologies._python_api.function_arguments import is_function
 from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object
 

@@ -1,0 +1,56 @@
+"""Put the answer of an ``expected`` function into a scenario whose inputs have been loaded."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal._functions.expected_answer import EXPECTED_FROM_INPUTS, ExpectedAnswer
+from vicinal.topologies._files.array_files import read_array_files
+from vicinal.topologies._files.snapshot import suspend_snapshot
+from vicinal.topologies._loading.function_inputs import complete_function_inputs
+from vicinal.topologies._python_api.sources import PSEUDO_PATH
+from vicinal.topologies._sections.dropped_entries import look_up
+from vicinal.topologies._sections.overrides import to_builtin_types
+from vicinal.topologies.scenario import as_scenario_errors
+
+if TYPE_CHECKING:
+    from vicinal.topologies._loading.loaded_scenario import LoadedScenario
+
+# The value of ``mechanism.expected`` until the inputs are known. Some keys are valid only beside an answer.
+PENDING_ANSWER = 0
+
+
+def with_computed_answer(
+    loaded: LoadedScenario, function: Callable[..., object], *, takes_graph: bool
+) -> LoadedScenario:
+    """Return the scenario with the function's answer in place of ``PENDING_ANSWER``.
+
+    Raises:
+        ScenarioError: if the function fails, or its answer cannot be expected of these agents.
+    """
+    section = loaded.spec.mechanism
+    with suspend_snapshot(), as_scenario_errors(loaded.path, {}, {}):
+        answer = to_builtin_types(ExpectedAnswer(function, loaded, takes_graph=takes_graph).to_json())
+        data: dict[str, Any] = {"mechanism": {"name": section.name, "expected": answer}}
+        array_files = read_array_files(data, loaded.path.parent)
+        complete_function_inputs(data, loaded.nodes)
+        stated = {key: getattr(section, key) for key in section.model_fields_set}
+        section = type(section).model_validate(stated | data["mechanism"])
+    loaded.graph.graph["array_files"] = {**loaded._array_files, **array_files}
+    loaded.graph.graph[EXPECTED_FROM_INPUTS] = True
+    spec = loaded.spec.model_copy(update={"mechanism": section})
+    answered = replace(loaded, spec=spec, text=_write_answer(loaded, answer))
+    answered._data_digests.update(loaded._data_digests)
+    return answered
+
+
+def _write_answer(loaded: LoadedScenario, answer: object) -> str:
+    """Return the text of a scenario with the answer. That of a file stays as the user wrote it."""
+    sections = json.loads(loaded.text) if loaded.path == PSEUDO_PATH else {}
+    if look_up(sections, ("mechanism", "expected")) != PENDING_ANSWER:
+        return loaded.text
+    sections["mechanism"]["expected"] = answer
+    return json.dumps(sections, indent=2 if "\n" in loaded.text else None, default=str)
