@@ -210,7 +210,6 @@ nav:
           - Bundled mechanisms: reference/bundled.md
           - Learning and utilities: reference/learning.md
           - Testing: reference/testing.md
-          - Transport: reference/broker.md
   - Project:
       - project/readme.md
       - Benchmarks:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import inspect
+import json
 import pkgutil
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,9 +13,10 @@ from vicinal.interface import plugins
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import ModuleType
 
 # Page -> (title, introduction, entries). An entry names a module, class or function below `vicinal`.
-# `package.*` stands for every name in the package's `__all__` that the page has not listed before.
+# `package.*` stands for every name in the package's `__all__` that no entry lists by itself.
 _PAGES = {
     "runner": (
         "Running from Python",
@@ -39,29 +41,18 @@ _PAGES = {
         "Lower-level parts of the interface that [`vicinal.mechanisms`](mechanisms.md) does not export.",
         """
         interface.contract interface.game interface.legend interface.checks interface.reproduction
-        interface.plugins interface.registry mechanisms.game.play mechanisms.apex.generic.problem
-        mechanisms.apex.bidding.*
+        interface.plugins mechanisms.game.play mechanisms.apex.generic.problem mechanisms.apex.bidding.*
         """,
     ),
     "bundled": (
         "Bundled mechanisms",
         "See [Which mechanism for my problem?](../mechanisms/which.md) for their guarantees.",
-        """
-        mechanisms.goods.agent mechanisms.goods.private_goods mechanisms.goods.public_goods
-        mechanisms.goods.optimum mechanisms.goods.judge.judge mechanisms.summary.contracts
-        mechanisms.network.contracts.unicast mechanisms.network.contracts.multicast
-        mechanisms.network.contracts.linear mechanisms.network.eta.safe_eta
-        mechanisms.network.judging.judge.judge
-        mechanisms.consensus.judge.judge
-        """,
+        "mechanisms.network.eta.safe_eta",
     ),
     "protocols": (
         "Protocols",
         "See [Write a protocol](../guides/protocol.md). `shapes` is under [Mechanisms](mechanisms.md).",
-        """
-        node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.protocol.block.vectorised
-        node.driver.store
-        """,
+        "node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.protocol.block.vectorised",
     ),
     "agents": (
         "Async agents",
@@ -94,24 +85,28 @@ _PAGES = {
         runner.testing.assert_same_in_all_modes runner.pytest_plugin.embedded_broker
         """,
     ),
-    "broker": (
-        "Transport",
-        "See [Architecture](../design/architecture.md) and [Privacy](limits.md#privacy).",
-        "broker.transport broker.topics broker.codec broker.access broker.embedded broker.virtual broker.tls",
-    ),
 }
 
-# Still exported, but only the page "Former spellings" names them.
-_FORMER_NAMES = {
-    f"vicinal.agents.{name}" for name in ("Failure", "Simulation", "explore", "launch", "search")
+# Module or class -> its members that the reference leaves out, although other modules of vicinal use them.
+_INTERNAL = {
+    "Result": "made of_play",
+    "interface.checks": "CheckDisplay",
+    "interface.legend": "link_endpoints to_title",
+    "interface.plugins": """
+        find_registered_base find_slow_import forget_instances load_decision_builder names_async_agents
+        reproduction reproductions section_models
+        """,
+    "mechanisms.testing.report": "WorstCase finding_name_from_label",
+    "node.consensus.counters": "is_counter_message",
+    "node.consensus.flow": "is_flow_message",
+    "node.consensus.metropolis": "is_degree next_chebyshev_weight squared_eigenvalue_bound",
+    "node.consensus.ratio": "is_running_sums_message",
+    "node.consensus.sealed": "derive_secret",
+    "node.consensus.spanning_tree": "SubtreeSummary add_exactly partial_sums_shape require_parent_listens",
+    "node.consensus.trimmed": "drop_extreme_values verify_minimum_degree",
+    "node.consensus.windows": "is_range_message widen",
+    "node.protocol.lockstep": "Heard Say",
 }
-
-
-def _statements(module: str) -> list[ast.stmt]:
-    """Return the top-level statements in a module's source. The source is parsed because the imported
-    module also exposes old names, which are kept for compatibility.
-    """
-    return ast.parse(inspect.getsource(pkgutil.resolve_name(module))).body
 
 
 def _expand(entry: str) -> list[str]:
@@ -119,13 +114,8 @@ def _expand(entry: str) -> list[str]:
     package, _, name = f"vicinal.{entry}".rpartition(".")
     if name != "*":
         return [f"{package}.{name}"]
-    (names,) = (
-        ast.literal_eval(node.value)
-        for node in _statements(package)
-        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__"
-    )
-    paths = [f"{package}.{name}" for name in sorted(names, key=str.isupper)]
-    return [path for path in paths if path not in _FORMER_NAMES]
+    names = pkgutil.resolve_name(package).__all__
+    return [f"{package}.{name}" for name in sorted(names, key=str.isupper)]
 
 
 def _exported_paths() -> dict[int, str]:
@@ -135,22 +125,33 @@ def _exported_paths() -> dict[int, str]:
     return {id(pkgutil.resolve_name(path)): path for path in reversed(paths)}
 
 
+def _list_definitions(module: ModuleType) -> list[str]:
+    """Return the names of the public classes and functions that a module defines, in their order."""
+    statements = ast.parse(inspect.getsource(module)).body
+    names = [node.name for node in statements if isinstance(node, ast.ClassDef | ast.FunctionDef)]
+    return [name for name in names if not name.startswith("_")]
+
+
+def _format_directive(path: str, **options: object) -> str:
+    lines = [f"      {name}: {json.dumps(value)}" for name, value in options.items()]
+    return "\n".join([f"::: {path}", "    options:", *lines])
+
+
 def _directive(path: str, exported: dict[int, str]) -> str:
     """Return the Markdown for one path. An object with several paths is documented under the first."""
     target = pkgutil.resolve_name(path)
     first = exported.get(id(target), path)
     if first != path:
         return f"## `{path}`\n\nSee [`{first}`][{first}]."
-    if not inspect.ismodule(target):
-        return f"::: {path}\n    options:\n      show_if_no_docstring: {not inspect.isclass(target)}"
-    if id(target) in exported:
-        return f"::: {path}\n    options:\n      show_if_no_docstring: true"
-    defined = [node.name for node in _statements(path) if isinstance(node, ast.ClassDef | ast.FunctionDef)]
-    public = [name for name in defined if not name.startswith("_")]
+    internal = _INTERNAL.get(path.removeprefix("vicinal."), "").split()
+    filters = ["!^_[^_]", *(f"!^{name}$" for name in internal)]
+    if not inspect.ismodule(target) or id(target) in exported:
+        return _format_directive(path, filters=filters, show_if_no_docstring=not inspect.isclass(target))
+    public = [name for name in _list_definitions(target) if name not in internal]
     remaining = [name for name in public if id(getattr(target, name)) not in exported]
     if remaining == public:
-        return f"::: {path}"
-    return f"::: {path}\n    options:\n      members: {remaining}" if remaining else ""
+        return _format_directive(path, filters=filters)
+    return _format_directive(path, members=remaining) if remaining else ""
 
 
 def _bundled_classes() -> list[str]:
@@ -160,12 +161,28 @@ def _bundled_classes() -> list[str]:
     return sorted(mechanisms) + [f"vicinal.mechanisms.environments.{name}" for name in sorted(environments)]
 
 
+def _list_page_paths(name: str) -> list[str]:
+    """Return the dotted paths that a page documents, in its order."""
+    others = [page for other, page in _PAGES.items() if other != name]
+    elsewhere = {f"vicinal.{entry}" for page in others for entry in page[2].split()}
+    paths = [path for entry in _PAGES[name][2].split() for path in _expand(entry)]
+    return [path for path in dict.fromkeys(paths) if path not in elsewhere]
+
+
+def list_paths() -> list[str]:
+    """Return the dotted paths of all entries of the reference, and of the members that it leaves out."""
+    shown = [path for name in _PAGES for path in _list_page_paths(name)]
+    left_out = [f"vicinal.{owner}.{name}" for owner, names in _INTERNAL.items() for name in names.split()]
+    return [*_bundled_classes(), *shown, *left_out]
+
+
 def _page(name: str) -> str:
-    title, introduction, entries = _PAGES[name]
-    paths = _bundled_classes() if name == "bundled" else []
-    paths += [path for entry in entries.split() for path in _expand(entry)]
+    title, introduction, _ = _PAGES[name]
     exported = _exported_paths()
-    directives = [_directive(path, exported) for path in dict.fromkeys(paths)]
+    # The methods of these classes only override hooks, which their base classes describe.
+    classes = _bundled_classes() if name == "bundled" else []
+    directives = [_format_directive(path, members=False) for path in classes]
+    directives += [_directive(path, exported) for path in _list_page_paths(name)]
     return "\n\n".join([f"# {title}", introduction, *directives]) + "\n"
 
 

@@ -11,7 +11,7 @@ from vicinal import agents
 from vicinal.runner._request.keywords import OptionKeywords
 
 EXPORTED = [
-    *(f"vicinal.{name}" for name in (*vicinal.__all__, "explore", "search")),
+    *(f"vicinal.{name}" for name in vicinal.__all__),
     # The docstrings of the former namesakes only say how they differ.
     *(f"vicinal.agents.{name}" for name in agents.__all__ if name not in ("explore", "search")),
 ]

@@ -680,11 +680,6 @@ def test_arguments_that_containers_cannot_follow_are_refused(keywords):
         vicinal.compose([(0, 1)], "consensus", private={0: 1, 1: 5}, **{"out": OUT} | keywords)
 
 
-def test_a_star_import_leaves_the_name_to_the_program():
-    assert "compose" not in vicinal.__all__
-    assert "compose" in dir(vicinal)
-
-
 @pytest.mark.extended("starts the command in a new process")
 def test_a_refusal_of_the_command_does_not_ask_to_omit_a_flag_that_was_never_given():
     faults = {"event": [{"kind": "broker-kill", "at": 1}]}

@@ -1,1 +1,0 @@
-"""The public part of the driver: the store of an agent's state."""

@@ -1,1 +1,0 @@
-"""The public allocation and tax rules of the network mechanisms."""

@@ -1,1 +1,0 @@
-"""The public evaluation of the network mechanisms."""
