@@ -35,7 +35,7 @@ from benchmarks.jobs import (
     reference,
     struck,
 )
-from vicinal.runner import RunFailed
+from vicinal import RunFailed
 from vicinal.runner._launch import broker_run
 
 # The goals of each fault experiment, as experiment -> measurement -> largest acceptable value.

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner import run_async
+from vicinal import run_async
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from PIL import Image
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._show.figures.figure import draw_and_save_figure
 from vicinal.runner._show.figures.plotted_run import open_runs
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.topologies import ScenarioError, load_scenario
 
 # Python caches imported modules, so each test needs a unique module name.

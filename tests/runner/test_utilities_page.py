@@ -7,8 +7,8 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from vicinal import run
 from vicinal.node.utilities import build
-from vicinal.runner import run
 from vicinal.topologies import load_scenario
 
 DOCS = Path(__file__).parents[2] / "docs"

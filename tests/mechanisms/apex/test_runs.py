@@ -6,10 +6,10 @@ import json
 
 import pytest
 
+from vicinal import run
 from vicinal.interface.reproduction import ReproduceOptions
 from vicinal.mechanisms.apex._experiments.reproduction.cases import ApexCase
 from vicinal.mechanisms.apex._experiments.reproduction.reproduction import ApexReproduction
-from vicinal.runner import run
 from vicinal.topologies import ScenarioError, load_scenario
 
 VOTE = """

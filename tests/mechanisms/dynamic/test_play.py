@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.dynamic.games import play_and_judge, rules
+from vicinal import run
 from vicinal._cli.entry_point import main
 from vicinal.interface.game import Game
 from vicinal.mechanisms.dynamic._evaluation.judge import guarantee_checks
@@ -25,7 +26,6 @@ from vicinal.node.consensus.sealed import derive_secret
 from vicinal.node.protocol import Heard, lockstep
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.errors import ComponentTooSmall
-from vicinal.runner import run
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario
 

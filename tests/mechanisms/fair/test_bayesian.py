@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from vicinal import run
 from vicinal.mechanisms.fair._evaluation.inequality import (
     coefficient_of_variation,
     gini_index,
@@ -38,7 +39,6 @@ from vicinal.mechanisms.fair._protocol.outcome_rules import clarke_outcome, post
 from vicinal.mechanisms.fair._protocol.reports import InvalidTaxTable
 from vicinal.mechanisms.fair._protocol.tax_program import TypeProfileGame, tabulate_type_profiles
 from vicinal.node.protocol import lockstep
-from vicinal.runner import run
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 

@@ -8,6 +8,7 @@ import math
 
 import pytest
 
+from vicinal import run
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 from vicinal.mechanisms.fair.feeder import (
     SimBenchFeeder,
@@ -17,7 +18,6 @@ from vicinal.mechanisms.fair.feeder import (
     neighbouring_loads,
     split_into_two_clusters,
 )
-from vicinal.runner import run
 
 # A transformer at bus 0, which has no load, and two branches: 0-1-2-3 and 0-4-5.
 LINES = [(0, 1), (1, 2), (2, 3), (0, 4), (4, 5)]

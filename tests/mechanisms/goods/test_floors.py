@@ -10,11 +10,11 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.goods import bounded_trees
+from vicinal import run
 from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner, error_bounds
 from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
 from vicinal.node.utilities import build
-from vicinal.runner import run
 from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 

@@ -9,9 +9,9 @@ import pytest
 from tests.mechanisms.test_vectorised import heard, is_vectorised, one_by_one, parts_of
 from tests.runner.launch.live import Live, Spy
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
+from vicinal import run, run_async
 from vicinal.interface.registry import block_of
 from vicinal.node.protocol import lockstep
-from vicinal.runner import run, run_async
 
 RULES = ("cournot", "exponential", "k-period", "fictitious")
 SCENARIOS = {"private": "binary-tree-31", "public": "public-tree-31"}

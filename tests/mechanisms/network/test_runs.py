@@ -11,7 +11,7 @@ import pytest
 from rich.console import Console
 from vicinal._compat.results import NetworkResult
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._show.result_table import print_result
 
 

@@ -11,9 +11,9 @@ import re
 import pytest
 from rich.console import Console
 
+from vicinal import run
 from vicinal._cli.show_command import format_scenario
 from vicinal.mechanisms.network._evaluation import precheck
-from vicinal.runner import run
 from vicinal.runner._judge import precheck as guarantee
 from vicinal.runner._show.result_table import print_result
 from vicinal.runner.errors import UserError

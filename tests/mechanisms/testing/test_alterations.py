@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.runner.check import tampering
+from vicinal import run
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case, undetected_alterations
-from vicinal.runner import run
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from benchmarks.consensus_rounds import SEEDS, SPEC, own_estimate
+from vicinal import run
 from vicinal.node.consensus._analysis.reference_results import ConsensusProblem
 from vicinal.node.consensus._runs.synchronous_run import run_consensus
 from vicinal.node.protocol import Say, lockstep
-from vicinal.runner import run
 from vicinal.topologies import bundled, load_scenario
 
 # The expected results of each scenario, as (graph diameter, rounds of the whole run, consensus rounds,

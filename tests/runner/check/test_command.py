@@ -9,9 +9,8 @@ import numpy as np
 import pytest
 
 from tests.runner.check import tampering
-from vicinal import __version__
+from vicinal import __version__, run
 from vicinal._cli import entry_point
-from vicinal.runner import run
 from vicinal.runner._check.run_checks import (
     CHECK_ORDER,
     CONTRACTION,

@@ -8,9 +8,9 @@ import networkx as nx
 import pytest
 
 from tests.runner.check import tampering
+from vicinal import run
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms.testing import round_number_case
-from vicinal.runner import run
 from vicinal.runner._check.run_checks import verify_run_directory
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._check.run_checks import verify_run_directory
 from vicinal.runner._judge.split_runs import find_agents_without_result
 from vicinal.topologies import load_scenario

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from benchmarks.machines import BIN, Machines, Pool, address, missing
-from vicinal.runner import run
+from vicinal import run
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
 

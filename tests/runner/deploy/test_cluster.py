@@ -20,8 +20,8 @@ from tests.ports import choose_free_port
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.test_docker import IN_PLAY, WAIT, RunningProject, until
 from tests.runner.launch import held, late_crash
+from vicinal import run
 from vicinal._cli import entry_point
-from vicinal.runner import run
 from vicinal.runner._deploy.kubernetes.project import DeployOptions, write_deployment
 from vicinal.topologies import load_scenario
 

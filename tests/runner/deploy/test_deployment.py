@@ -13,9 +13,9 @@ import pytest
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.deployment import WAIT
 from tests.runner.deploy.someone import RecordingClient, address_of
+from vicinal import run
 from vicinal.broker import topics
 from vicinal.broker.transport import BrokerError, BrokerRefused
-from vicinal.runner import run
 from vicinal.runner._record.measurements import parquet as record
 
 pytestmark = [pytest.mark.mosquitto, pytest.mark.broker, pytest.mark.processes]

@@ -24,7 +24,7 @@ import yaml
 from benchmarks.jobs import events
 from tests.runner.deploy.conftest import TREE
 from tests.runner.launch import held
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
 from vicinal.runner._record.journal import events as journal
 from vicinal.topologies import load_scenario

@@ -9,7 +9,7 @@ import pytest
 from benchmarks.jobs import events
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.deployment import Deployment
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._record.journal import events as journal
 
 SMALL = "topology.agents=3"

@@ -15,7 +15,7 @@ import pytest
 from benchmarks.machines import BIN, Machines, address, missing
 from tests.docs.blocks import DOCS, blocks
 from tests.runner.deploy.lab import RECORDER_IS_READY, Program
-from vicinal.runner import run
+from vicinal import run
 
 pytestmark = [pytest.mark.machines, pytest.mark.broker, pytest.mark.processes, pytest.mark.mosquitto]
 

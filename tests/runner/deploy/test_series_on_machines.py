@@ -15,8 +15,8 @@ import pytest
 
 from benchmarks.machines import BIN, Machines, address, missing
 from tests.runner.deploy.lab import RECORDER_IS_READY, Program
+from vicinal import run
 from vicinal._cli.entry_point import main
-from vicinal.runner import run
 from vicinal.runner._record.measurements.parquet import read_record
 
 pytestmark = [pytest.mark.machines, pytest.mark.broker, pytest.mark.processes, pytest.mark.mosquitto]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._judge.components import (
     components_from_reports,
     describe_report_conflict,

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Self
 import tests
 from tests.runner.launch.held import GATE
 from tests.runner.launch.table import WAIT
+from vicinal import run_async
 from vicinal.node.protocol import AgentConfig
-from vicinal.runner import run_async
 from vicinal.runner._launch import broker_run
 
 if TYPE_CHECKING:

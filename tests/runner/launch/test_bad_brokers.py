@@ -10,11 +10,11 @@ import threading
 import pytest
 
 from tests.runner.launch import table
+from vicinal import UserError, run_async
 from vicinal._cli import entry_point
 from vicinal.broker.access import Grant
 from vicinal.broker.embedded import EmbeddedBroker, find_server
 from vicinal.broker.transport import BrokerError
-from vicinal.runner import UserError, run_async
 from vicinal.runner._launch import external_broker
 
 GUEST = Grant("guest", "open-sesame", ("#",), ("#",))

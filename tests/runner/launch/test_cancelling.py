@@ -11,7 +11,7 @@ import pytest
 
 from tests.runner.launch import table
 from tests.runner.launch.live import ENDLESS, Live
-from vicinal.runner import run_async
+from vicinal import run_async
 
 
 @pytest.mark.extended("starts real processes")

@@ -8,9 +8,9 @@ import json
 import pytest
 
 from tests.runner.launch.live import Live, outcome
+from vicinal import run_async
 from vicinal._cli import entry_point
 from vicinal.node._process import standalone
-from vicinal.runner import run_async
 from vicinal.runner._launch.faults import link_cuts
 from vicinal.runner._record.journal.events import RunEventLog
 

@@ -16,10 +16,10 @@ import tests
 from tests.runner.launch import table
 from tests.runner.launch.commands import ENDLESS, NO_PLOT
 from tests.runner.launch.live import Live, outcome
+from vicinal import RunFailed, run_async
 from vicinal._cli import entry_point
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
-from vicinal.runner import RunFailed, run_async
 from vicinal.runner._launch import broker_run
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 from vicinal.runner._record.measurements import parquet as record

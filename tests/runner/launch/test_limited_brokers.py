@@ -13,11 +13,11 @@ import pytest
 from tests.broker.conftest import nobody
 from tests.broker.limited import LimitedBroker
 from tests.runner.launch.live import outcome
+from vicinal import RunFailed, UserError, run_async
 from vicinal.broker._probe import BrokerProbe
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 from vicinal.node._process.connection import ReconnectingConnection
-from vicinal.runner import RunFailed, UserError, run_async
 from vicinal.runner._launch import external_broker
 
 both_clients = pytest.mark.parametrize("client", ["gmqtt", "aiomqtt"])

@@ -10,7 +10,7 @@ import pytest
 
 from tests.runner.launch.live import Live, Spy
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.runner.errors import UserError
 

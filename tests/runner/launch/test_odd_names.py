@@ -5,7 +5,7 @@ from __future__ import annotations
 import pyarrow.parquet as parquet
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 
 NAMES = ["recorder", "observer", "host-0"]
 

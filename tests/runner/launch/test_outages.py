@@ -9,12 +9,12 @@ from types import SimpleNamespace
 import pytest
 
 from tests.broker.limited import LimitedBroker
+from vicinal import RunFailed, run_async
 from vicinal.broker import topics
 from vicinal.broker.transport import Address
 from vicinal.mechanisms import Say
 from vicinal.node._process import report_format
 from vicinal.node._process.standalone import StandaloneHost
-from vicinal.runner import RunFailed, run_async
 from vicinal.runner._launch import broker_run, interruptions
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.report_collector import ReportCollector

@@ -9,11 +9,11 @@ import pytest
 
 from tests.runner.launch.commands import NO_PLOT
 from tests.runner.launch.live import Live, outcome
+from vicinal import run, run_async
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.protocol import lockstep
-from vicinal.runner import run, run_async
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._record.measurements import parquet as record

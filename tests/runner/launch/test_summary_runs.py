@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from tests.runner.launch.stage import strike_in_rounds
-from vicinal.runner import run
+from vicinal import run
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.runner.launch.commands import NO_PLOT
 from tests.runner.user_run import write
-from vicinal.runner import RunFailed, run_async
+from vicinal import RunFailed, run_async
 from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._record.recording.recorder_process import RecorderProcess
 

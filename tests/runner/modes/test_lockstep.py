@@ -8,7 +8,7 @@ import json
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._virtual.virtual_time import run_virtual

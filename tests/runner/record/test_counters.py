@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 from vicinal.runner._record.recording.counters import IncarnationCounters
 
 

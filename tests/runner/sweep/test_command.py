@@ -10,8 +10,8 @@ from pathlib import Path
 import pyarrow.parquet as pq
 import pytest
 
+from vicinal import run
 from vicinal._cli import entry_point
-from vicinal.runner import run
 from vicinal.runner._sweep import pool
 from vicinal.runner._sweep.plotting import figure
 from vicinal.runner._sweep.plotting.statistics import MeanEstimate

@@ -12,7 +12,7 @@ from benchmarks.jobs import events
 from tests.runner.launch import table
 from tests.runner.launch.live import Live
 from tests.runner.launch.stage import SLOWLY
-from vicinal.runner import run_async
+from vicinal import run_async
 from vicinal.runner._record.measurements import parquet as record
 
 if TYPE_CHECKING:

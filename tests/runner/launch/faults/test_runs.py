@@ -13,9 +13,9 @@ from benchmarks.flooding import flood, resident
 from benchmarks.jobs import events
 from tests.runner.launch.live import Live, outcome
 from tests.runner.launch.stage import SLOWLY
+from vicinal import UserError, run_async
 from vicinal.broker import topics
 from vicinal.broker._faults.proxy import FaultInjectingProxy
-from vicinal.runner import UserError, run_async
 from vicinal.runner._launch import broker_run
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.topologies import load_scenario

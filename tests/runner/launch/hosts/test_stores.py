@@ -19,9 +19,9 @@ from benchmarks.jobs import events
 from tests.broker.failing import REASON, limit_server_file_size
 from tests.runner.launch.live import Live, outcome
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
+from vicinal import RunFailed, UserError, run_async
 from vicinal.broker import _temp_directory as place
 from vicinal.node._driver.store import DiskStore, StoredState
-from vicinal.runner import RunFailed, UserError, run_async
 from vicinal.runner._launch import broker_run, restart_broker
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario

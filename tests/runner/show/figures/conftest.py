@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from vicinal.runner import run
+from vicinal import run
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

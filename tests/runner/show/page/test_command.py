@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from vicinal import run
 from vicinal._cli.entry_point import main
 from vicinal._cli.page_command import _resolve_target, resolve_newest_run
-from vicinal.runner import run
 from vicinal.runner._record.journal.events import RunEventLog, read_events
 from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner.errors import UserError

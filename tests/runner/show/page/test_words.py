@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from vicinal import run
 from vicinal.interface.legend import Legend, Quantity, link_endpoints
-from vicinal.runner import run
 from vicinal.runner._show.outcome_summary import value_range_lines
 from vicinal.runner._show.page import scene
 from vicinal.runner._show.page.event_stream import initial_page_data
