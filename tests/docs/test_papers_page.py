@@ -12,7 +12,7 @@ from vicinal.topologies import bundled
 TABLE = (DOCS / "mechanisms/papers.md").read_text("utf-8").partition("\n## ")[0]
 ROWS = [line.split("|")[1:-1] for line in TABLE.splitlines() if line.startswith("|")][2:]
 EXAMPLES = [example for row in ROWS for example in re.findall(r"`(.+?)`", row[3])]
-# tests/released/test_pinned_results.py runs every bundled scenario as it is.
+# tests/runner/test_bundled_scenarios.py runs every bundled scenario as it is.
 BUNDLED = {name for name, _, _ in bundled()}
 
 

@@ -1,21 +1,19 @@
-"""Test that the ledgers, operator's folder and study stored by release d8d0b335 still open.
-
-The release's ``program.py`` checks the amounts in the ledgers, and resumes agents from the stored stores.
-"""
+"""Test that the ledgers, statements and other files of standing networks still open."""
 
 import json
 import shutil
 import tomllib
-from pathlib import Path
 
 import pytest
 
+from tests.released.stored import HERE, copy_stored, name_stored
 from tests.standing.service.conftest import confirmed
 from tests.standing.service.conftest import make_garage as make_garage
 from vicinal._cli.entry_point import main
+from vicinal._standing.charger.record import read_record
 from vicinal._standing.service.ledger_view import LedgerView
 
-RELEASE = Path(__file__).parent / "d8d0b335"
+RELEASE = HERE / "d8d0b335"
 
 
 @pytest.fixture
@@ -72,3 +70,53 @@ async def test_members_continue_their_stored_ledgers(make_garage, stored, capsys
     after = read_decisions(members, capsys)
     assert len(after) > len(before)
     assert [decision for decision in before if decision not in after] == []
+
+
+def settle(statements, capsys):
+    capsys.readouterr()
+    assert main(["settle", *map(str, sorted(statements.iterdir())), "--json"]) == 0
+    return json.loads(capsys.readouterr().out)
+
+
+@pytest.mark.parametrize(
+    ("release", "dues"),
+    [
+        # Seven decisions divided 16 at the price 8/3, and one divided 18 at the price 2.
+        ("134be277", [7 * -112 / 9 - 8, 7 * -16 / 9, 7 * 128 / 9 + 8]),
+        ("5b867e62", [-24, 0, 24]),  # three decisions divided 18 at the price 2
+    ],
+)
+def test_stored_statements_settle(release, dues, capsys):
+    settlement = settle(HERE / release / "statements", capsys)
+    assert settlement["settled"]
+    assert [settlement["bills"][member]["due"] for member in "abc"] == pytest.approx(dues, abs=1e-3)
+
+
+def test_stored_statements_keep_the_findings_of_a_charger(capsys):
+    findings = settle(HERE / "5b867e62/statements", capsys)["findings"]
+    assert sorted((x["member"], x["kind"]) for x in findings) == [("a", "doubt"), *[("a", "excess")] * 3]
+
+
+@pytest.mark.parametrize(("release", "member"), [("134be277", "c"), ("5b867e62", "a")])
+def test_a_stored_ledger_gives_the_rows_of_its_statement(release, member, tmp_path, capsys):
+    ledger = copy_stored(f"{release}/network/members/{member}", tmp_path / member)
+    assert main(["ledger", str(ledger), "--statement", "2026-12", "--timezone", "UTC"]) == 0
+    found = json.loads(capsys.readouterr().out)["decisions"]
+    stored = json.loads((HERE / release / f"statements/{member}.json").read_text())["decisions"]
+    for old, new in zip(stored, found, strict=True):
+        assert old.items() <= new.items()
+
+
+def test_a_stored_backup_restores(tmp_path, capsys):
+    network = copy_stored("134be277/network", tmp_path)
+    assert main(["ledger", str(network / "members/b"), "--restore", str(network / "backup/b.sqlite")]) == 0
+    restored = read_decisions(network / "members/b", capsys)
+    assert len(restored) == 7
+    assert restored == read_decisions(network / "restored/b", capsys)
+
+
+@pytest.mark.parametrize("file", sorted(HERE.rglob("charger.json")), ids=name_stored)
+def test_a_charger_s_record_keeps_its_values(file):
+    stored = json.loads(file.read_text())
+    del stored["format"]
+    assert stored.items() <= read_record(file).model_dump(mode="json").items()
