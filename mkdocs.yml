@@ -149,7 +149,6 @@ nav:
           - Limits and privacy: reference/limits.md
           - The run directory and exit codes: reference/run-directory.md
           - Upgrading: upgrading.md
-          - Former spellings: reference/former-spellings.md
       - Design:
           - Architecture: design/architecture.md
           - Alternatives: design/alternatives.md

@@ -13,7 +13,7 @@ import pytest
 
 # Marker -> the folders, files and single tests that get it.
 MARKED = {
-    # Released programs keep working, and stored data opens whole.
+    # The documented calls work, and stored data opens whole.
     "promise": [
         "released",
         "standing/wire",

@@ -1,4 +1,4 @@
-"""Derive the manual's two tables of data from real round trips."""
+"""Derive the manual's table of data from real round trips."""
 
 import enum
 import math
@@ -11,7 +11,6 @@ import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
-from vicinal import Failure, Simulation
 
 
 @dataclass
@@ -50,7 +49,7 @@ ROWS = {
 }
 
 
-def run_rounds(native, *, sent=0, private=0, rule=0, returned=0):
+def run_rounds(*, sent=0, private=0, rule=0, returned=0):
     seen = {}
 
     def protocol(config):
@@ -61,14 +60,11 @@ def run_rounds(native, *, sent=0, private=0, rule=0, returned=0):
         return returned
 
     inputs = {"private": {agent: {"x": private} for agent in "ab"}, "rules": {"x": rule}}
-    if native:
-        result = vicinal.run(nx.path_graph("ab"), protocol, virtual=True, **inputs)
-    else:
-        result = vicinal.run(nx.path_graph("ab"), agent=protocol, virtual=True, **inputs)
+    result = vicinal.run(nx.path_graph("ab"), protocol, virtual=True, **inputs)
     return seen | {"returned": result.values["a"]}
 
 
-def run_async(native, *, sent=0, stored=0, state=0, returned=0):
+def run_async(*, sent=0, stored=0, state=0, returned=0):
     seen = {}
 
     async def agent(node):
@@ -78,8 +74,7 @@ def run_async(native, *, sent=0, stored=0, state=0, returned=0):
         seen.update(sent=(await node.receive()).body, stored=node.store["x"])
         return returned
 
-    simulation = vicinal.Simulation if native else Simulation
-    net = simulation([("a", "b")], agent).run()
+    net = vicinal.Simulation([("a", "b")], agent).run()
     return seen | {"state": net.states["a"]["x"], "returned": net.results["a"]}
 
 
@@ -93,40 +88,32 @@ COLUMNS = [
 ]
 
 
-def describe_trip(value, run, place, native):
+def describe_trip(value, run, place):
     try:
-        copy = run(native, **{place: value})[place]
-    except (Failure, vicinal.RunFailed, vicinal.ScenarioError):
+        copy = run(**{place: value})[place]
+    except (vicinal.Failure, vicinal.RunFailed, vicinal.ScenarioError):
         return "refused"
     if repr(copy) == repr(value):
         return "kept"
     if isinstance(value, enum.Enum) and copy == value.value:
         return "value"
-    if isinstance(value, dict) and list(copy) == [*map(str, value)]:
-        return "text keys"
     return type(copy).__name__
 
 
-def derive_cells(value, native):
+def derive_cells(value):
     cells = []
     for places in COLUMNS:
-        (cell,) = {describe_trip(value, run, place, native) for run, place in places}
+        (cell,) = {describe_trip(value, run, place) for run, place in places}
         cells.append(cell)
     return cells
 
 
-def read_table(page, heading):
-    text = (DOCS / "reference" / page).read_text("utf-8").partition(heading)[2]
+def read_table():
+    text = (DOCS / "reference" / "data.md").read_text("utf-8")
     rows = [line.split("|")[1:-1] for line in text.splitlines() if line.startswith("|")]
     return {name.strip(): [cell.strip() for cell in cells] for name, *cells in rows[2:]}
 
 
 @pytest.mark.extended("many small runs")
-def test_the_tables_say_what_round_trips_give():
-    usual = read_table("data.md", "# What becomes")
-    assert usual == {name: derive_cells(value, True) for name, value in ROWS.items()}
-    differences = read_table("former-spellings.md", "## Data without")
-    for name, value in ROWS.items():
-        pairs = zip(derive_cells(value, False), usual[name], strict=True)
-        expected = ["" if former == now else former for former, now in pairs]
-        assert differences.get(name, [""] * len(COLUMNS)) == expected, name
+def test_the_table_says_what_round_trips_give():
+    assert read_table() == {name: derive_cells(value) for name, value in ROWS.items()}

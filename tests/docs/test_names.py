@@ -38,7 +38,6 @@ def read_sources():
         ): re.sub(r'(?ms)^ *r?""".*?"""|# [^\n]*', "", path.read_text("utf-8"))
         for folder in SOURCE
         for path in (ROOT / folder).rglob("*.py")
-        if "_compat" not in path.parts
     }
 
 
