@@ -36,11 +36,11 @@ def run_job(*arguments: Any, **problem: Any) -> Any:
     return result
 
 
-def allocate(agents: int, **problem: Any) -> NDArray[np.float64]:
+def allocate(agents: int, mechanism: str, **problem: Any) -> NDArray[np.float64]:
     """Run a problem on a binary tree, and return the allocation with one row per agent."""
     tree = nx.full_rary_tree(2, agents)
-    result = run_job(tree, **problem)
-    return np.array([result.allocation[str(i)] for i in tree])
+    result = run_job(tree, mechanism, **problem)
+    return np.array([result.allocation[i] for i in tree])
 
 
 def share_a_good(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver]:
@@ -49,7 +49,7 @@ def share_a_good(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver]
 
     def distributed() -> NDArray[np.float64]:
         utilities = {i: {"theta": theta[i], "sigma": sigma[i]} for i in range(agents)}
-        return allocate(agents, utilities=utilities, capacities=[2.0 * agents], mechanism="summary").ravel()
+        return allocate(agents, "summary", utilities=utilities, capacities=[2.0 * agents]).ravel()
 
     def central() -> NDArray[np.float64]:
         x = cp.Variable(agents)
@@ -66,7 +66,7 @@ def share_a_link(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver]
 
     def distributed() -> NDArray[np.float64]:
         utilities = {i: {"family": "log", "w": weights[i]} for i in range(agents)}
-        return allocate(agents, utilities=utilities, capacities=[float(agents)], mechanism="unicast").ravel()
+        return allocate(agents, "unicast", utilities=utilities, capacities=[float(agents)]).ravel()
 
     def central() -> NDArray[np.float64]:
         x = cp.Variable(agents, nonneg=True)
@@ -97,7 +97,7 @@ def charge_vehicles(agents: int, rng: np.random.Generator) -> tuple[Solver, Solv
                 for i in range(agents)
             },
         }
-        load = allocate(agents, mechanism="clearing", environment=environment).sum(0)
+        load = allocate(agents, "clearing", environment=environment).sum(0)
         return np.array([HOURS * tariff @ load])
 
     def central() -> NDArray[np.float64]:

@@ -1,6 +1,6 @@
 """A seeded lossy network that steps asynchronous protocols in synchronous ticks.
 
-Unlike ``vicinal.runner.testing.Network``, it has no drivers, encoding or clock, so rounds can be counted
+Unlike a run in virtual time, it has no drivers, encoding or clock, so rounds can be counted
 exactly. Each agent sends once per tick. Messages may be lost, delayed or duplicated. The receiver sees the
 latest one by (incarnation, tick), as in the driver's asynchronous mode. Agents can crash, restart with or
 without a snapshot, or be removed.

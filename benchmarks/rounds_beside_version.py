@@ -1,6 +1,6 @@
-"""Compare the CPU time of a plain program with ``native`` in this installation and in another.
+"""Compare the CPU time of a plain program in rounds in this installation and in another.
 
-Sixteen agents average on a ring, and use nothing that version 0.11 lacks. The installations take turns.
+Sixteen agents average on a ring, and use nothing that version 0.14 lacks. The installations take turns.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
 """The six classics of ``docs/examples`` give one result, however they are run."""
 
-import asyncio
 import importlib
 import runpy
 from pathlib import Path
@@ -45,7 +44,7 @@ def count(result):
 @pytest.mark.processes
 @pytest.mark.extended(but=["bellman_ford"])
 @pytest.mark.parametrize("name", NAMES)
-def test_a_classic_has_one_result(name, monkeypatch, virtual_network, process_network, tmp_path):
+def test_a_classic_has_one_result(name, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     first, graph, problem = run_script(name, "lockstep", monkeypatch)
     usual = {"slow", "interpreted-input"} if name == "pagerank" else {"slow"}  # its graph has self-loops
@@ -67,9 +66,3 @@ def test_a_classic_has_one_result(name, monkeypatch, virtual_network, process_ne
     assert main(["simulate", "stored/resolved.json", "--seeds", "0-3", "--jobs", "1"]) == 0
     frame = vicinal.sweep(graph, agent=agent, **problem, sent=True, lockstep=True)
     assert tuple(frame[column][0] for column in ("rounds", "sent.messages", "sent.bytes")) == count(first)
-
-    # The fixtures are a former spelling.
-    network = virtual_network(graph, agent, native=True, faults=FAULTS, **problem)
-    np.testing.assert_equal(network.run(), first.values)
-    reports = asyncio.run(process_network(graph, agent, native=True, hosts=2, **problem))
-    np.testing.assert_equal({node: report["result"] for node, report in reports.items()}, first.values)

@@ -12,8 +12,7 @@ from vicinal.runner._request.keywords import OptionKeywords
 
 EXPORTED = [
     *(f"vicinal.{name}" for name in vicinal.__all__),
-    # The docstrings of the former namesakes only say how they differ.
-    *(f"vicinal.agents.{name}" for name in agents.__all__ if name not in ("explore", "search")),
+    *(f"vicinal.agents.{name}" for name in agents.__all__),
 ]
 FUNCTIONS = [
     *(name for name in EXPORTED if name.islower()),
@@ -34,7 +33,6 @@ WITH_EXAMPLES = [
 IN_PROCESSES = {
     "vicinal",
     "vicinal.run",
-    "vicinal.agents.launch",
     "vicinal.runner.testing.assert_same_in_all_modes",
 }
 

@@ -18,7 +18,7 @@ def test_a_pandapower_feeder_ends_like_the_guides_in_both_modes(worlds, user_mod
     (module,) = (block for block in blocks(DOCS / "guides/plant.md") if block.file == "plant.py")
     inverter = user_module(module.text).inverter
 
-    options = {"protocol": inverter, "world": worlds.feeder, "native": True}
+    options = {"agent": inverter, "world": worlds.feeder}
     lockstep, processes = run_in_both_modes([(1, 2)], tmp_path, **options)
     assert lockstep.values == processes.values
     assert list(lockstep.world["voltages"]) == list(processes.world["voltages"])
@@ -29,7 +29,7 @@ def test_a_pandapower_feeder_ends_like_the_guides_in_both_modes(worlds, user_mod
 
 def test_a_pytorch_layer_gets_the_same_bits_in_both_modes(worlds, tmp_path):
     pytest.importorskip("torch", reason="`make test-large-libraries` installs PyTorch")
-    options = {"protocol": worlds.train, "private": {"a": 1, "b": 2, "c": 3}}
+    options = {"agent": worlds.train, "private": {"a": 1, "b": 2, "c": 3}}
     lockstep, processes = run_in_both_modes([("a", "b"), ("b", "c")], tmp_path, **options)
     assert lockstep.values == processes.values
     assert lockstep.values["a"] != lockstep.values["c"], "the agents start from their own weights"
