@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -74,7 +73,6 @@ def _describe_waits(run_dir: Path, loaded: LoadedScenario) -> str:
 
 
 def _read_traced_run(run_dir: Path, loaded: LoadedScenario, run: str) -> TracedRun:
-    nodes = loaded._user_nodes
-    setup = Setup(loaded.parts(run), import_object(loaded.rules["function"]), 0.0, (), ())
-    setup = replace(setup, nodes=Nodes(nodes.items()) if nodes else None)
+    agent = import_object(loaded.rules["function"])
+    setup = Setup(loaded.parts(run), Nodes(loaded._user_nodes.items()), agent, duration=0.0)
     return TracedRun.from_setup(setup, RunTrace.read(run_dir, loaded))

@@ -42,7 +42,7 @@ class TracedRun:
         return cls(
             trace,
             title=function_name(setup.agent),
-            nodes=dict(setup.nodes.by_id) if setup.nodes else {i: i for i in setup.configs},
+            nodes=dict(setup.nodes.by_id),
             senders={i: config.in_neighbours for i, config in setup.configs.items()},
             attributes={"nodes": {i: own[i]["node"] for i in own}, "edges": {i: own[i]["out"] for i in own}},
             has_sockets=bool(setup.intercept),

@@ -130,7 +130,7 @@ class Resolver:
     def _to_name(self, host: str | bytes) -> str:
         """Return a host as text, or the id of the neighbour that has its name. Ids have "_" for each dot."""
         text = _to_text(host)
-        if text in self._ids_by_node and text not in self._ids:  # with `native`, `str(node)` is a host too
+        if text in self._ids_by_node and text not in self._ids:  # `str(node)` is a host too
             return self._ids_by_node[text]
         name = text.replace(".", "_")
         return name if name in self._config.out_neighbours and text not in self._ids else text

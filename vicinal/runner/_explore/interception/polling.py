@@ -1,8 +1,7 @@
 """``select.select`` and ``select.poll`` inside an agent.
 
 Under ``intercept="full"``, they answer for simulated sockets if that needs no wait. Under ``intercept=True``
-the operating system answers, with a notice, because the digests of released seeds depend on it. In a
-program's thread, they answer and wait.
+the operating system answers, with a notice. In a program's thread, they answer and wait.
 """
 
 from __future__ import annotations

@@ -87,9 +87,7 @@ class UdpStack:
         kinds = [hints.get("type") or socket.SOCK_DGRAM]
         if socket.SOCK_DGRAM in kinds:
             self.resolved_hosts.add(address[0])
-        # Only a listener gets a second row. Released programs that send to each row would send twice.
-        is_listener = hints.get("flags", 0) & socket.AI_PASSIVE
-        if is_listener and not hints.get("type") and protocol != socket.IPPROTO_UDP:
+        if not hints.get("type") and protocol != socket.IPPROTO_UDP:
             kinds.append(socket.SOCK_STREAM)
         return [(socket.AF_INET, kind, protocol, "", address) for kind in kinds]
 

@@ -227,8 +227,7 @@ class Program:
         if any(loop.oversleeps for loop in self.loops):
             lines.append(_OVERSLEEPS)
         lines += list(self._exceptions)[-_SHOWN_EXCEPTIONS:]
-        nodes = self._world.setup.nodes
-        agent = name_agent(self.loop.sockets.host, nodes.by_id if nodes else {})
+        agent = name_agent(self.loop.sockets.host, self._world.setup.nodes.by_id)
         return f"\nIn the program of agent {agent}:" + "".join(f"\n  {line}" for line in lines)
 
     def advise_on_leftovers(self, latest: Iterable[Program]) -> str:

@@ -135,12 +135,11 @@ def _is_fixture(value: object) -> bool:
 
 
 def describe_replay(
-    call: str, sources: Mapping[str, str], data: Mapping[str, object], seed: int, faults: dict[str, Any]
+    sources: Mapping[str, str], data: Mapping[str, object], seed: int, faults: dict[str, Any]
 ) -> str:
     """Return the source code of a call that repeats a run.
 
     Args:
-        call: the name under which the user knows ``Simulation``.
         sources: an argument of ``Simulation`` -> its source code.
         data: the arguments to write out instead, if they are short.
     """
@@ -150,7 +149,7 @@ def describe_replay(
     keywords = {"seed": seed, "faults": faults, **sources, **quoted}
     graph, agent = keywords.pop("graph"), keywords.pop("agent")
     arguments = ", ".join(f"{name}={text}" for name, text in keywords.items())
-    return f"{call}({graph}, {agent}, {arguments}).run()"
+    return f"vicinal.Simulation({graph}, {agent}, {arguments}).run()"
 
 
 def _write_data(value: object) -> str:

@@ -33,8 +33,8 @@ class SearchOptions:
     minority: tuple[str, ...]
     sometimes: Mapping[str, Condition]
     spare: tuple[str, ...]
-    stall: bool = False
-    short_reads: bool = False
+    stall: bool
+    short_reads: bool
 
 
 def build_search_options(
@@ -49,8 +49,8 @@ def build_search_options(
     minority: Collection[Hashable],
     sometimes: Iterable[Condition],
     spare: Collection[Hashable],
-    stall: bool | None = False,
-    short_reads: bool | None = False,
+    stall: bool | None,
+    short_reads: bool | None,
 ) -> SearchOptions:
     """Check the arguments of ``explore``. ``ids`` gives the agent id of each node of the graph.
 

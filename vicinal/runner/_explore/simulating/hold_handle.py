@@ -28,12 +28,10 @@ class Hold:
     @property
     def messages(self) -> list[HeldMessage]:
         """What it has caught, in the order of sending. The messages stay listed after the release."""
-        nodes = self._world.setup.nodes.by_id if self._world.setup.nodes else {}
+        nodes = self._world.setup.nodes.by_id
         with self._world.code.use():
             return [
-                HeldMessage(
-                    nodes.get(x.sender, x.sender), nodes.get(x.receiver, x.receiver), x.read_body(), x.sent
-                )
+                HeldMessage(nodes[x.sender], nodes[x.receiver], x.read_body(), x.sent)
                 for x in self._trap.caught
             ]
 
