@@ -16,11 +16,11 @@ from shards import add_first_entry
 
 rows = np.arange(300_000, dtype=np.float32)
 np.save("b.npy", rows + 5)
-problem = {"protocol": add_first_entry, "private": {"a": rows, "b": {"array_file": "b.npy"}}}
+problem = {"agent": add_first_entry, "private": {"a": rows, "b": {"array_file": "b.npy"}}}
 for lockstep in (False, True):
     if lockstep:
         tempfile.tempdir = tempfile.mkdtemp(dir=os.getcwd())
-    vicinal.run([("a", "b")], **problem, keep_arrays=True, lockstep=lockstep, plot=False, out="run")
+    vicinal.run([("a", "b")], **problem, lockstep=lockstep, plot=False, out="run")
     os.rename("run", "moved")
     values = vicinal.open_run("moved").values
     shutil.rmtree("moved")

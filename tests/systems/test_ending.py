@@ -122,7 +122,7 @@ def test_files_are_whole_after_ctrl_c(writer):
 
 @needs_signals
 def test_an_endless_thread_or_exit_handler_is_named_and_ended(writer):
-    program = start(writer, "--set=mechanism.function=writers:hang_at_exit")
+    program = start(writer, "--set=mechanism.agent=writers:hang_at_exit")
     assert program.wait(traceback=True) == 1
     assert "the process of agent a, b, c still ran" in program.err
     assert program.err.count("vicinal: interrupted never_return (") == 4
@@ -130,7 +130,7 @@ def test_an_endless_thread_or_exit_handler_is_named_and_ended(writer):
 
 
 def test_a_step_may_use_processes_threads_and_temporary_folders(writer):
-    program = start(writer, "--set=mechanism.function=writers:use_processes", "--out=run")
+    program = start(writer, "--set=mechanism.agent=writers:use_processes", "--out=run")
     assert (program.wait(), program.err) == (0, "")
     assert program.out.count('"sum": 3') >= 3
     assert len(list(writer.folder.glob("tmp*"))) == 3
@@ -152,7 +152,7 @@ weakref.finalize(note, note, "finalizer")
 
 def test_only_the_caller_runs_the_cleanup_that_a_module_registers_at_import(writer):
     (writer.folder / "tidy.py").write_text(CLEANS_UP_AT_IMPORT)
-    program = start(writer, "--set=mechanism.function=tidy:keep_writing")
+    program = start(writer, "--set=mechanism.agent=tidy:keep_writing")
     assert program.wait() == 0, program.err
     assert sorted((writer.folder / "written" / "cleanups").read_text().split()) == ["finalizer", "handler"]
     assert " ".join(program.err.split()).count("register it inside the function") == 1
@@ -187,7 +187,7 @@ def largest(config):
 
 os.mkdir(FOLDER)
 graph = [("a", "b"), ("b", "c")]
-vicinal.CALL(graph, protocol=largest, private={"a": 3, "b": 1, "c": 8}, expected=8, OPTIONS)
+vicinal.CALL(graph, largest, private={"a": 3, "b": 1, "c": 8}, expected=8, OPTIONS)
 """
 CALLS = {
     "processes": ("run", "plot=False"),
@@ -222,7 +222,7 @@ def greet(config):
 
 diary = gzip.open("diary.gz", "wt")
 atexit.register(diary.write, "handler")
-vicinal.run([("a", "b")], protocol=greet, lockstep=True, plot=False)
+vicinal.run([("a", "b")], greet, lockstep=True, plot=False)
 """
 
 

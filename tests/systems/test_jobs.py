@@ -98,15 +98,18 @@ def test_a_script_without_a_guard_runs_its_function_in_processes(user):
     assert user.run("python", "study.py").out.split() == ["2.0", "1.0", "1.0"]
 
 
-# Like Jupyter, this calls `launch` inside a selector loop, which cannot start processes on Windows.
-LAUNCH_IN_NOTEBOOK = """
-import asyncio, json, users_code
-from vicinal.agents import KeyValue, launch, linearizable
+# Like Jupyter, this calls `run` inside a selector loop, which cannot start processes on Windows.
+RUN_IN_NOTEBOOK = """
+import asyncio, json, users_code, vicinal
+from vicinal.agents import KeyValue, linearizable
+def has_three_operations(net):
+    return len(net.history) == 3
 async def cell():
     faults = {"event": [{"kind": "crash", "at": 3.0, "agents": ["b"], "down": 0.1}]}
-    options = {"faults": faults, "duration": 300, "history": True, "eventually": [linearizable(KeyValue())]}
-    snapshot = launch([("a", "b")], users_code.count_starts, **options)
-    print(json.dumps([snapshot.results, len(snapshot.history)]))
+    conditions = [linearizable(KeyValue()), has_three_operations]
+    options = {"faults": faults, "duration": 300, "eventually": conditions}
+    result = vicinal.run([("a", "b")], users_code.count_starts, **options)
+    print(json.dumps([result.values, [check.verdict for check in result.checks]]))
 if hasattr(asyncio, "WindowsSelectorEventLoopPolicy"):
     asyncio.set_event_loop_policy(asyncio.WindowsSelectorEventLoopPolicy())
 asyncio.run(cell())
@@ -114,7 +117,10 @@ asyncio.run(cell())
 
 
 def test_async_agent_restarts_with_its_store_and_its_history_is_kept(user):
-    assert json.loads(user.run("python", "-c", LAUNCH_IN_NOTEBOOK).out) == [{"a": 2, "b": "sent"}, 3]
+    assert json.loads(user.run("python", "-c", RUN_IN_NOTEBOOK).out) == [
+        {"a": 2, "b": "sent"},
+        ["pass", "pass"],
+    ]
 
 
 def test_page_is_served_and_ctrl_c_leaves_no_process(user):
@@ -171,11 +177,11 @@ def test_a_function_waits_in_another_thread_inside_an_event_loop(user):
     assert user.run("python", "-c", code).out == "done\n"
 
 
-LAUNCH_SPINNING = """
-import os, users_code
-from vicinal.agents import launch
+RUN_SPINNING = """
+import os, users_code, vicinal
 print(os.getpid(), flush=True)
-launch([("a", "b")], users_code.spin, rules={"folder": os.getcwd()}, duration=600, step_timeout=600)
+patient = {"synchrony.step_timeout": 600}
+vicinal.run([("a", "b")], users_code.spin, rules={"folder": os.getcwd()}, duration=600, overrides=patient)
 """
 
 
@@ -183,7 +189,7 @@ def test_killed_runner_leaves_no_process_or_store_although_agents_spin(user, tmp
     temporary = tmp_path / "temporary"
     temporary.mkdir()
     monkeypatch.setenv("TMPDIR", str(temporary))
-    program = user.start("python", "-c", LAUNCH_SPINNING)
+    program = user.start("python", "-c", RUN_SPINNING)
     program.until(lambda: list(user.folder.glob("*.spins")))
     assert list(temporary.glob("vicinal-store-*"))
     os.kill(int(program.out), getattr(signal, "SIGKILL", signal.SIGTERM))

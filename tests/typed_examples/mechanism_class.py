@@ -39,7 +39,7 @@ class SecondPrice(DirectMechanism[float]):
 
 def main() -> None:
     values = {"ann": 6.0, "ben": 4.0}
-    assert vicinal.run([("ann", "ben")], agent=SecondPrice, private=values, lockstep=True, plot=False).passed
+    assert vicinal.run([("ann", "ben")], SecondPrice, private=values, lockstep=True, plot=False).passed
 
 
 class Mistaken(SecondPrice):

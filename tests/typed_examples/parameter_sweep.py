@@ -23,7 +23,4 @@ def main() -> None:
 def mistakes() -> None:
     vicinal.sweep("star-9", seed=3)  # type: ignore[call-arg]
     vicinal.sweep("star-9", grid={"topology.agents": 9})  # type: ignore[dict-item]
-    vicinal.sweep(
-        PATH,
-        agent=average,
-    )  # type: ignore[arg-type]
+    vicinal.sweep(PATH, average, lockstep="yes")  # type: ignore[arg-type]

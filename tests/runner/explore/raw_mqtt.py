@@ -159,9 +159,9 @@ def simulate(story, *, faults=None, duration=10_000, **broker_options):
             await mqtt_broker(node, **broker_options)
         results.append(await story(("broker", 1883)))
 
-    setup, _ = build_setup({"broker": ["tester"]}, agent, duration, intercept=True)
+    setup, _ = build_setup({"broker": ["tester"]}, agent, duration=duration, intercept=True)
     try:  # a `Simulation` would audit the run, which takes several times as long
-        World(setup, 0, parse_faults(faults, setup.configs)).run()
+        World(setup, 0, parse_faults(faults, setup, {})).run()
     finally:
         _WRITERS.clear()
     return results[0]

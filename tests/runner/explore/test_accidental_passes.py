@@ -1,4 +1,4 @@
-"""Test the advisory notices of tests that may have passed by accident, and that right ones get none."""
+"""Test the notices of tests that may have passed by accident, and that right ones get none."""
 
 import asyncio
 import contextlib
@@ -13,17 +13,15 @@ import time
 
 import pytest
 
-from vicinal import agents, explore, search
-from vicinal.agents import Nondeterministic, launch
+from vicinal import Simulation, explore, run, search
+from vicinal.agents import Nondeterministic
 
 PAIR = [(0, 1)]
 CHECKS = {"duration": 1, "always": [lambda net: True]}
 
 
 def list_notices(caplog):
-    notices = [record.args[0] for record in caplog.records if record.name == "vicinal"]
-    assert all(notice.advisory for notice in notices)
-    return notices
+    return [record.args[0] for record in caplog.records if record.name == "vicinal"]
 
 
 def write_once(path):
@@ -119,9 +117,8 @@ async def parse_numbers(node):
     await node.receive()
 
 
-@pytest.mark.parametrize("native", [True, False])
-def test_dropped_messages_are_counted_and_the_first_is_shown(native, caplog):
-    agents.Simulation(PAIR, parse_numbers, fifo=True).run()
+def test_dropped_messages_are_counted_and_the_first_is_shown(caplog):
+    Simulation(PAIR, parse_numbers, fifo=True).run()
     (notice,) = list_notices(caplog)
     assert notice.name == "dropped-messages"
     assert all(part in notice for part in (" 2 ", "'granted'", "invalid literal"))
@@ -134,9 +131,8 @@ async def parse_and_lead(node):
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-@pytest.mark.parametrize("native", [True, False])
-def test_a_launch_names_dropped_messages_and_a_converted_enum(native, caplog):
-    launch(PAIR, parse_and_lead, native=native)
+def test_a_run_in_processes_names_dropped_messages_and_a_converted_enum(caplog):
+    run(PAIR, parse_and_lead)
     converted, dropped = sorted(list_notices(caplog), key=lambda notice: notice.name)
     assert (converted.name, dropped.name) == ("changed-types", "dropped-messages")
     assert "Role" in converted

@@ -36,7 +36,7 @@ eventually = ["async_examples:nobody_is_silent"]
 CUT = 'faults={ event = [{ kind = "cut", at = 0.2, links = [["a", "b"]], lasts = 1 }] }'
 HOLD = 'faults={ event = [{ kind = "hold", at = 0, links = [["a", "b"]], lasts = 1, duplicate = true }] }'
 STALL = 'faults={ event = [{ kind = "pause", at = 0, agents = ["a"], lasts = 1, turns = 2 }] }'
-MISBEHAVE = ["mechanism.function=async_examples:misbehave", "mechanism.always=[]", "mechanism.eventually=[]"]
+MISBEHAVE = ["mechanism.agent=async_examples:misbehave", "mechanism.always=[]", "mechanism.eventually=[]"]
 
 
 @pytest.fixture(scope="module")
@@ -225,7 +225,7 @@ async def agent(node):
 @pytest.mark.extended("starts another program")
 def test_explore_takes_short_reads_and_bytes_that_vary(command, scenario):
     scenario.with_name("masked_example.py").write_text(MASKED)
-    settings = [*MISBEHAVE, "mechanism.function=masked_example:agent", "mechanism.intercept=true"]
+    settings = [*MISBEHAVE, "mechanism.agent=masked_example:agent", "mechanism.intercept=true"]
     words = ["--explore", "--quiet", "--short-reads", "--without", "loss,delay,crash,pause"]
     printed = command("simulate", scenario, *words, code=1, settings=settings)
     replay = shlex.split(printed.partition("replay: vicinal ")[2].splitlines()[0])
@@ -246,7 +246,7 @@ def test_other_mechanisms_refuse_stalls_and_short_reads(command, setting):
 
 
 def test_simulate_notices_the_order_of_a_set(command, scenario):
-    settings = [*MISBEHAVE, "mechanism.function=async_examples:send_in_set_order"]
+    settings = [*MISBEHAVE, "mechanism.agent=async_examples:send_in_set_order"]
     assert "PYTHONHASHSEED" in command("simulate", scenario, "--seeds", "0-1", code=1, settings=settings)
 
 
@@ -255,9 +255,9 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
         "words11-expected --virtual",
         "words16-turns: processes cannot stall",
         "run --quiet --set faults.drift=0.1-expected --virtual",
-        "run --quiet --set mechanism.function=async_examples:misspelt-`async def agent(node)`",
+        "run --quiet --set mechanism.agent=async_examples:misspelt-`async def agent(node)`",
         "run --quiet --set 'mechanism.always=[\"async_examples:chat\"]'-plain functions",
-        'run --quiet --set \'mechanism={name="protocol",function="async_examples:chat"}\'-= "async"',
+        'run --quiet --set \'mechanism={name="protocol",agent="async_examples:chat"}\'-= "async"',
     ]
 )
 @pytest.mark.parametrize(
@@ -290,10 +290,10 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
         ("run --quiet --set recovery.restart=false", "always restart"),
         ("run --quiet --set synchrony.mode=rounds", 'expected "free"'),
         ("run --quiet --set mechanism.duration=0", "seconds > 0"),
-        ("run --quiet --set mechanism.function=async_examples:misspelt", "`async def agent(node)`"),
-        ("compose --out x --set mechanism.function=async_examples:misspelt", "`async def agent(node)`"),
+        ("run --quiet --set mechanism.agent=async_examples:misspelt", "`async def agent(node)`"),
+        ("compose --out x --set mechanism.agent=async_examples:misspelt", "`async def agent(node)`"),
         ("""run --quiet --set 'mechanism.always=["async_examples:chat"]'""", "plain functions"),
-        ("""run --quiet --set 'mechanism={name="protocol",function="async_examples:chat"}'""", '= "async"'),
+        ("""run --quiet --set 'mechanism={name="protocol",agent="async_examples:chat"}'""", '= "async"'),
     ],
 )
 def test_what_does_not_apply_is_refused_in_one_line(command, scenario, words, text):

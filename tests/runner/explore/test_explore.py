@@ -179,7 +179,7 @@ def test_messages_that_multiply_do_not_stall_shrinking():
     faults = {"duplicate": 0.5, "event": [{"kind": "crash", "at": 0.02, "agents": ["a"], "down": 0.001}]}
     setup, _ = build_setup(PAIR, echo, duration=2)
     shrinker = _Shrinker(
-        find_failing_run(setup, [0], parse_faults(faults, setup.configs), shrink=False), int, 500
+        find_failing_run(setup, [0], parse_faults(faults, setup, {}), shrink=False), int, 500
     )
     assert not shrinker._try({"duplicate": 0.5}, [])
 

@@ -1,17 +1,13 @@
-"""Hold vicinal.explore, search and Simulation against the released calls that they stand for."""
+"""Test what vicinal.explore, search and Simulation do by default, and how they name the nodes."""
 
-import asyncio
-import inspect
 import pickle
-import pydoc
 import random
 
 import networkx as nx
+import numpy as np
 import pytest
 
 import vicinal
-from vicinal import agents
-from vicinal.runner._explore.search_defaults import OPTIONS_LEFT_OFF, SEARCH_DEFAULTS
 
 PAIR = [(0, 1)]
 
@@ -47,34 +43,29 @@ def describe(failure):
 
 
 @pytest.mark.parametrize(("seed", "kind"), list(enumerate(["integers", "tuples", "arrows"])))
-class TestEachCallEqualsAReleasedOne:
-    def test_simulation(self, seed, kind):
+class TestEachKindOfGraph:
+    def test_a_simulation_follows_its_nodes_and_arrows(self, seed, kind):
         graph = draw_graph(kind, seed)
-        options = {"seed": seed, "duration": 1, "faults": {"duplicate": 0.3}}
-        net = vicinal.Simulation(graph, greet, **options).run()
-        assert net == agents.Simulation(graph, greet, **options).run()
+        net = vicinal.Simulation(graph, greet, seed=seed, duration=1, faults={"duplicate": 0.3}).run()
         senders = graph.pred if graph.is_directed() else graph.adj
         heard = [(node, set(state["heard"])) for node, state in net.states.items()]
         assert heard == [(node, set(senders[node])) for node in graph]
 
-    def test_search(self, seed, kind):
+    @pytest.mark.parametrize("call", ["search", "explore"])
+    def test_a_simulation_repeats_the_failure_of_a_search(self, seed, kind, call):
         graph = draw_graph(kind, seed)
-        options = {"duration": 1, "faults": {"loss": 0.6}, "eventually": [all_greeted], "shrink": False}
-        released = fail(agents.search, graph, greet, native=True, **options)
-        assert describe(fail(vicinal.search, graph, greet, **options)) == describe(released)
+        options = {"duration": 1, "eventually": [all_greeted]}
+        own = {"faults": {"loss": 0.6}} if call == "search" else {"seed": seed}
+        found = fail(getattr(vicinal, call), graph, greet, shrink=False, **own, **options)
+        simulation = vicinal.Simulation(graph, greet, seed=found.seed, faults=found.faults, **options)
+        assert describe(fail(simulation.run)) == describe(found)
 
-    def test_explore(self, seed, kind):
+    def test_explore_holds_and_stalls_by_default(self, seed, kind):
         graph = draw_graph(kind, seed)
         options = {"seed": seed, "duration": 1, "steps": 1500, "always": [lambda net: net.now < 2]}
-        released = agents.explore(graph, greet, hold=True, stall=True, **options)
-        assert vicinal.explore(graph, greet, **options) == released
-        assert released != agents.explore(graph, greet, **options)
-
-    def test_the_failure_of_explore(self, seed, kind):
-        graph = draw_graph(kind, seed)
-        options = {"seed": seed, "duration": 1, "eventually": [all_greeted], "shrink": False}
-        released = fail(agents.explore, graph, greet, native=True, hold=True, stall=True, **options)
-        assert describe(fail(vicinal.explore, graph, greet, **options)) == describe(released)
+        tried = vicinal.explore(graph, greet, **options)
+        assert tried == vicinal.explore(graph, greet, hold=True, stall=True, **options)
+        assert tried.faults != vicinal.explore(graph, greet, hold=False, stall=False, **options).faults
 
 
 def explore_briefly(**options):
@@ -98,23 +89,12 @@ def test_holds_stalls_and_short_reads_are_on_unless_the_caller_rules_them_out(op
     assert explore_briefly(**options).options_off == off
 
 
-@pytest.mark.vicinal_unchecked
-def test_the_option_thorough_changes_nothing(monkeypatch):
-    OPTIONS_LEFT_OFF.clear()
-    plain = explore_briefly(without=["delay"])
-    assert not OPTIONS_LEFT_OFF
-    monkeypatch.setattr(SEARCH_DEFAULTS, "is_thorough", True)
-    thorough = explore_briefly(without=["delay"])
-    assert (thorough, thorough.options_off) == (plain, ("hold",))
-
-
 def test_the_line_of_a_failure_repeats_it_with_a_graph_of_any_name():
     names = {"G": nx.path_graph(3), "greet": greet, "all_greeted": all_greeted, "vicinal": vicinal}
     script = "vicinal.explore(G, greet, duration=1, eventually=[all_greeted], shrink=False)"
     failure = fail(exec, compile(script, __file__, "exec"), names)
     line = str(failure).partition("To reproduce: ")[2].splitlines()[0]
     assert line.startswith("vicinal.Simulation(G, greet, ")
-    assert "native" not in line
     assert fail(eval, line, names).digest == failure.digest
 
 
@@ -129,33 +109,25 @@ def test_a_failure_lists_the_waiting_agents_in_the_order_of_the_graph():
     assert "agents 2, 10 and 1 wait in greet" in str(fail(simulation.run))
 
 
-@pytest.mark.extended("renders the help of every class")
-@pytest.mark.parametrize("name", ["explore", "search", "Simulation", "Failure", "agents"])
-def test_help_shows_no_former_spelling(name):
-    text = pydoc.plain(pydoc.render_doc(getattr(vicinal, name)))
-    assert [word for word in ("native", "launch", "thorough", "_arrays") if word in text] == []
-
-
-def test_the_former_class_keeps_its_string_ids_and_its_subclasses():
-    class Slow(agents.Simulation):
-        def __init__(self, agent):
-            super().__init__(PAIR, agent, duration=5, native=False)
-
-    async def name(node):
-        await asyncio.sleep(4)
-        return node.id
-
-    simulation = Slow(name)
-    assert isinstance(simulation, vicinal.Simulation)
-    assert simulation.run().results == {"0": "0", "1": "1"}
-    former, current = (inspect.signature(x).parameters for x in (agents.Simulation, vicinal.Simulation))
-    assert [former[name] for name in current] == list(current.values())
+@pytest.mark.parametrize("call", [vicinal.explore, vicinal.search, vicinal.Simulation])
+def test_a_call_can_be_sent_to_another_process(call):
+    assert pickle.loads(pickle.dumps(call)) is call
 
 
 @pytest.mark.parametrize(
-    ("module", "name"), [("exploration", "explore"), ("simulation", "search"), ("simulation", "Simulation")]
+    ("graph", "directed", "text"),
+    [
+        (np.array([[0, 1, 0], [0, 0, 1], [0, 0, 0]]), False, "the matrix is triangular"),
+        (nx.path_graph(2), True, "directed: an nx.Graph stores no directions"),
+    ],
 )
-def test_a_pickled_reference_keeps_its_meaning(module, name):
-    assert pickle.loads(f"cvicinal.runner._explore.{module}\n{name}\n.".encode()) is getattr(agents, name)
-    for function in (getattr(agents, name), getattr(vicinal, name)):
-        assert pickle.loads(pickle.dumps(function)) is function
+def test_a_simulation_says_how_it_has_read_a_doubtful_graph(graph, directed, text, caplog):
+    vicinal.Simulation(graph, greet, directed=directed, duration=1).run()
+    (notice,) = (record.args[0] for record in caplog.records if text in record.getMessage())
+    assert notice.startswith(text)
+    assert notice.name == "interpreted-input"
+
+
+def test_weights_get_no_notice_since_agents_can_read_them(caplog):
+    vicinal.Simulation([(0, 1, 0.5), (1, 2, 2.0)], greet, duration=1).run()
+    assert not caplog.records

@@ -11,7 +11,6 @@ import pytest
 import vicinal
 from tests.runner.explore import group_examples as agents
 from vicinal import Simulation
-from vicinal.agents import launch
 from vicinal.runner._deploy.compose.plan import generate_secret_files, plan_deployment
 from vicinal.runner._launch.hosts.host_groups import uses_local_delivery, warn_of_fallback
 from vicinal.runner._record.run_files.final_reports import REPORTS_FILE
@@ -32,7 +31,7 @@ def draw_graph(seed):
 
 
 def describe(function, **rules):
-    return {"name": "async", "function": f"{agents.__name__}:{function.__name__}", "rules": rules}
+    return {"agent": f"{agents.__name__}:{function.__name__}", "rules": rules}
 
 
 def run(graph, mechanism, connections, client, **arguments):
@@ -71,21 +70,24 @@ def test_a_killed_host_resumes_from_its_stores(seed, mode):
     assert not any(report["rejected"] for report in reports)
 
 
-@pytest.mark.processes
-@pytest.mark.extended("starts real processes")
-def test_launch_keeps_messages_in_memory_if_faults_strike_only_processes(caplog):
-    faults = {"event": [CRASH]}
-    snapshot = launch(EDGE, agents.echo_within_turns, hosts=1, connections="group", faults=faults)
-    assert (snapshot.results["a"], snapshot.delivered, caplog.messages) == (True, 22, [])
+def run_in_one_group(faults):
+    overrides = {"broker.connections": "group"}
+    return vicinal.run(EDGE, agents.echo_within_turns, hosts=1, faults=faults, overrides=overrides)
 
 
 @pytest.mark.processes
 @pytest.mark.extended("starts real processes")
-def test_launch_delays_the_messages_within_a_host_and_says_that_it_falls_back(caplog):
-    faults = {"delay": [0.02, 0.03]}
-    snapshot = launch(EDGE, agents.echo_within_turns, hosts=1, connections="group", faults=faults)
-    assert snapshot.now > 22 * 0.02
-    assert ["falls back to shared connections: [faults]" in text for text in caplog.messages] == [True]
+def test_a_run_keeps_messages_in_memory_if_faults_strike_only_processes():
+    result = run_in_one_group({"event": [CRASH]})
+    assert (result.values["a"], result.messages, result.notices) == (True, 22, [])
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_a_run_delays_the_messages_within_a_host_and_says_that_it_falls_back():
+    result = run_in_one_group({"delay": [0.02, 0.03]})
+    assert result.ended_at > 22 * 0.02
+    assert ["falls back to shared connections: [faults]" in text for text in result.notices] == [True]
 
 
 def load(connections="group", **overrides):

@@ -198,9 +198,8 @@ def test_run_does_not_take_a_dict_of_classes_for_a_mechanism():
     [
         functools.partial(vicinal.explore, steps=1000),
         functools.partial(vicinal.search, seeds=[0]),
-        functools.partial(agents.search, seeds=[0], native=True),
     ],
-    ids=["explore", "search", "former"],
+    ids=["explore", "search"],
 )
 @pytest.mark.parametrize(
     ("make_agent", "text"),
@@ -220,7 +219,6 @@ def test_a_search_names_the_variable_that_outlasts_a_crash(call, make_agent, tex
     SharedService.owners.clear()
     call(STAR, make_agent(), duration=1, always=[one_holder])
     (notice,) = list_notices(caplog, "shared-state")
-    assert notice.advisory
     assert text in notice
     assert ("Pass the class Service" in notice) == ("object" in text)
 
@@ -365,7 +363,7 @@ def test_a_kind_of_call_that_is_never_answered_is_named(body, kind, replies, cap
     rules = {"request": body, "replies": replies}
     vicinal.explore(STAR, greet_and_lock, rules=rules, duration=1, steps=1000, always=[one_holder])
     notices = list_notices(caplog, "unanswered-calls")
-    assert [f"calls of {kind}," in notice and notice.advisory for notice in notices] == [True] * (not replies)
+    assert [f"calls of {kind}," in notice for notice in notices] == [True] * (not replies)
     assert len(caplog.records) == len(notices)
 
 
@@ -376,22 +374,13 @@ def test_a_hold_matches_the_class_of_a_body():
         assert [message.body for message in held.messages] == [Lock("door")]
 
 
-@pytest.mark.vicinal_ignore("changed-types")
-def test_a_hold_of_a_class_that_no_body_can_have_is_refused(caplog):
+def test_a_hold_of_a_class_that_no_body_can_have_is_refused():
     @dataclass
     class Release:
         name: str
 
     with pytest.raises(TypeError, match="no message arrives as a Release"):
         vicinal.Simulation(STAR, greet_and_lock).hold(match=Release)
-    with agents.Simulation(
-        STAR,
-        greet_and_lock,
-    ) as sim:  # as released, but with a notice
-        held = sim.hold("a", "server", Release)
-        sim.advance(1)
-        assert [message.body for message in held.messages] == [Hello("a")]
-    assert "may accept any message" in list_notices(caplog, "changed-types")[0]
 
 
 def read_after_upgrade(monkeypatch, head, old_fields, new_fields):

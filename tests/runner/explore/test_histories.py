@@ -12,8 +12,8 @@ from collections import OrderedDict
 import pytest
 
 from tests.runner.explore.examples import FOLDER
-from vicinal import Failure, Simulation, explore, run
-from vicinal.agents import KeyValue, Operation, Register, Undecided, check_linearizable, launch, linearizable
+from vicinal import Failure, ScenarioError, Simulation, explore, run
+from vicinal.agents import KeyValue, Operation, Register, Undecided, check_linearizable, linearizable
 from vicinal.node._async.linearizability import _Search, _shorten
 
 ALONE = {"a": []}
@@ -302,11 +302,9 @@ def test_explore_refutes_the_shortcuts_of_the_raft_example(shortcut):
     )
 
 
-def test_launch_refuses_histories_and_drift():
-    with pytest.raises(ValueError, match="linearizable needs a simulation"):
-        launch(SERVERS, raft["raft"], eventually=[raft["consistent"]])
-    with pytest.raises(ValueError, match=r"faults\.drift: got 0\.1"):
-        launch(SERVERS, raft["raft"], faults={"drift": 0.1})
+def test_processes_refuse_drift():
+    with pytest.raises(ScenarioError, match=r"faults\.drift: got 0\.1"):
+        run(SERVERS, raft["raft"], faults={"drift": 0.1})
 
 
 @pytest.mark.extended("starts real processes")

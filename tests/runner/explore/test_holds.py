@@ -7,8 +7,7 @@ import pytest
 
 from benchmarks.etcd_bugs import STORIES
 from tests.harness.network import Network, parts_of, to_directed_graph
-from vicinal import Failure, Simulation
-from vicinal.agents import launch
+from vicinal import Failure, Simulation, run
 from vicinal.topologies import ScenarioError, load_scenario
 
 PAIR = [("a", "b")]
@@ -100,8 +99,8 @@ def test_only_a_simulation_of_async_agents_takes_a_hold():
         yield
 
     refusal = r"faults\.event\[0\]\.kind.*only simulated async agents"
-    with pytest.raises(ValueError, match=refusal):
-        launch(PAIR, count, faults={"event": [HOLD]})
+    with pytest.raises(ScenarioError, match=refusal):
+        run(PAIR, count, faults={"event": [HOLD]})
     with pytest.raises(ValueError, match=refusal):
         Network(parts_of(to_directed_graph(PAIR, False)[0]), protocol, 0, {"event": [HOLD]})
     with pytest.raises(ScenarioError, match=refusal):

@@ -1,4 +1,4 @@
-"""Async agents get the advisory notice on divergence, as protocol functions do."""
+"""Async agents get the notice on divergence, as protocol functions do."""
 
 from math import inf
 
@@ -6,7 +6,6 @@ import pytest
 
 import vicinal
 from vicinal import Simulation
-from vicinal.agents import launch
 
 
 async def send_in_turn(node):
@@ -36,13 +35,9 @@ def test_only_suspect_infinity_gets_a_notice(sent, returned, notices, caplog):
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-def test_every_mode_gives_the_notice_and_no_strict_run_fails(caplog):
+@pytest.mark.parametrize("mode", [{"virtual": True}, {"hosts": 1}, {}], ids=["virtual", "host", "processes"])
+def test_every_mode_gives_the_notice_which_fails_a_strict_run(mode):
     rules = {"sent": [1.0], "returned": [inf, inf]}
-    launch([(0, 1)], send_in_turn, native=True, hosts=1, rules=rules)
-    assert "may have diverged" in caplog.text
-    for virtual in (True, False):
-        result = vicinal.run(
-            [(0, 1)], send_in_turn, rules=rules, virtual=virtual, overrides={"notices.strict": True}
-        )
-        assert result.passed
-        assert [notice.name for notice in result.notices] == ["divergence"]
+    result = vicinal.run([(0, 1)], send_in_turn, rules=rules, overrides={"notices.strict": True}, **mode)
+    assert [notice.name for notice in result.notices] == ["divergence"]
+    assert not result.passed

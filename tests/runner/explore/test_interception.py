@@ -17,10 +17,11 @@ import uuid
 
 import pytest
 
+import vicinal
 from tests.runner.explore import udp_library
 from vicinal import Failure, Simulation, explore
 from vicinal._cli.entry_point import main
-from vicinal.agents import Nondeterministic, launch
+from vicinal.agents import Nondeterministic
 from vicinal.runner._explore.interception import stand_ins
 from vicinal.runner._explore.interception.stand_ins import EPOCH
 
@@ -261,8 +262,8 @@ def test_a_kind_must_be_a_string():
 
 
 def test_processes_refuse_the_option():
-    with pytest.raises(ValueError, match=r"intercept: only a simulation .* real key"):
-        launch(PAIR, counter, intercept=True, datagram_kind=name_kind)
+    with pytest.raises(vicinal.UserError, match=r"intercept: only a simulation .* real key"):
+        vicinal.run(PAIR, counter, overrides={"mechanism.intercept": True})
 
 
 SCENARIO = f"""

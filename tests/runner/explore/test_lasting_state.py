@@ -142,7 +142,6 @@ def test_every_later_search_names_the_variable(lock, notices_of, before, express
     for _ in range(2):
         (notice,) = notices_of(search, eval(expression, vars(lock)))
         assert AGENTS[expression] in notice
-        assert notice.advisory
 
 
 def test_a_closure_that_has_gone_leaves_its_table_remembered(lock, notices_of):

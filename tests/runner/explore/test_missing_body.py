@@ -36,9 +36,9 @@ def list_notices(tmp_path, caplog):
         ("m = await asyncio.wait_for(anext(node), 1)", "isinstance(m, Vote)"),
     ],
 )
-def test_a_missing_body_gets_one_advisory_notice_with_its_line(lines, list_notices):
+def test_a_missing_body_gets_one_notice_with_its_line(lines, list_notices):
     (notice,) = list_notices(*lines)
-    assert (notice.name, notice.advisory) == ("missing-body", True)
+    assert notice.name == "missing-body"
     assert "`m.body`" in notice
     assert notice.endswith("program.py, line 4)")
 

@@ -12,7 +12,7 @@ from decimal import Decimal
 import pytest
 
 import vicinal
-from vicinal import Failure, Simulation, agents, explore, search
+from vicinal import Failure, Simulation, explore, search
 from vicinal.agents import Nondeterministic
 
 PAIR = [(0, 1)]
@@ -115,16 +115,13 @@ def test_a_scenario_waits_for_the_start_and_names_the_lost_type(tmp_path, virtua
     assert "changed each set." in eventually["flaw"]
 
 
-@pytest.mark.parametrize(
-    ("native", "value", "lost"),
-    [(True, {1: (2,)}, ""), (False, {1: (2,)}, "int key and tuple"), (True, [Service()], "Service")],
-)
-def test_the_conversion_is_blamed_only_for_what_it_has_changed(native, value, lost):
+@pytest.mark.parametrize(("value", "lost"), [({1: (2,)}, ""), ([Service()], "Service")])
+def test_the_conversion_is_blamed_only_for_what_it_has_changed(value, lost):
     async def agent(node):
         return value
 
     with pytest.raises(Failure) as caught:
-        agents.explore(PAIR, agent, eventually=[lambda net: False])
+        explore(PAIR, agent, eventually=[lambda net: False])
     assert str(caught.value).partition("changed each ")[2].partition(".")[0] == lost
 
 
@@ -172,20 +169,12 @@ def test_pytest_shows_the_log_of_the_reported_run(tmp_path):
     assert logged == ["LOG before", "LOG {'starts': 1}", "LOG {'starts': 2}"]
 
 
-@pytest.mark.parametrize("native", [False, True])
-def test_a_state_may_be_as_deep_as_json_allows(native):
+def test_a_state_may_be_as_deep_as_json_allows():
     async def build_chain(node):
         for _ in range(600):  # over half of Python's limit on recursion
             node.state = {"previous": node.state}
 
-    assert list(
-        agents.Simulation(
-            [("a", "b")],
-            build_chain,
-        )
-        .run()
-        .states["a"]
-    ) == ["previous"]
+    assert list(Simulation([("a", "b")], build_chain).run().states["a"]) == ["previous"]
 
 
 def test_an_attribute_of_the_user_does_not_seed_the_generator():

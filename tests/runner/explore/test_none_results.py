@@ -70,7 +70,8 @@ def compares_late(net):
 )
 def test_a_none_that_was_read_is_doubtful(condition):
     notice = describe_none(condition)
-    assert (notice.name, notice.advisory) == ("none-as-true", False)
+    assert notice.name == "none-as-true"
+    assert notice.endswith("return bool(...)")
 
 
 def falls_off_the_end(net):
@@ -123,9 +124,10 @@ CHECKS = Checks()
         lambda net: state_of(net)["leader"],
     ],
 )
-def test_a_condition_without_a_way_to_fail_gets_an_advisory_notice(condition):
+def test_a_condition_without_a_way_to_fail_gets_a_notice(condition):
     notice = describe_none(condition)
-    assert (notice.name, notice.advisory) == ("none-as-true", True)
+    assert notice.name == "none-as-true"
+    assert notice.endswith("or use assert")
 
 
 def returns_false(net):
@@ -209,7 +211,7 @@ def test_a_search_says_so_once_and_below_its_first_line(caplog):
     assert str(tried).splitlines()[1] == f"But {notice}."
 
 
-def test_an_advisory_notice_is_no_gap(caplog):
+def test_the_notice_is_no_gap(caplog):
     Simulation(PAIR, never_done, eventually=[falls_off_the_end]).run()
     [notice] = caplog.messages
     assert notice.startswith("falls_off_the_end (")
@@ -221,7 +223,7 @@ def says_once(config):
 
 @pytest.mark.extended(but=["virtual", "rounds"])
 @pytest.mark.parametrize("mode", ["virtual", "rounds", pytest.param("hosts", marks=pytest.mark.processes)])
-def test_only_a_none_that_was_read_by_async_agents_fails_a_strict_run(mode, user_module):
+def test_the_notice_fails_a_strict_run(mode, user_module):
     def reads(net):
         return net.memory.get("done")
 
@@ -234,11 +236,11 @@ def test_only_a_none_that_was_read_by_async_agents_fails_a_strict_run(mode, user
     module = user_module(f"import asyncio, vicinal.mechanisms\n{text}")
     agent = module.says_once if mode == "rounds" else module.never_done
     options = {"hosts": 1} if mode == "hosts" else {"virtual": True}
-    for condition, passes in (("never_fails", True), ("reads", mode == "rounds")):
+    for condition in ("never_fails", "reads"):
         overrides = {"mechanism.eventually": [f"{module.__name__}:{condition}"], "notices.strict": True}
         result = vicinal.run(PAIR, agent, overrides=overrides, **options)
         assert [notice.name for notice in result.notices] == ["none-as-true"]
-        assert result.passed == passes
+        assert not result.passed
 
 
 @pytest.mark.extended(but=["virtual"])
@@ -247,8 +249,8 @@ def test_a_scenario_passes_with_the_notice(mode, user_module):
     name = user_module(
         "import asyncio\n" + inspect.getsource(never_done) + inspect.getsource(is_done)
     ).__name__
-    mechanism = {"function": f"{name}:never_done", "eventually": [f"{name}:is_done"], "duration": 60}
+    mechanism = {"agent": f"{name}:never_done", "eventually": [f"{name}:is_done"], "duration": 60}
     options = {"virtual": True} if mode == "virtual" else {"hosts": 1}
-    result = vicinal.run(PAIR, agent={"name": "async", **mechanism}, plot=False, **options)
+    result = vicinal.run(PAIR, mechanism, plot=False, **options)
     assert result.passed
     assert [notice.name for notice in result.notices] == ["none-as-true"]

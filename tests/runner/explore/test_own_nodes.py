@@ -1,4 +1,4 @@
-"""Test that with ``native`` async agents and their conditions see the graph's own nodes and arrows."""
+"""Test that async agents and their conditions see the graph's own nodes and arrows."""
 
 import asyncio
 import dataclasses
@@ -11,7 +11,6 @@ import pytest
 import vicinal
 from tests.runner.native_protocols import greet, spell_out
 from vicinal import Failure, Simulation, explore, search
-from vicinal.agents import launch
 
 NODES = [10, (0, 1), "Bus 2"]
 RING = nx.cycle_graph(NODES, nx.DiGraph)
@@ -22,6 +21,7 @@ STATES = {
     "Bus 2": {(0, 1): {(0, 1): np.array([0.5])}},
 }
 RESULTS = {node: (tuple(RING.predecessors(node)), [node], INPUTS["rules"]) for node in RING}
+PROCESSES = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")]
 
 
 @pytest.fixture(autouse=True)
@@ -40,33 +40,17 @@ def test_a_simulation_keeps_nodes_arrows_keys_tuples_and_arrays():
     assert search(RING, greet, seeds=range(2), eventually=[has_greeted], **INPUTS) == 2
 
 
-@pytest.mark.broker
-@pytest.mark.processes
-@pytest.mark.extended("starts real processes")
-def test_processes_keep_them_too():
-    has_greeted(launch(RING, greet, native=True, history=True, hosts=2, eventually=[has_greeted], **INPUTS))
-
-
 @pytest.mark.parametrize(
     "options",
     [
         pytest.param({"virtual": True}, id="virtual"),
-        pytest.param(
-            {"hosts": 1},
-            id="processes",
-            marks=[pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")],
-        ),
+        pytest.param({"hosts": 1}, id="one-process", marks=PROCESSES),
+        pytest.param({"hosts": 2}, id="two-processes", marks=PROCESSES),
     ],
 )
 def test_a_run_of_async_agents_keeps_them_too(options):
-    mechanism = {
-        "name": "async",
-        "function": "tests.runner.native_protocols:greet",
-        "rules": INPUTS["rules"],
-        "eventually": [f"{__name__}:has_greeted"],
-        "history": True,
-    }
-    result = vicinal.run(RING, agent=mechanism, private=INPUTS["private"], plot=False, **options)
+    overrides = {"mechanism.history": True}
+    result = vicinal.run(RING, greet, eventually=[has_greeted], overrides=overrides, **INPUTS, **options)
     assert result.checks[0].verdict == "pass"
     for shown in (result, vicinal.open_run(result.run_dir)):
         assert spell_out((shown.states, shown.values)) == spell_out((STATES, RESULTS))
@@ -118,7 +102,9 @@ def has_one_leader(net):
 
 
 def test_explore_finds_a_bug_that_needs_the_nodes_and_repeats_it():
-    with pytest.raises(Failure, match="native=True"):
+    with pytest.raises(
+        Failure, match=r"To reproduce: vicinal.Simulation\(nx.Graph\(\{0: \[11\], 11: \[0\]\}\), claim"
+    ):
         explore(nx.Graph([(0, 11)]), claim, duration=1, always=[has_one_leader])
 
 
@@ -128,10 +114,7 @@ async def send_to_text(node):
 
 def test_an_id_is_no_receiver():
     with pytest.raises(Failure, match=r"cannot send to '11', which is not a neighbour"):
-        Simulation(
-            [(0, 11)],
-            send_to_text,
-        ).run()
+        Simulation([(0, 11)], send_to_text).run()
 
 
 def answer(reader, writer):
@@ -158,20 +141,4 @@ def test_a_node_is_a_host_under_intercept():
 
 def test_another_kind_of_node_is_refused_by_name():
     with pytest.raises(ValueError, match=r"the graph has the node frozenset\(\{1\}\)"):
-        Simulation(
-            [(frozenset({1}), 2)],
-            greet,
-        )
-
-
-def test_false_keeps_the_digest():
-    digests = {
-        Simulation(
-            [(0, 11)],
-            claim,
-        )
-        .run()
-        .digest
-        for native in (None, False)
-    }
-    assert len(digests) == 1
+        Simulation([(frozenset({1}), 2)], greet)

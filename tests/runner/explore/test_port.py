@@ -21,9 +21,9 @@ async def agent(node):
     pass
 
 
-def create_node(name="a", stored=(), *, keep_arrays=False, **callbacks):
+def create_node(name="a", stored=(), **callbacks):
     """Return one node of a pair, its port, and the list of the messages that it sends."""
-    config = build_setup([("a", "b")], agent, keep_arrays=keep_arrays)[0].configs[name]
+    config = build_setup([("a", "b")], agent)[0].configs[name]
     sent = []
     port = Port(
         config, 0, lambda to, payload: sent.append(codec.decode_checked(payload)), stored, **callbacks
@@ -130,7 +130,7 @@ def test_arrays_and_lists_are_recorded_entry_by_entry():
 
 
 def test_only_an_estimate_may_have_more_than_a_thousand_entries():
-    node, port, _ = create_node(keep_arrays=True)
+    node, port, _ = create_node()
     node.record(estimate=np.arange(1000))
     assert port.measurements["estimate.999"] == 999
     values = np.arange(1001.0)
@@ -142,6 +142,6 @@ def test_only_an_estimate_may_have_more_than_a_thousand_entries():
 
 @pytest.mark.parametrize(("last", "error"), [(np.nan, ValueError), (1j, TypeError)])
 def test_a_long_estimate_must_hold_finite_real_numbers(last, error):
-    node, _, _ = create_node(keep_arrays=True)
+    node, _, _ = create_node()
     with pytest.raises(error, match="record: estimate"):
         node.record(estimate=[0.0] * 1000 + [last])

@@ -9,7 +9,6 @@ import sys
 
 import networkx as nx
 import pytest
-from vicinal.node._async.native_node import NativeNode
 
 import vicinal
 from vicinal.node._shared_state.changes import ChangeWatch
@@ -141,7 +140,6 @@ def test_a_step_without_events_only_moves_the_clock(monkeypatch):
 @pytest.mark.parametrize("seed", range(5))
 def test_agents_get_the_links_of_a_graph_with_arrows_and_loops(seed):
     async def list_links(node):
-        assert isinstance(node, NativeNode)
         for other in set(graph) - {node.id, *node.neighbours}:
             with pytest.raises(ValueError, match="cannot send"):
                 node.send(other, None)

@@ -2,14 +2,16 @@
 
 import math
 import shutil
+from pathlib import Path
 
 import pytest
 
+import vicinal
 from tests.runner.explore import cached_register
 from tests.runner.explore.cached_register import consistent, register
 from vicinal import Failure
 from vicinal._cli.entry_point import main
-from vicinal.agents import Snapshot, launch
+from vicinal.agents import Snapshot
 from vicinal.node._async.history import CompleteHistory
 from vicinal.node._process.async_agents.history_log import HistoryLog, read_history_logs
 from vicinal.runner._record.run_files.history_file import read_history, write_history
@@ -29,7 +31,7 @@ history = true
 @pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_killed_client_loses_no_call_and_the_correct_store_passes():
-    history = launch(PAIR, register, history=True, eventually=[consistent]).history
+    history = read_history(Path(vicinal.run(PAIR, register, eventually=[consistent]).run_dir))
     calls = [(op.name, op.args, op.returned is not None) for op in history]
     assert calls == [
         ("write", ([1, b"one"],), True),
@@ -45,7 +47,7 @@ def test_a_killed_client_loses_no_call_and_the_correct_store_passes():
 @pytest.mark.processes
 def test_a_stale_read_after_a_crash_is_caught():
     with pytest.raises(Failure, match=r"(?s)no order explains.*read\(\) -> \(1, b'one'\)  <- impossible"):
-        launch(PAIR, register, rules={"stale": True}, history=True, eventually=[consistent])
+        vicinal.run(PAIR, register, rules={"stale": True}, eventually=[consistent])
 
 
 @pytest.mark.processes

@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from vicinal.node._driver.telemetry import TelemetryBuffer
-from vicinal.node._notice import is_advisory, name_of
+from vicinal.node._notice import name_of
 from vicinal.node._process.async_agents.reports import sample_number
 from vicinal.runner._async_runs import recording
 from vicinal.runner._async_runs.virtual_run import build_scenario_setup, run_async_agents_virtually
@@ -45,7 +45,7 @@ async def improve_long_estimate(node):
 def load(folder, agent, duration, *, every=1, tick=TICK, **sections):
     path = folder / "line.toml"
     path.write_text('topology.edges = [["a", "b"], ["b", "c"]]')
-    mechanism = {"name": "async", "function": f"{__name__}:{agent}", "duration": duration}
+    mechanism = {"agent": f"{__name__}:{agent}", "duration": duration}
     sections |= {"mechanism": mechanism, "synchrony": {"tick": tick}, "record": {"every": every}}
     return load_scenario(path, sections)
 
@@ -57,14 +57,18 @@ def list_rows(record):
 
 def record_virtually(scenario, folder, warn=print):
     output = recording.RunOutput(folder, lambda *progress: None, warn)
-    run_async_agents_virtually(scenario.parts("run"), scenario.spec.faults, MembershipLog(), output)
+    run_async_agents_virtually(
+        scenario.parts("run"), scenario.spec.faults, MembershipLog(), output, nodes=scenario.nodes
+    )
     return read_record(folder)
 
 
 def sample_as_processes_do(scenario):
     """Give the buffer of a process every sample of each agent that is up, and the last one of any other."""
     configs = scenario.parts("run")
-    world = World(build_scenario_setup(configs, print), configs["a"].rules["seed"], scenario.spec.faults)
+    world = World(
+        build_scenario_setup(configs, print, scenario.nodes), configs["a"].rules["seed"], scenario.spec.faults
+    )
     buffers = {i: TelemetryBuffer("run", i, 0, config.record_every) for i, config in configs.items()}
     ended = set()
     numbers = [-1]
@@ -156,4 +160,4 @@ def test_a_long_record_gets_one_notice_before_the_run_ends(every, count, tmp_pat
     for notice in notices:
         assert "if the run lasts 100 s" in notice
         assert 'overrides={"record.every": 100} for a row every 25 s' in notice
-        assert (name_of(notice), is_advisory(notice)) == ("slow", True)
+        assert name_of(notice) == "slow"

@@ -24,7 +24,7 @@ def agrees(net):
 
 
 def create_task(function=agent, *, copies_script=False):
-    setup, _ = build_setup({"a": []}, function, 7, eventually=[agrees])
+    setup, _ = build_setup({"a": []}, function, duration=7, eventually=[agrees])
     return SearchTask(setup, "the options", copies_script=copies_script)
 
 

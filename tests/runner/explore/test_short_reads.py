@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
+import vicinal
 from vicinal import Failure, Simulation, explore
-from vicinal.agents import launch
 
 from .certificates import create_contexts
 
@@ -91,6 +91,6 @@ def test_a_read_returns_what_a_peek_has_shown():
 def test_short_reads_need_intercept():
     with pytest.raises(ValueError, match=r"short_reads: .*`intercept`"):
         explore(PAIR, build_agent(), short_reads=True)
-    for start in (Simulation, launch):
-        with pytest.raises(ValueError, match=r"faults.short_reads: .*`intercept`"):
+    for start, error in ((Simulation, ValueError), (vicinal.run, vicinal.ScenarioError)):
+        with pytest.raises(error, match=r"faults.short_reads: .*`intercept`"):
             start(PAIR, build_agent(), faults={"short_reads": 0.5})

@@ -34,8 +34,8 @@ async def numbers(node):
 
 
 def run_numbers(faults, **options):
-    setup, _ = build_setup(PAIR, numbers, 10, **options)
-    world = World(setup, 0, parse_faults(faults, setup.configs))
+    setup, _ = build_setup(PAIR, numbers, duration=10, **options)
+    world = World(setup, 0, parse_faults(faults, setup, {}))
     with contextlib.suppress(Failure):
         world.run()
     return world

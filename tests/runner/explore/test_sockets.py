@@ -170,12 +170,12 @@ def test_look_ups_have_simulated_answers():
     assert run(agent, [("b", "a")]) == {"a": ("198.18.0.1", 80), "b": ("198.18.0.2", 80)}
 
 
-@pytest.mark.parametrize(("flags", "added"), [(0, []), (socket.AI_PASSIVE, [socket.SOCK_STREAM])])
-def test_a_look_up_without_a_type_offers_a_stream_only_to_a_listener(flags, added):
+@pytest.mark.parametrize("flags", [0, socket.AI_PASSIVE])
+def test_a_look_up_without_a_type_offers_datagrams_and_a_stream(flags):
     async def agent(node):
         return [int(row[1]) for row in await asyncio.get_running_loop().getaddrinfo(None, 7000, flags=flags)]
 
-    assert run(agent) == {"a": [socket.SOCK_DGRAM, *added]}
+    assert run(agent) == {"a": [socket.SOCK_DGRAM, socket.SOCK_STREAM]}
 
 
 def test_a_look_up_for_tcp_causes_no_notice_about_datagrams(caplog):
@@ -193,7 +193,7 @@ def test_a_look_up_for_tcp_causes_no_notice_about_datagrams(caplog):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems lack poll, or may answer differently")
-def test_polling_a_simulated_socket_gives_a_notice_and_the_released_answer(caplog):
+def test_polling_a_simulated_socket_gives_a_notice_and_the_systems_answer(caplog):
     async def agent(node):
         with socket.socket() as sock:
             poll = select.poll()

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
+import vicinal
 from vicinal import Failure, Simulation, explore
-from vicinal.agents import launch
 
 PAIR = [("a", "b")]
 
@@ -147,5 +147,7 @@ def test_a_crash_during_a_stall_does_not_blame_an_exception_that_is_on_its_way(t
 
 
 def test_processes_refuse_a_stall():
-    with pytest.raises(ValueError, match=r"faults.event\[0\].turns: .*only simulated async agents"):
-        launch(PAIR, leak_slot, faults={"event": [stall(1)]})
+    with pytest.raises(
+        vicinal.ScenarioError, match=r"faults.event\[0\].turns: .*only simulated async agents"
+    ):
+        vicinal.run(PAIR, leak_slot, faults={"event": [stall(1)]})

@@ -36,7 +36,7 @@ def rule(action, seconds=0.1, family=lambda kind: bool(kind.sent), share=1, chan
 
 
 def create_world(*rules, setup=None, graph=PAIR, sends=None, seed=0, spare=(), seen=None, faults=(), **plan):
-    setup = setup or build_setup(graph, pinger, 10, sends or {"a": [1, 2, 3]})[0]
+    setup = setup or build_setup(graph, pinger, duration=10, rules=sends or {"a": [1, 2, 3]})[0]
     classifier = StepClassifier(setup.configs)
     classifier.count_run(seen or {})
     table = FaultsSection.model_validate({"latency": LATENCY, **dict(faults)})
@@ -235,12 +235,14 @@ async def misbehave(node):
     [("task", 2, True), ("history", 2, True), ("task", 1, False), ("", 2, False)],
 )
 def test_a_suspect_run_goes_on_to_its_verdict_unless_it_has_too_many_steps(how, max_steps, fails):
-    setup, _ = build_setup({"a": []}, misbehave, 10, {"how": how}, eventually=[linearizable(Register())])
+    setup, _ = build_setup(
+        {"a": []}, misbehave, duration=10, rules={"how": how}, eventually=[linearizable(Register())]
+    )
     world = strike(setup=setup, patience=0.5, max_steps=max_steps)
     assert (world.failure is not None, world.clock.now) == (fails, 4 if fails else 1)
 
 
 def test_a_run_ends_when_its_agents_return_and_a_paused_agent_takes_no_steps():
-    setup, _ = build_setup({"a": []}, misbehave, 10, {"how": ""})
+    setup, _ = build_setup({"a": []}, misbehave, duration=10, rules={"how": ""})
     world = strike(setup=setup, faults={"event": [{"kind": "pause", "at": 0.5, "lasts": 1, "agents": ["a"]}]})
     assert (world.snapshot.now, world.steps) == (4.5, 5)

@@ -30,7 +30,7 @@ async def chatter(node):
 
 
 def list_events(spare, classes=FAULT_CLASSES):
-    setup, _ = build_setup(GRAPH, chatter, 1)
+    setup, _ = build_setup(GRAPH, chatter, duration=1)
     rng = random.Random(0)
     classifier = StepClassifier(setup.configs)
     planner = Planner(setup, rng, list(classes), drift=0, until=0.9, early_share=0, spare=spare)
@@ -69,7 +69,7 @@ def test_no_kind_of_plan_strikes_a_spared_agent():
     ],
 )
 def test_half_of_the_isolations_leave_spared_agents_in_touch_with_both_sides(spare, seed, links):
-    setup, _ = build_setup(GRAPH, chatter, 1)
+    setup, _ = build_setup(GRAPH, chatter, duration=1)
     plan = Plan(seed, FaultsSection(), until=0.9, patience=1)
     world = StruckWorld(setup, plan, StepClassifier(setup.configs), random.Random(0), spare=spare)
     event = world.build_isolation(("s1",), 0.2, 0.5)

@@ -14,7 +14,7 @@ FREE = {"rules": RULES, "synchrony": "free"}
 MODULE = detector.__module__
 SCENARIO = {
     "topology": {"generator": "path", "agents": 3},
-    "mechanism": {"name": "protocol", "function": f"{MODULE}:detector", "rules": RULES},
+    "mechanism": {"agent": f"{MODULE}:detector", "rules": RULES},
     "synchrony": {"mode": "free", "tick": 0.05},
 }
 

@@ -48,7 +48,6 @@ def run_pytest(tmp_path, monkeypatch, capsys):
     monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
     monkeypatch.setattr(SEARCH_DEFAULTS, "seed", 0)
     monkeypatch.setattr(SEARCH_DEFAULTS, "seconds", None)
-    monkeypatch.setattr(SEARCH_DEFAULTS, "is_thorough", False)
 
     def run(source, *options, plugins=()):
         (tmp_path / "test_inner.py").write_text(source)
@@ -110,67 +109,49 @@ def test_the_marker_is_registered(run_pytest):
     assert "vicinal_unchecked" in run_pytest("", "--markers")
 
 
-SEARCHES = """
-import asyncio, contextlib
-from vicinal.agents import Failure, explore
+OTHER_NOTICES = """
+import logging, pytest
+from vicinal.node._notice import Notice
 
-async def idle(node): await asyncio.sleep(1)
+say = logging.getLogger("vicinal").warning
 
-async def leak(node):
-    slots = asyncio.Semaphore(1)
-    while True:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(0.5):
-                await slots.acquire()
-                await asyncio.sleep(0)
-                await asyncio.sleep(0)
-                slots.release()
-        node.state["leaked"] = slots.locked()
-        await asyncio.sleep(0.3)
-
-def no_leak(net): return not any(state.get("leaked") for state in net.states.values())
-
-def search(agent=idle, steps=1, **options):
-    return explore([("a", "b")], agent, duration=3, always=[no_leak], steps=steps, shrink=False, **options)
-
-def test_plain(): print("plain:", search().options_off)
-def test_stated(): print("stated:", search(hold=False, intercept=True).options_off)
-def test_leak():
-    try: search(leak, 5000)
-    except Failure as failure: print(failure)
+def test_named(): say("%s", Notice("divergence", "one"))
+def test_unnamed(): say("%s", "two")
+def test_lost_change(): say("%s", Notice("unsaved-change", "three"))
+def test_expected(): say("%s", Notice("faults", "four")); say("%s", Notice("failed-run", "five"))
+@pytest.mark.vicinal_ignore("divergence")
+def test_ignored(): say("%s", Notice("divergence", "six"))
 """
 
 
 @pytest.mark.vicinal_unchecked
-def test_the_summary_names_the_options_that_were_off_by_default_once(run_pytest):
-    output = run_pytest(SEARCHES, "-k", "not leak")
-    assert output.count("off: hold, stall, short_reads. --vicinal-thorough turns them on") == 1
-    assert "2 passed" in output
-    assert "off: stall, short_reads. " in run_pytest(SEARCHES, "-k", "stated")
+def test_the_summary_lists_every_other_notice_that_a_test_does_not_expect(run_pytest):
+    summary = run_pytest(OTHER_NOTICES).partition("passed, with notices")[2]
+    assert re.findall(r"::(\w+)\n  (.*)", summary) == [
+        ("test_named", "one"),
+        ("test_unnamed", "two"),
+        ("test_lost_change", "three"),
+    ]
 
 
 @pytest.mark.vicinal_unchecked
-def test_the_thorough_option_turns_on_what_a_search_does_not_set_and_a_failure_says_so(run_pytest):
-    output = run_pytest(SEARCHES, "--vicinal-thorough")
-    assert "plain: ()" in output
-    assert "stated: ('hold',)" in output
-    assert "Found by explore with seed=0, hold=True, stall=True.\n" in output
-    assert "turns them on" not in output
-    assert not SEARCH_DEFAULTS.is_thorough
+def test_of_those_only_a_lost_change_fails_a_strict_test(run_pytest):
+    output = run_pytest(OTHER_NOTICES, "--vicinal-strict")
+    assert re.findall(r"FAILED \S+::(\w+)", output) == ["test_lost_change"]
 
 
 FAILURES = """
 import pytest
-from vicinal.agents import Simulation, search
+from vicinal import Simulation, search
 
 async def greet(node): node.broadcast("hello"); await node.receive()
 def all_done(net): return len(net.results) == 2
-def find(): search([(0, 1)], greet, native=True, faults={"loss": 0.5}, eventually=[all_done])
+def find(): search([(0, 1)], greet, faults={"loss": 0.5}, eventually=[all_done])
 
 @pytest.mark.parametrize("name", ["a/b", "a:b"])
 def test_search(name): find()
 def test_story():
-    sim = Simulation([(0, 1)], greet, native=True, eventually=[all_done])
+    sim = Simulation([(0, 1)], greet, eventually=[all_done])
     sim.cut(0, 1)
     sim.run()
 @pytest.mark.xfail

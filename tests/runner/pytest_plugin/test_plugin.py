@@ -1,4 +1,4 @@
-"""Test the fixtures of vicinal's pytest plugin by using them as the documentation describes."""
+"""Test the plugin's fixture ``embedded_broker``, and the networks of ``tests/harness``."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_assertions_on_traces_can_fail(virtual_network):
         net.trace.assert_only_along(dict.fromkeys(net.parts, net.parts["ann"]))
     with pytest.raises(AssertionError, match=r"in the order \['oldest'\]"):
         net.trace.assert_kinds("youngest")
-    net.agents["bob"].conversation.result = None
+    net.agents["bob"].protocol_instance.result = None
     with pytest.raises(AssertionError, match="bob returned None"):
         net.assert_equals_lockstep()
 
@@ -126,10 +126,8 @@ def test_the_plugin_costs_nothing_until_it_is_used():
 
 
 @pytest.mark.extended("starts another program")
-def test_the_fixtures_are_there_without_any_configuration(tmp_path):
-    (tmp_path / "test_it.py").write_text(
-        "def test_it(virtual_network, embedded_broker, process_network):\n    assert virtual_network\n"
-    )
+def test_the_fixture_is_there_without_any_configuration(tmp_path):
+    (tmp_path / "test_it.py").write_text("def test_it(embedded_broker):\n    assert embedded_broker\n")
     run = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(tmp_path)],
         capture_output=True,
@@ -185,7 +183,7 @@ async def test_asynchronous_agents_run_in_real_processes(process_network):
 
 @pytest.mark.extended("starts another program")
 def test_project_without_configuration_gets_no_warnings_from_other_plugins(tmp_path):
-    (tmp_path / "test_mine.py").write_text("def test_mine(virtual_network):\n    assert virtual_network\n")
+    (tmp_path / "test_mine.py").write_text("def test_mine(embedded_broker):\n    assert embedded_broker\n")
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"],
         cwd=tmp_path,

@@ -80,7 +80,7 @@ def test_lock(seed):
 
 
 @pytest.mark.extended("starts another program")
-def test_each_advisory_notice_is_listed_once_and_fails_no_strict_test(tmp_path):
+def test_each_other_notice_is_listed_once_and_fails_no_strict_test(tmp_path):
     code, lines = run_pytest(tmp_path, "--vicinal-strict", tests=ADVISED_TESTS)
     report = "\n".join(lines)
     assert code == 0

@@ -31,8 +31,8 @@ class OneRound(AgentDriver):
 
     class Keeper(WrappedRetransmissions):
         def retransmit(self, send, neighbour):
-            conversation = self.agent.conversation
-            conversation.kept = conversation.kept[-1:]
+            protocol_instance = self.agent.protocol_instance
+            protocol_instance.kept = protocol_instance.kept[-1:]
             send()
 
     def create_synchroniser(self):
@@ -49,14 +49,14 @@ class AcknowledgesReceipt(AgentDriver):
     class Keeper(WrappedRetransmissions):
         def retransmit(self, send, neighbour):
             agent = self.agent
-            kept, newest = agent.conversation.kept, agent.round
-            agent.conversation.kept = [
+            kept, newest = agent.protocol_instance.kept, agent.round
+            agent.protocol_instance.kept = [
                 outgoing
                 for round_, outgoing in zip(range(newest - len(kept) + 1, newest + 1), kept, strict=True)
                 if (agent.id, neighbour, agent.epoch, round_) not in agent.delivered
             ]
             send()
-            agent.conversation.kept = kept
+            agent.protocol_instance.kept = kept
 
     def create_synchroniser(self):
         return self.Keeper(self)
@@ -184,7 +184,7 @@ class KeepsOldMessages(AgentDriver):
 
     def exclude_neighbours(self, who):
         self.neighbours.exclude(who, self.clock())
-        self.conversation.switch_neighbours(self._update_link_topics())
+        self.protocol_instance.switch_neighbours(self._update_link_topics())
         for slot in (self.keeper._now, self.keeper._next) if not self.is_asynchronous else ():
             for j in who:
                 slot.pop(j, None)

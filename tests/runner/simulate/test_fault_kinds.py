@@ -15,7 +15,6 @@ import pytest
 import vicinal
 from tests.runner.simulate.listening import measure_silence
 from vicinal import Simulation
-from vicinal.agents import launch
 from vicinal.broker import topics
 from vicinal.broker._faults.packets import ClientIdentity
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
@@ -120,9 +119,9 @@ async def test_an_event_acts_on_a_process_or_a_link_of_a_real_run(kind, monkeypa
 @pytest.mark.parametrize("kind", [None, *EVENTS])
 def test_only_an_event_silences_a_real_process(kind):
     events = [build_event(kind, at=4.0 if kind == "join" else 1.0, seconds=4.0)] if kind else []
-    snapshot = launch([("a00", "a01")], measure_silence, faults={"event": events}, duration=6)
+    result = vicinal.run([("a00", "a01")], measure_silence, faults={"event": events}, duration=6)
     # The agents send 20 messages a second. Half of the event's length leaves room for a busy machine.
-    assert (snapshot.states["a01"]["longest_silence"] > 2.0) == bool(events)
+    assert (result.states["a01"]["longest_silence"] > 2.0) == bool(events)
 
 
 def test_a_scenario_can_name_every_class_of_event():

@@ -11,7 +11,7 @@ from pydantic import BaseModel, Field
 
 import vicinal
 from tests.runner.explore.classes.samples import PAIR, Bid, Box, Entry, Role, Vote
-from vicinal import Failure, Simulation, agents, explore
+from vicinal import Failure, Simulation, explore
 from vicinal.node._user_code.classes import OBJECT_TAG
 
 UNKNOWN = (OBJECT_TAG, "elsewhere:Offer", {"price": 2.0})  # as a program with other classes would send it
@@ -34,7 +34,7 @@ def list_notices(caplog, name):
     return [each.args[0] for each in caplog.records if getattr(each.args[0], "name", None) == name]
 
 
-def prepare_sending(*bodies, parse=None, simulation=Simulation):
+def prepare_sending(*bodies, parse=None):
     async def agent(node):
         node.parse = parse
         node.state["got"] = []
@@ -44,7 +44,7 @@ def prepare_sending(*bodies, parse=None, simulation=Simulation):
         async for message in node:
             node.state["got"].append(message.body)
 
-    return simulation(PAIR, agent, fifo=True, duration=1)
+    return Simulation(PAIR, agent, fifo=True, duration=1)
 
 
 def run_alone(act):
@@ -88,38 +88,20 @@ def test_the_name_of_a_class_is_the_word_of_a_hold():
         assert sim.states == {0: {"got": [Vote(1)]}, 1: {"got": [Entry(2)]}}
 
 
-@pytest.mark.parametrize("native", [True, False])
 @pytest.mark.parametrize(
     ("body", "name", "plain"),
     [((Plain(1),), "Plain", ({"term": 1},)), (Level.LOW, "Level", 1), (Point(4), "Point", (4,))],
 )
-def test_an_undeclared_class_is_converted_with_one_advisory_notice(body, name, plain, native, caplog):
+def test_an_undeclared_class_is_converted_with_one_notice(body, name, plain, caplog):
     async def agent(node):
         node.broadcast(body)
         node.broadcast(body)  # a repetition gets no second notice
         return repr((await node.receive()).body)  # a Level or a Point would equal its plain form
 
-    assert (
-        list(
-            agents.Simulation(
-                PAIR,
-                agent,
-            )
-            .run()
-            .results.values()
-        )
-        == [repr(plain)] * 2
-    )
+    assert list(Simulation(PAIR, agent).run().results.values()) == [repr(plain)] * 2
     (notice,) = list_notices(caplog, "changed-types")
-    assert notice.advisory
     assert name in notice
     assert "vicinal.message" in notice
-
-
-@pytest.mark.parametrize("body", [Vote(1), ("vote", [Entry(1)]), {"role": Role.LEADER}])
-def test_a_declared_class_needs_native(body):
-    with pytest.raises(Failure, match=r"TypeError.*needs vicinal.explore"):
-        prepare_sending(body, simulation=agents.Simulation).run()
 
 
 def test_a_class_in_place_of_its_instance_is_refused():
@@ -240,9 +222,7 @@ def test_each_key_with_a_lost_change_is_named(later_reads, caplog):
     run_alone(lose_changes)
     plain, declared = sorted(list_notices(caplog, "unsaved-change"))
     assert "node.store['votes']" in plain
-    assert plain.advisory
     assert "node.store[7]" in declared
-    assert not declared.advisory
 
 
 def test_a_lost_change_of_a_default_is_named(caplog):

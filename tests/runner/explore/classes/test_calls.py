@@ -6,7 +6,7 @@ import networkx as nx
 import pytest
 
 from tests.runner.explore.classes.samples import PAIR, Box
-from vicinal import Failure, Simulation, agents, explore
+from vicinal import Failure, Simulation, explore
 from vicinal.node._async.port import MAX_INBOX_MESSAGES
 
 
@@ -125,30 +125,25 @@ def test_a_call_needs_a_way_back():
 
 
 @pytest.mark.parametrize(
-    ("slip", "native", "advice"),
+    ("slip", "advice"),
     [
-        (lambda node: node.call("1", 0), False, "needs the call vicinal.run"),
-        (lambda node: node.send(node.id, 0), False, "Sending to itself needs"),
-        (lambda node: node.reply(1, 0), True, "the whole `message`"),
-        (lambda node: node.call(1, 0, timeout=1), True, r"asyncio\.timeout"),
+        (lambda node: node.reply(1, 0), "the whole `message`"),
+        (lambda node: node.call(1, 0, timeout=1), r"asyncio\.timeout"),
     ],
 )
-def test_a_slip_gets_its_remedy(slip, native, advice):
+def test_a_slip_gets_its_remedy(slip, advice):
     async def agent(node):
         await slip(node)
 
     with pytest.raises(Failure, match=advice):
-        agents.Simulation(
-            PAIR,
-            agent,
-        ).run()
+        Simulation(PAIR, agent).run()
 
 
-def test_an_agent_without_native_may_wrap_its_send():
+def test_an_agent_may_wrap_its_send():
     async def agent(node):
         node._send = node.send
         node.send = lambda to, body: node._send(to, body + 1)
         node.send(node.neighbours[0], 1)
         return (await node.receive()).body
 
-    assert agents.Simulation([("a", "b")], agent).run().results == {"a": 2, "b": 2}
+    assert Simulation([("a", "b")], agent).run().results == {"a": 2, "b": 2}

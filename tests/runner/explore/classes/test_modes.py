@@ -12,7 +12,6 @@ from tests.runner.explore.classes.samples import (
     PAIR,
     Bid,
     Box,
-    Entry,
     Vote,
     echo,
     fill_box,
@@ -21,7 +20,6 @@ from tests.runner.explore.classes.samples import (
     swap,
 )
 from vicinal import Simulation
-from vicinal.agents import launch
 
 PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts real processes")]
 
@@ -30,17 +28,21 @@ def give_to_all(box):
     return {"private": {0: box, 1: box}, "rules": {"box": box}}
 
 
-@pytest.mark.parametrize("in_processes", [False, pytest.param(True, marks=PROCESSES)])
-def test_async_agents_keep_an_instance_in_every_place(in_processes, caplog):
-    box = fill_box()
-    if in_processes:
-        net = launch(PAIR, echo, native=True, history=True, duration=40, **give_to_all(box))
-    else:
-        net = Simulation(PAIR, echo, **give_to_all(box)).run()
+def keeps_the_box(net):
     (operation,) = net.history
     assert operation.args == (Vote(1),)
     for copy in (*net.results[0], net.states[1]["box"], *operation.result):
-        assert spell(copy) == spell(box)
+        assert spell(copy) == spell(fill_box())
+
+
+@pytest.mark.parametrize("in_processes", [False, pytest.param(True, marks=PROCESSES)])
+def test_async_agents_keep_an_instance_in_every_place(in_processes, caplog):
+    arguments = {"eventually": [keeps_the_box], **give_to_all(fill_box())}
+    if in_processes:
+        result = vicinal.run(PAIR, echo, duration=40, overrides={"mechanism.history": True}, **arguments)
+        assert [check.verdict for check in result.checks] == ["pass"]
+    else:
+        Simulation(PAIR, echo, **arguments).run()
     assert not caplog.records
 
 
@@ -98,14 +100,6 @@ def test_rounds_name_the_undeclared_classes_that_are_sent_or_returned(caplog):
 def test_a_sweep_names_an_undeclared_class(caplog):
     vicinal.sweep(nx.Graph(PAIR), send_undeclared, seeds=1, lockstep=True)
     assert caplog.text.count("Undeclared") == 1
-
-
-def test_rounds_need_native():
-    def protocol(config):
-        yield vicinal.Say(Entry(1))
-
-    with pytest.raises(vicinal.RunFailed, match=r"Entry.*needs vicinal.explore"):
-        vicinal.run(nx.Graph(PAIR), agent=protocol, lockstep=True)
 
 
 SCRIPT = """

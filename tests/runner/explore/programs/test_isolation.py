@@ -21,7 +21,6 @@ import pytest
 from tests.runner.explore.programs.running import call, crash, fail, simulate, write
 from vicinal import Simulation
 from vicinal.agents import mqtt_broker, run_program
-from vicinal.node._notice import with_name
 
 posix = pytest.mark.skipif(os.name != "posix", reason="needs fcntl, uname or Unix sockets")
 
@@ -228,7 +227,7 @@ def test_each_agent_has_its_own_host_name():
 
 
 @pytest.mark.parametrize("is_shared", [True, False])
-def test_two_agents_with_one_client_id_get_an_advisory_notice(is_shared, caplog):
+def test_two_agents_with_one_client_id_get_a_notice(is_shared, caplog):
     def main():
         name = f"p{os.getpid()}" if is_shared else socket.gethostname()
         client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, name)
@@ -238,12 +237,11 @@ def test_two_agents_with_one_client_id_get_an_advisory_notice(is_shared, caplog)
     async def agent(node):
         await (mqtt_broker(node) if node.id == "broker" else run_program(main))
 
-    with mock.patch("vicinal.runner._explore.setup.with_name", wraps=with_name) as naming:
-        Simulation(
-            {"broker": ["a", "b"]}, agent, intercept=True, duration=1, faults=crash(0.3, "a", 0.1)
-        ).run()
+    Simulation({"broker": ["a", "b"]}, agent, intercept=True, duration=1, faults=crash(0.3, "a", 0.1)).run()
     assert ("agent a and agent b with the one client id" in caplog.text) == is_shared
-    assert [one.args[1].advisory for one in naming.call_args_list] == [True] * is_shared
+    assert [record.args[0].name for record in caplog.records if record.name == "vicinal"] == [
+        "unsimulated"
+    ] * is_shared
 
 
 @pytest.fixture
