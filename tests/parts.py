@@ -21,7 +21,6 @@ MARKED = {
         "runner/check/test_moved_runs.py",
         "runner/deploy/test_lab.py",
         "runner/deploy/test_project_writer.py",
-        "runner/explore/test_explore_call.py",
         "runner/sweep/test_added_columns.py",
         "runner/sweep/test_stored_table.py",
         "runner/sweep/test_sweep_call.py",
