@@ -72,7 +72,7 @@ def build_link(mechanism: str, n: int) -> Arguments:
         "source": nx.full_rary_tree(2, n),
         "utilities": {i: {"family": "log", "w": w} for i, w in enumerate(draw_weights(n).values())},
         "capacities": [float(n)],
-        "mechanism": mechanism,
+        "agent": mechanism,
     }
 
 
