@@ -220,7 +220,7 @@ def nats_config(
 
     No user gets rights under ``$MQTT`` or ``$JS``. As tested on 2.15.1, QoS 0 messages, retained messages and
     last wills work without them, because the server handles these under its own identity. A user with
-    ``$MQTT.>`` could read and overwrite all retained messages through the native listener.
+    ``$MQTT.>`` could read and overwrite all retained messages through the NATS listener.
 
     Args:
         grants: the users.
@@ -235,7 +235,7 @@ def nats_config(
     limits = "".join(f"{name}: {_quote_for_nats(value)}\n" for name, value in nats_limits(workload).items())
     replicas = mqtt_section(member) if member is not None else ""
     cluster_settings = cluster_section(member, files, ca) if member is not None else ""
-    # The native NATS listener cannot be disabled. It admits the same users without encryption, so bind it to
+    # NATS's own listener cannot be disabled. It admits the same users without encryption, so bind it to
     # a random loopback port.
     return f"""\
 server_name: {server_name(member)}

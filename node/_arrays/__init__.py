@@ -1,1 +1,1 @@
-"""The arrays in the inputs and return values of a run with ``mechanism.keep_arrays``."""
+"""The arrays in the inputs and return values of a user's function."""

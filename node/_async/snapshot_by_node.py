@@ -1,4 +1,4 @@
-"""With ``native``, show conditions a snapshot by node, while the simulator keeps its own by id."""
+"""Show conditions a snapshot by node, while the simulator keeps its own by id."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""What a user's own code needs in every mode: its scripts, its declared classes and ``native``."""
+"""What a user's own code needs in every mode: its scripts, its declared classes and its nodes."""

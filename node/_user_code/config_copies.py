@@ -1,4 +1,4 @@
-"""Copy an agent's configuration, as happens twice for each agent that starts with ``native``."""
+"""Copy an agent's configuration, as happens twice for each agent that starts a user's function."""
 
 from __future__ import annotations
 

@@ -1,13 +1,13 @@
-"""With ``native``, refuse a node, input or result that could not be stored, before anything copies it."""
+"""Refuse a node, input or result that could not be stored, before anything copies it."""
 
 from __future__ import annotations
 
 from typing import Any
 
-# The entries of all lists, tuples, sets and dicts in one input or result, with `native`. Arrays do not count.
+# The entries of all lists, tuples, sets and dicts in one input or result. Arrays do not count.
 # More would take tens of gigabytes.
 MAX_DATA_ENTRIES = 500_000_000
-# The levels of a result, with `native`. Copying takes two frames for each, and Python allows 1,000 frames.
+# The levels of a result. Copying takes two frames for each, and Python allows 1,000 frames.
 MAX_DATA_DEPTH = 480
 # The levels of an input or the rules in a scenario, of which pydantic validates no more.
 MAX_INPUT_DEPTH = 256

@@ -1,4 +1,4 @@
-"""With ``native``, tell the infinity that an algorithm means from the one that it has diverged to.
+"""Tell the infinity that an algorithm means from the one that it has diverged to.
 
 An agent may send and return infinity, except just after it has sent or received a huge float, or once NumPy
 has overflowed or divided by zero in its code. This misses an overflow outside NumPy that no message

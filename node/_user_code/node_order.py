@@ -1,4 +1,4 @@
-"""Compare agents by their ids, or with ``native`` by their nodes, which may mix numbers, text and tuples."""
+"""Compare agents by their ids, or by their nodes, which may mix numbers, text and tuples."""
 
 from __future__ import annotations
 

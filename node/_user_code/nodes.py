@@ -1,4 +1,4 @@
-"""With ``native``, show a user's code the nodes of its own graph. Everything else keeps using ids.
+"""Show a user's code the nodes of its own graph. Everything else keeps using ids.
 
 Nodes also occur as keys, as in ``{(0, 1): 2.5}``, and the codec takes only strings for those. In a message,
 such a dict therefore travels as the tuple (``KEYS_TAG``, keys, values, whether these hold more tags).
@@ -95,7 +95,7 @@ class Nodes:
 
 
 def tell_nodes(
-    configs: Mapping[str, AgentConfig], nodes: Mapping[str, Hashable], attributes: Any = None
+    configs: Mapping[str, AgentConfig], nodes: Mapping[str, Hashable], attributes: Any
 ) -> dict[str, AgentConfig]:
     """Return the configurations, each with the nodes of its agent and its neighbours, and no others.
 

@@ -1,4 +1,4 @@
-"""Watch the floats that a native agent sends for signs of divergence which deserve only a notice."""
+"""Watch the floats that a user's function sends for signs of divergence which deserve only a notice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""With ``native``, keep the tuples, keys, sets and infinities of data that is stored as JSON.
+"""Keep the tuples, keys, sets and infinities of data that is stored as JSON.
 
 An input is *packed*: tags inside it mark what JSON would lose. A result is *split* into plain data, which
 tables and checks read as usual, and its *types*, from which the user gets it back as it was.
@@ -113,7 +113,7 @@ def _becomes_list(value: object) -> bool:
 
 def pack_input(value: Any) -> Any:
     """Return an input whose tuples, keys, sets, graphs and numbers survive JSON. Packing it again changes
-    nothing. As without ``native``, other keys become text, and arrays of other things than numbers lists.
+    nothing. Other keys become text, and arrays of other things than numbers lists.
     """
     if find_name(type(value)):
         value = _tag_objects(value)
@@ -190,7 +190,7 @@ def open_tuple(value: Any) -> Any:
 
 
 def strip_tags(value: Any) -> Any:
-    """Return packed data for display, as a scenario without ``native`` would state it."""
+    """Return packed data for display, as plain lists and dicts."""
     if isinstance(value, list):
         return [*map(strip_tags, value)]
     if not isinstance(value, dict):
@@ -234,12 +234,12 @@ def unpack_input(value: Any, *, with_arrays: bool = False) -> Any:
     return keyed | entries
 
 
-def split_result(value: Any, subject: str, *, with_arrays: bool = False) -> tuple[Any, Any]:
+def split_result(value: Any, subject: str) -> tuple[Any, Any]:
     """Do as ``split_types``, or raise a ``ValueError`` that starts with ``subject`` if it is past a limit."""
     if problem := describe_excess(value):
         raise ValueError(f"{subject} {problem}")
     try:
-        return split_types(value, with_arrays=with_arrays)
+        return split_types(value)
     except RecursionError:
         raise ValueError(f"{subject} {TOO_DEEP}") from None
 
@@ -258,7 +258,7 @@ def require_reportable(types: Any, value: object, subject: str) -> None:
 def split_types(value: Any, *, with_arrays: bool = False) -> tuple[Any, Any]:
     """Return a result with text for its keys, and its types: [kind, details], or None if JSON loses nothing.
 
-    Sets become lists and dataclasses dicts, as without ``native``. Infinity becomes "inf" or "-inf".
+    Sets become lists and dataclasses dicts. Infinity becomes "inf" or "-inf".
 
     Args:
         with_arrays: whether the arrays will become lists, so that the types must describe them.

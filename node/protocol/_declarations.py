@@ -10,7 +10,7 @@ from vicinal.node.protocol.protocol import Say
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
-# Set in each native agent's own context: the nodes that it hears, but that do not hear it.
+# Set in the context of each agent's protocol function: the nodes that it hears, but that do not hear it.
 ONE_WAY_SENDERS: ContextVar[frozenset[object]] = ContextVar("one-way senders", default=frozenset())
 
 

@@ -82,7 +82,7 @@ def run(
 
 
 def run_block(
-    block: Block, observe: Callable[[int, BlockMessages], None], *, _collect_garbage: bool = False
+    block: Block, observe: Callable[[int, BlockMessages], None], *, collect_garbage: bool = False
 ) -> LockstepResult:
     """Run ``block``, a generator that steps all agents of the network together, until it returns their
     results.
@@ -92,11 +92,11 @@ def run_block(
     Args:
         block: a block that has not been started.
         observe: called with each round number (from 0) and the messages of that round.
-        _collect_garbage: whether to leave the garbage collector on.
+        collect_garbage: whether to leave the garbage collector on.
     Raises: as ``run``.
     """
     collecting = gc.isenabled()
-    if not _collect_garbage:
+    if not collect_garbage:
         gc.disable()  # a run creates millions of short-lived objects and almost no reference cycles
     rounds = 0
     checked_kinds: set[str] = set()

@@ -130,8 +130,8 @@ def test_the_names_in_a_page_exist(page):
     ("wrong", "right"),
     [
         ("MulticastMechanism(printed=True)", "MulticastContract(printed=True)"),
-        ("AgentDriver.suspicions", "AgentDriver.suspects"),
-        ("suspicions()", "suspects()"),
+        ("AgentDriver.suspicions", "AgentDriver.suspected_neighbours"),
+        ("suspicions()", "suspected_neighbours()"),
         ("stopping.max_round = 3", "stopping.max_rounds = 3"),
         ("vicinal.node.protocol.Tell", "vicinal.node.protocol.Say"),
         ("price_caps", "price_cap"),

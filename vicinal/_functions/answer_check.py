@@ -89,7 +89,7 @@ def _describe_expected_values(expected: ExpectedAnswer, results: Results) -> dic
     """Return the expected values if they are short, and the agents whose estimate of them stayed infinite."""
     numbers: dict[str, Any] = {}
     short = {i: value for i, value in expected.values.items() if value.size <= MAX_RECORDED_ENTRIES}
-    if short and (expected.allows_long_estimates or len(short) == len(expected.values)):
+    if short:
         numbers["expected"] = {i: value.tolist() for i, value in short.items() if i in results}
     if infinite := [i for i in expected.values if results.get(i, {}).get(NEVER_FINITE)]:
         numbers[NEVER_FINITE] = infinite
@@ -184,7 +184,7 @@ def compare_return_values(expected: ExpectedAnswer, results: Results) -> dict[st
 
 def has_long_estimates(expected: ExpectedAnswer) -> bool:
     """Return whether the record holds the errors of the estimates instead of their entries."""
-    return expected.allows_long_estimates and expected.entries > MAX_RECORDED_ENTRIES
+    return expected.entries > MAX_RECORDED_ENTRIES
 
 
 def _explain_mismatch(agent: str, result: Mapping[str, Any], expected: ExpectedAnswer) -> str:

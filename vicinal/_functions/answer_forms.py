@@ -1,4 +1,4 @@
-"""With ``native``, store and compare expected answers that are not just finite numbers."""
+"""Store and compare expected answers that are not just finite numbers."""
 
 from __future__ import annotations
 

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.loop_agent import LoopAgent, is_plain
 from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, add_action
-from vicinal.node._user_code.nodes import pack_body
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
 
@@ -73,7 +72,7 @@ class ActingAgent(LoopAgent):
 
     def complete_message(self) -> Say:
         if self._say is self._ordinary_say:  # it may get the validator of `all_settled`
-            return add_action(super().complete_message(), self._world, pack_body)
+            return add_action(super().complete_message(), self._world)
         links = self.adapter.links
         return self._say if links is None else links.send(self._say, self.protocol)
 

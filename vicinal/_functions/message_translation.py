@@ -1,4 +1,4 @@
-"""Translate the messages of a protocol function with ``native``: nodes on its side, and ids on the other."""
+"""Translate the messages of a protocol function: nodes on its side, and ids on the other."""
 
 from __future__ import annotations
 
@@ -34,8 +34,11 @@ _MAX_LONELY_ROUNDS = 10_000
 
 
 class MessageTranslator:
-    """One agent's adapter, with the members that ``PlainMessages`` describes. Its methods run in every
-    round, so they treat the usual messages first.
+    """One agent's adapter between its function and a driver. Its methods run in every round, so they treat
+    the usual messages first.
+
+    Attributes:
+        config, resume: what the function gets as its arguments.
     """
 
     def __init__(self, config: AgentConfig, resume: object, links: AgentLinks | None) -> None:

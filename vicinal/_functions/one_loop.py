@@ -41,18 +41,18 @@ def step_functions(configs: Mapping[AgentId, AgentConfig], wire: LockstepWire) -
         links = find_links(config, switches)
         wire.logs[i].use_links(links)
         if world is None:
-            protocols[i] = run_agent(config, _create=partial(LoopAgent, island, links))
+            protocols[i] = run_agent(config, create=partial(LoopAgent, island, links))
         else:
             member = LoopWorld if i == world else ActingAgent
-            protocols[i] = run_in_world(config, _create=partial(member, island, links))
+            protocols[i] = run_in_world(config, create=partial(member, island, links))
     return step_protocols_in_turn(
         protocols,
         {i: config.in_neighbours for i, config in configs.items()},
         validate=True,
         wire=wire_format_of(first),
-        _codec=wire,
-        _peers=list_returning_peers(configs),
-        _create_members=partial(_LoopMembers if world is None else _WorldMembers, island),
+        codec=wire,
+        peers=list_returning_peers(configs),
+        create_members=partial(_LoopMembers if world is None else _WorldMembers, island),
     )
 
 

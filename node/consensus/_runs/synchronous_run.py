@@ -157,7 +157,7 @@ def algorithm_and_input(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
 
 
 def create_averaging_protocol(
-    part: AgentConfig, agents: int, diameter: int, resume: Any, schedule: Callable[[int], float] | None = None
+    part: AgentConfig, agents: int, diameter: int, resume: Any, schedule: Callable[[int], float] | None
 ) -> Protocol:
     """Return the configured averaging protocol for one number. Run it together with a stopping rule.
     A ``schedule`` replaces the tolerance of the rules.

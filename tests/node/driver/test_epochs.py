@@ -85,7 +85,7 @@ def test_a_connected_agent_gives_up_on_silent_neighbours_only_if_it_may(config, 
     agent = ScriptedAgent(config, rounds=2).start()
     agent.wait(7, agent.echo)
     assert agent.driver.peers == peers
-    assert agent.driver.suspects() == suspects
+    assert agent.driver.suspected_neighbours() == suspects
 
 
 @pytest.mark.parametrize(

@@ -175,7 +175,7 @@ def test_a_neighbour_has_a_minute_for_its_first_message():
     assert not agent.driver.has_suspects
     assert agent.driver.deadline > agent.now
     agent.wait(0.5)
-    assert list(agent.driver.suspects()) == ["a", "c"]
+    assert list(agent.driver.suspected_neighbours()) == ["a", "c"]
 
 
 def test_a_stall_of_the_agent_postpones_a_suspicion_but_does_not_forgive_earlier_silence():
@@ -185,7 +185,7 @@ def test_a_stall_of_the_agent_postpones_a_suspicion_but_does_not_forgive_earlier
     agent.wait(0.25)
     assert not agent.driver.has_suspects
     agent.wait(1)
-    assert list(agent.driver.suspects()) == ["a", "c"]
+    assert list(agent.driver.suspected_neighbours()) == ["a", "c"]
 
 
 @pytest.mark.parametrize(("local", "suspects"), [("", []), ("a", ["c"])])
@@ -196,7 +196,7 @@ def test_a_long_pause_of_a_remote_neighbour_makes_the_agent_more_patient(local, 
     agent.status_from("a", beat=True)
     agent.status_from("c", beat=True)
     agent.wait(3)
-    assert list(agent.driver.suspects()) == suspects
+    assert list(agent.driver.suspected_neighbours()) == suspects
 
 
 @pytest.mark.parametrize(
@@ -205,4 +205,4 @@ def test_a_long_pause_of_a_remote_neighbour_makes_the_agent_more_patient(local, 
 def test_an_asynchronous_agent_suspects_a_sender_whose_first_status_is_missing(config, greeted, suspects):
     agent = ScriptedAgent(config).start(greeted)
     agent.message_from("a", 0, incarnation=1)
-    assert list(agent.driver.suspects()) == suspects
+    assert list(agent.driver.suspected_neighbours()) == suspects

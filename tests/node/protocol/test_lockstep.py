@@ -72,7 +72,7 @@ def test_a_block_without_validation_checks_the_first_messages_and_on_request_one
     with pytest.raises(ValueError, match="agent b, round 0"):
         run_unvalidated(math.inf, 1.0)
     with pytest.raises(ValueError, match="agent b, round 1"):
-        run_unvalidated(1.0, math.inf, _spot_check=True)
+        run_unvalidated(1.0, math.inf, spot_check=True)
 
 
 def test_a_block_delivers_messages_from_outside_and_from_its_members():

@@ -28,7 +28,7 @@ def send_from_hub(*says, exact=False, **validators):
         "a": script(*(Say(kind=say.kind, **validators) for say in says)),
         "b": script(*(Say(kind=say.kind) for say in says)),
     }
-    return wire, trace_block(step_protocols_in_turn(protocols, STAR, _codec=wire))[0]
+    return wire, trace_block(step_protocols_in_turn(protocols, STAR, codec=wire))[0]
 
 
 def test_a_broadcast_counts_once_per_listener_and_a_lost_or_empty_message_not_at_all():

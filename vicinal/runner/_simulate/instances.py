@@ -158,8 +158,8 @@ class SimulationInstance:
                     in_neighbours,
                     validate=True,
                     wire=wire_format,
-                    _codec=wire,
-                    _peers=list_returning_peers(self.parts),
+                    codec=wire,
+                    peers=list_returning_peers(self.parts),
                 ),
                 observe,
             )

@@ -69,7 +69,7 @@ class EstimateTargets:
 def find_estimate_targets(loaded: LoadedScenario) -> EstimateTargets | None:
     """Return a scenario's targets, or None if its agents send no long estimates."""
     expected = loaded._expected
-    if expected is None or not expected.allows_long_estimates or not loaded.spec.record.every:
+    if expected is None or not loaded.spec.record.every:
         return None
     # Agents with a common answer share one array.
     arrays = {id(value): value for value in expected.values.values()}
