@@ -21,7 +21,6 @@ from vicinal.runner._async_runs.scenario_search import (
 )
 from vicinal.runner._explore.searching.search_options import DEFAULT_STEPS
 from vicinal.runner._explore.searching.seed_search import is_undecided
-from vicinal.runner._judge.verdict_summary import omit_zero_count
 from vicinal.runner._modes.unrecorded_run import run_unrecorded
 from vicinal.runner._request.load_scenario import load_user_scenario
 from vicinal.runner._request.notices import skip_ignored
@@ -149,7 +148,7 @@ def _judge_expected_answer(loaded: LoadedScenario, passed: _Report, arguments: a
         raise
     if EXPECTED_CHECK not in [check.name for check in result._broken] or passes_on_virtual_network(loaded):
         return passed
-    reason = omit_zero_count(result.verdict) + result._wrong_value
+    reason = result.verdict
     seed = loaded.rules["seed"]
     failure = {"check": EXPECTED_CHECK, "reason": reason, "time": result.seconds, "seed": seed, "faults": {}}
     data = passed.data | {"failure": failure | {"digest": None, "diagram": ""}}
@@ -158,9 +157,7 @@ def _judge_expected_answer(loaded: LoadedScenario, passed: _Report, arguments: a
     replay = shlex.join(
         ["vicinal", "run", source, "--virtual", *(x for s in overrides for x in ("--set", s))]
     )
-    return _Report(
-        f"FAILED even without faults: {result._printed_verdict}\nreplay: {replay}", data, replay=replay
-    )
+    return _Report(f"FAILED even without faults: {result.verdict}\nreplay: {replay}", data, replay=replay)
 
 
 def _format_report(report: _Report) -> str:

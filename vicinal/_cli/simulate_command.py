@@ -13,7 +13,6 @@ from rich.console import Console
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
-from vicinal.runner._judge.verdict_summary import reword_violation
 from vicinal.runner._request import load_scenario as given
 from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._request.notices import skip_ignored
@@ -121,7 +120,7 @@ def format_failed_seed(
     trace, and the command that replays the seed.
     """
     lines = [f"seed {verdict.seed} FAILED, {verdict.instance}"]
-    lines += [f"  ! {reword_violation(violation)}" for violation in verdict.violations]
+    lines += [f"  ! {violation}" for violation in verdict.violations]
     lines += [verdict.drawn, f"  trace {verdict.trace}"]
     lines += [
         f"  faults ceased at {verdict.quiet:.3f} s, the run ended or was abandoned at {verdict.ended:.3f} s"

@@ -116,7 +116,11 @@ ANEW = {
 def test_result_of_an_agent_that_the_others_gave_up_on_is_discarded(left):
     reports = valid_reports({**ANEW, "d": report("e", 1, 3), **left}, {"e": 2.0})
     parts = components_from_reports(reports, LINE)
-    assert [(p.agents, p.heard) for p in parts] == [(("a", "b", "f"), ("a", "b", "f")), (("d", "e"), ("d",))]
+    members = [(p.agents, p.reported) for p in parts]
+    assert members == [
+        (("a", "b", "f"), ("a", "b", "f")),
+        (("d", "e"), ("d",)),
+    ]
     assert parts[0].stranded is None
     assert "f has restarted in epoch 2; no agent remained to inform agent d" in parts[1].stranded
 

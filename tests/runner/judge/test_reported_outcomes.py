@@ -103,12 +103,6 @@ def test_a_thorough_evaluation_leaves_the_comparison_to_the_check():
     assert run.verify()["reported-results"].verdict == "fail"
 
 
-def test_a_subclass_of_a_bundled_mechanism_may_have_a_number_named_passed(subclass_scenario):
-    base = plugins.load_mechanism("maxmin")
-    scenario = subclass_scenario("maxmin", judge=lambda self, run: base.judge(run) | {"passed": 7})
-    assert play(scenario).judge().passed == 7
-
-
 def test_a_subclass_from_an_installed_package_gets_a_notice_too(subclass_scenario, monkeypatch):
     run = play(subclass_scenario("clarke", protocols=DISCOUNT))
     monkeypatch.setattr(type(run.loaded), "_user_code_paths", lambda loaded: [])

@@ -1,4 +1,4 @@
-"""Tests that displays lead with a wrong answer, while the verdict that programs read keeps its text."""
+"""Tests that the verdict and the displays lead with a wrong answer."""
 
 import math
 from pathlib import Path
@@ -33,12 +33,11 @@ def run(answers, agent=echo, **options):
 def test_the_agent_and_both_values_come_before_the_error(agent):
     result = run({"a": 5.0, "b": 6.0}, agent, expected=5.0)
     text = "agent b returned 6 instead of 5; the error is 2.0e-01, above the tolerance 1e-06"  # (6 - 5) / 5
-    assert result._printed_verdict == text
+    assert result.verdict == text
     assert f"FAILED: {text}" in repr(result)
     assert summarise_stored_verdict(result.as_dict()).details == text
     assert dict(result_sections(result))["checks"][0].value == "error 2.0e-01"
-    zero_count = "; 0 agents did not converge" if agent is echo else ""
-    assert result.verdict == result.as_dict()["verdict"] == f"expected 2.0e-01, tolerance 1e-06{zero_count}"
+    assert result.as_dict()["verdict"] == text
 
 
 @pytest.mark.parametrize(
@@ -55,7 +54,7 @@ def test_an_answer_without_an_error_is_named_once_by_its_node(answer, expected, 
 
 
 @pytest.mark.extended("simulates a scenario")
-def test_simulate_prints_the_wrong_answer_first_and_keeps_its_json(capsys):
+def test_simulate_prints_the_wrong_answer_first_also_in_its_json(capsys):
     Path("says_six.py").write_text(
         "import vicinal\ndef six(config):\n    yield vicinal.Say(1)\n    return 6.0\n"
     )
@@ -66,7 +65,7 @@ def test_simulate_prints_the_wrong_answer_first_and_keeps_its_json(capsys):
     assert main(command) == 1
     assert "lockstep: agent a returned 6 instead of 5; the error is 2.0e-01" in capsys.readouterr().out
     assert main([*command, "--json"]) == 1
-    assert "expected: 2.0e-01, limit 1e-06; agent a returned 6; expected 5" in capsys.readouterr().out
+    assert "agent a returned 6 instead of 5; the error is 2.0e-01" in capsys.readouterr().out
 
 
 def is_never_true(net):
@@ -77,7 +76,7 @@ def test_other_failures_follow_the_wrong_answer(tmp_path):
     with pytest.raises(vicinal.Failure):
         run({"a": 5.0, "b": 6.0}, expected=5.0, eventually=[is_never_true], out=tmp_path / "run")
     result = vicinal.open_run(tmp_path / "run")
-    wrong_value, error, other = result._printed_verdict.split("; ", 2)
+    wrong_value, error, other = result.verdict.split("; ", 2)
     assert (wrong_value, error[:20]) == ("agent b returned 6 instead of 5", "the error is 2.0e-01")
     assert other.startswith("is_never_true fails, planted")
 

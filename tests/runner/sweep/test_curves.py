@@ -95,15 +95,14 @@ def test_a_grid_of_functions_gives_each_its_curves_and_band(tmp_path, caplog):
         vicinal.plot_sweep(tmp_path, x="seconds")
 
 
-def test_a_missed_answer_keeps_its_released_verdict_beside_the_printed_one(folder, capsys):
-    released = "expected 1.2e-01, tolerance 0.01; 0 agents did not converge"
+def test_a_missed_answer_has_one_verdict_in_json_and_in_print(folder, capsys):
     settings = ["stopping.tolerance=0.01", "record.plot=false"]
     assert main(["run", "shrink.toml", "--lockstep", "--json", *(f"--set={x}" for x in settings)]) == 1
     printed = capsys.readouterr()
-    assert json.loads(printed.out)["verdict"] == released
+    assert json.loads(printed.out)["verdict"] in printed.err
     assert "instead of 0; the error is 1.2e-01" in printed.err
     runs = vicinal.sweep("shrink.toml", overrides=settings, lockstep=True, library="pyarrow")
-    assert runs["verdict"].to_pylist() == [released]
+    assert runs["verdict"].to_pylist() == [json.loads(printed.out)["verdict"]]
     assert "printed verdict" not in runs.column_names
 
 

@@ -146,6 +146,6 @@ def test_a_wrong_answer_is_shown_beside_the_expected_one(worst, expected, text):
     private = {0: expected, 1: worst, 2: expected}
     result = run(echo, private=private, expected=expected, overrides="stopping.tolerance=1e-9")
     assert text in repr(result)
-    assert result._printed_verdict.startswith(text)
+    assert result.verdict.startswith(text)
     assert dict(result_sections(result))["checks"][0].remark.startswith(text)
     assert text not in result.verdict, "programs parse it"

@@ -274,6 +274,13 @@ def is_written_before(meta: Mapping[str, Any], release: tuple[int, int]) -> bool
     return found is not None and (int(found[1]), int(found[2])) < release
 
 
+def find_other_version(directory: Path) -> str | None:
+    """Return the version of vicinal that has stored a run, or None if it is this one or is unknown."""
+    versions = read_meta(directory).get("versions")
+    writer = versions.get("vicinal") if isinstance(versions, dict) else None
+    return None if writer in (None, _read_version_once("vicinal")) else str(writer)
+
+
 def write_notice_names(directory: Path, notices: Iterable[str]) -> None:
     """Add the names of a run's notices to its ``meta.json``, because ``result.json`` has only the texts."""
     if names := {text: name for text in notices if (name := name_of(text))}:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Hashable
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal._functions.agent_errors import fill_forward
 from vicinal.broker._tasks import cancel_and_wait
-from vicinal.node._user_code.nodes import key_from_json
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
 from vicinal.runner._judge.verdict_summary import summarise_stored_verdict
 from vicinal.runner._record.run_files import directory
@@ -19,7 +17,6 @@ from vicinal.runner._show.page import scene
 from vicinal.runner._show.page.event_stream import UpdateBroadcaster
 from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.runner.errors import UserError
-from vicinal.topologies._graphs.agent_names import name_agents_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -156,19 +153,13 @@ def _summarise_run(run_dir: Path) -> dict[str, object]:
             return {**summary, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
         if "kept_promise" not in outcome:  # older versions did not store whether the run passed
             outcome = _summarise_verdict(run_dir, outcome)
-        nodes = _read_nodes(run_dir) if outcome.get("worst_agent") and not outcome.get("kept_promise") else {}
     except UserError as error:
         return {"scenario": "", "state": "unreadable", "text": str(error)}
     summary |= {key: outcome[key] for key in _LISTED_FIELDS if key in outcome}
     if outcome.get("mechanism") == ASYNC_MECHANISM and "async_tick_seconds" in outcome:
         del summary["rounds"]
     verdict = summarise_stored_verdict(outcome)
-    return {**summary, "state": verdict.state, "text": name_agents_in(verdict.details, nodes)}
-
-
-def _read_nodes(run_dir: Path) -> dict[str, Hashable]:
-    topology = directory.read_json_object(run_dir / "resolved.json").get("topology", {})
-    return {agent: key_from_json(node) for agent, node in topology.get("native_nodes", ())}
+    return {**summary, "state": verdict.state, "text": verdict.details}
 
 
 def _summarise_verdict(run_dir: Path, outcome: dict[str, object]) -> dict[str, object]:

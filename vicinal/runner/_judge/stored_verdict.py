@@ -1,0 +1,80 @@
+"""A stored run keeps its stored verdict, however the judges have changed since.
+
+Today's checks still describe an opened result, but they do not decide it. One that fails a run which has
+passed is a *new finding*, and is only shown. ``_check.earlier_versions`` has the rule of ``vicinal check``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from vicinal.interface.checks import Check
+
+NEW_FINDING = "a new finding, which does not change the stored verdict"
+# Up to version 0.20, a verdict counted these agents even if there were none.
+_ZERO_COUNT = re.compile(r"; 0 agents did not converge\b")
+_SINGLE_AGENT = re.compile(r"(?<![^ ])1 agents (did not converge|have no result)\b")
+
+
+@dataclass(frozen=True, slots=True)
+class StoredVerdict:
+    """What a ``result.json`` says about its run.
+
+    Attributes:
+        text: the verdict in words.
+        failed: the checks that have failed.
+    """
+
+    passed: bool
+    text: str
+    failed: tuple[Check, ...]
+
+    def overrule(self, checks: Sequence[Check]) -> list[Check]:
+        """Return today's checks of the run, changed so that exactly the stored ones fail."""
+        failed = {check.name: check for check in self.failed}
+        failing_today = {check.name for check in checks if check.verdict == "fail"}
+        overruled = []
+        for check in checks:
+            if check.name not in failed:
+                overruled.append(as_new_finding(check) if check.verdict == "fail" else check)
+            elif check.name in failing_today:
+                overruled.append(check)
+        return [*overruled, *(check for check in self.failed if check.name not in failing_today)]
+
+
+def read_stored_verdict(stored: Mapping[str, Any]) -> StoredVerdict | None:
+    """Return the verdict in a ``result.json``, or None if it has none."""
+    if "kept_promise" not in stored:
+        return None
+    if stored["kept_promise"]:
+        return StoredVerdict(True, "kept", ())
+    text = _SINGLE_AGENT.sub(r"1 agent \1", _ZERO_COUNT.sub("", str(stored.get("verdict", ""))))
+    failed = tuple(check for check in read_stored_checks(stored) if check.verdict == "fail")
+    return StoredVerdict(False, text.replace("1 agent have no", "1 agent has no"), failed)
+
+
+def read_stored_checks(stored: Mapping[str, Any]) -> list[Check]:
+    """Return the checks in a ``result.json``."""
+    checks = stored.get("laws")
+    return [
+        Check(x["name"], x["verdict"], x.get("number"), x.get("tolerance"), x["reason"], x.get("flaw"))
+        for x in (checks if isinstance(checks, list) else ())
+        if isinstance(x, dict) and x.keys() >= {"name", "verdict", "reason"}
+    ]
+
+
+def as_new_finding(check: Check) -> Check:
+    """Return a failed check as one that is only shown."""
+    limit = "" if check.flaw or check.tolerance is None else f"above the tolerance {check.tolerance:.3g}"
+    reason = f"{NEW_FINDING}: {'; '.join(filter(None, (check.flaw, limit, check.reason)))}"
+    return replace(
+        check, verdict="shown", tolerance=None, reason=reason, flaw=None, value=check.text, statement=reason
+    )
+
+
+def is_new_finding(check: Check) -> bool:
+    """Return whether ``as_new_finding`` has made a check."""
+    return check.verdict == "shown" and check.reason.startswith(NEW_FINDING)
