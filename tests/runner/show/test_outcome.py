@@ -39,7 +39,7 @@ def test_goods_and_nodes_keep_their_names(run, tmp_path, capsys):
     rows = list(csv.DictReader(io.StringIO((tmp_path / "out.csv").read_text("utf-8-sig"))))
     assert [row["agent"] for row in rows] == ["'=1+1", "Köln", "(0, 1)"]
     assert [float(row["tax"]) for row in rows] == columns["tax"]
-    assert {row["name"] for row in export(capsys, result.run_dir)} == {"'=1+1", "Köln", "(0, 1)"}
+    assert [row["agent"] for row in export(capsys, result.run_dir)] == ["'=1+1", "Köln", "(0, 1)"]
     assert "residual" in {row["name"] for row in export(capsys, result.run_dir, "--table", "record")}
     with pytest.raises(UserError, match="no results per link"):
         result.to_csv(of="link")

@@ -70,7 +70,11 @@ def test_links_can_be_nodes_with_any_name(needs):
 
 
 def test_a_link_with_a_space_in_its_name_gets_an_id():
-    loaded = scenario_from_arguments(nx.path_graph("abc"), capacities={"Main feeder": 2.0}, agent="unicast")
+    problem = {
+        "capacities": {"Main feeder": 2.0},
+        "utilities": {i: {"family": "log", "w": 1.0} for i in "abc"},
+    }
+    loaded = scenario_from_arguments(nx.path_graph("abc"), agent="unicast", **problem)
     assert loaded.spec.environment.links["Main_feeder"].capacity == 2.0
     assert any('"Main feeder" as Main_feeder' in note for note in loaded.notes)
 
