@@ -182,19 +182,6 @@ def test_the_largest_component_is_not_advised_if_it_is_a_single_agent(tmp_path):
         vicinal.run(file, agent="private-goods")
 
 
-def test_the_advice_for_a_leaders_matrix_works_in_the_former_spelling(caplog):
-    matrix = np.array([[0, 0], [1, 0]])
-    options = {"agent": None, "protocol": follow, "private": {0: 4.0, 1: 0.0}, "lockstep": True}
-    assert run(matrix, expected=2.0, **options).passed
-    assert "pass nx.DiGraph(matrix)," in caplog.text
-    assert run(nx.DiGraph(matrix), expected=4.0, **options).passed
-
-    with_gaps = pd.DataFrame(matrix).replace(0, np.nan)
-    assert run(with_gaps, expected=2.0, **options).passed
-    assert "pass nx.DiGraph(matrix.fillna(0))," in caplog.text
-    assert run(nx.DiGraph(with_gaps.fillna(0)), expected=4.0, **options).passed
-
-
 RING = [(1, 0), (0, 2), (2, 1)]
 CHAIN = [(1, 0), (2, 1)]
 BOTH_WAYS = [(0, 1), (1, 0)]
@@ -224,7 +211,7 @@ def test_edges_that_are_declared_directed_keep_their_directions(case):
 
 @pytest.mark.extended("repeats the grid of directions for a graph file, with listed edges")
 def test_a_grid_can_declare_listed_edges_directed():
-    problem = {"protocol": follow, "private": {0: 7.0, 1: 0.0, 2: 0.0}, "expected": 7.0}
+    problem = {"agent": follow, "private": {0: 7.0, 1: 0.0, 2: 0.0}, "expected": 7.0}
     rows = vicinal.sweep(CHAIN, {"topology.directed": (False, True)}, lockstep=True, **problem)
     # Without directions, agent 0 has the weight 2 of 7, so all reach 2.
     assert list(rows["distance"]) == pytest.approx([5 / 7, 0], abs=1e-9)

@@ -99,9 +99,7 @@ def test_a_sweep_shows_constant_time_as_constant(tmp_path, monkeypatch, capsys):
         topology = {{ generator = "ring", agents = 8 }}
         record.plot = false
         [mechanism]
-        name = "protocol"
-        function = "{__name__}:settle_after_three"
-        native = true
+        agent = "{__name__}:settle_after_three"
         rules.limit = 30
     """)
     command = ["sweep", "rings.toml", "--grid", "topology.agents=8,16,24", "--seeds", "0", "--lockstep"]
@@ -118,7 +116,7 @@ def test_a_sweep_shows_constant_time_as_constant(tmp_path, monkeypatch, capsys):
 
 
 def test_a_comparison_has_the_rounds_without_waits():
-    entry = {"name": "protocol", "function": f"{__name__}:settle_after_three", "rules": {"limit": 99}}
+    entry = {"agent": f"{__name__}:settle_after_three", "rules": {"limit": 99}}
     table = vicinal.compare(nx.cycle_graph(8), [entry], lockstep=True, library="pyarrow")
     [row] = table.to_pylist()
     assert (row["rounds"], row["rounds_without_waits"]) == (12, 3)

@@ -121,7 +121,7 @@ def test_custom_mechanism_has_the_features_of_bundled_ones(tmp_path, monkeypatch
     for name in ("levelling.py", "levelling_agent.py"):
         shutil.copy(DOCS / "examples" / "pool" / name, tmp_path)
     claims = pd.DataFrame({"agent": range(4), "claim": [0.5, 3.0, 0.25, 2.0]})
-    own = {"mechanism": "levelling:Levelling", "environment": {"supply": 2.75}}
+    own = {"agent": "levelling:Levelling", "environment": {"supply": 2.75}}
     result = vicinal.run(RING, utilities=claims, **own, lockstep=True, plot=False)
     assert result.passed
     assert result.to_frame("pyarrow").column("allocation").to_pylist() == [0.5, 1.0, 0.25, 1.0]

@@ -57,12 +57,10 @@ def test_the_code_of_cells_runs_in_processes_and_an_error_names_its_cell(kernel)
         return client.execute_interactive(code, output_hook=lambda message: None, timeout=120)["content"]
 
     execute(SETUP + UTILITY + "quick = {'record.every': 0}")
-    reply = execute(
-        "assert round(vicinal.run([(0, 1)], overrides=quick, **own).allocation['1'][0], 3) == 2.5"
-    )
+    reply = execute("assert round(vicinal.run([(0, 1)], overrides=quick, **own).allocation[1][0], 3) == 2.5")
     assert reply["status"] == "ok", reply
     execute("async def agent(node):\n    1 / 0")
-    reply = execute("from vicinal.agents import launch\nlaunch([(0, 1)], agent)")
+    reply = execute("vicinal.run([(0, 1)], agent)")
     assert "division by zero (cell In[3], line 2)" in reply["evalue"]
     assert 'File "cell In[3]", line 2, in agent\n    1 / 0' in "\n".join(reply["traceback"])
 
@@ -80,12 +78,12 @@ def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp
         shown.clear()
         return client.execute_interactive(code, output_hook=hook, timeout=120)["content"]
 
-    reply = execute(SETUP + "round(vicinal.run([(0, 1)], **pair).allocation['1'][0], 3)")
+    reply = execute(SETUP + "round(vicinal.run([(0, 1)], **pair).allocation[1][0], 3)")
     assert reply["status"] == "ok", reply
     assert "2.0" in shown
     assert any("round: " in text for text in shown)
 
-    reply = execute(UTILITY + "round(vicinal.run([(0, 1)], lockstep=True, **own).allocation['1'][0], 3)")
+    reply = execute(UTILITY + "round(vicinal.run([(0, 1)], lockstep=True, **own).allocation[1][0], 3)")
     assert "2.5" in shown, reply.get("evalue")
     assert "dataclass" in execute("vicinal.run([(0, 1)], utilities={0: Near, 1: Near})")["evalue"]
     execute("vicinal.sweep('star-9', lockstep=True, library='pyarrow')")

@@ -40,12 +40,11 @@ async def count_async(node):
     return 1
 
 
-FUNCTIONS = {"protocol": f"{__name__}:count", "async": f"{__name__}:count_async"}
+FUNCTIONS = {"protocol": count, "async": count_async}
 
 
 def load(agents, settings):
-    mechanism = {"name": agents, "function": FUNCTIONS[agents]}
-    return scenario_from_arguments(EDGES, agent=mechanism, overrides=settings)
+    return scenario_from_arguments(EDGES, agent=FUNCTIONS[agents], overrides=settings)
 
 
 def run(loaded, **options):
@@ -168,7 +167,7 @@ def test_the_defaults_that_a_run_stores_get_no_notice():
 
 @pytest.mark.parametrize(("function", "is_named"), [(count, True), (obey, False)])
 def test_a_function_that_passes_max_rounds_is_named_by_runs_and_sweeps(function, is_named, caplog):
-    arguments = {"protocol": function, "overrides": {"stopping.max_rounds": 2}, "lockstep": True}
+    arguments = {"agent": function, "overrides": {"stopping.max_rounds": 2}, "lockstep": True}
     notice = "the run has passed stopping.max_rounds = 2"
     vicinal.run(EDGES, plot=False, **arguments)
     assert (notice in caplog.text) == is_named

@@ -12,7 +12,6 @@ from vicinal._cli import entry_point
 
 MODULE = """
 import asyncio, multiprocessing, os, vicinal
-from vicinal.agents import launch
 from vicinal.mechanisms import Say
 
 def largest(config):
@@ -45,7 +44,7 @@ def write_module(tmp_path, monkeypatch):
         "asyncio.run(vicinal.run_async(pair, lockstep=True, **problem))",
         pytest.param("vicinal.run(pair, **problem)", marks=IN_PROCESSES),
         pytest.param("vicinal.sweep(pair, seeds=2, jobs=2, **problem)", marks=IN_PROCESSES),
-        pytest.param("launch(pair, quiet)", marks=IN_PROCESSES),
+        pytest.param("vicinal.run(pair, quiet)", marks=IN_PROCESSES),
     ],
 )
 def test_a_run_that_needs_its_unfinished_module_asks_for_a_guard(write_module, tmp_path, call):

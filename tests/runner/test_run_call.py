@@ -1,11 +1,9 @@
-"""Test ``vicinal.run(graph, agent)``: each kind of call against its released equivalent, and its results."""
+"""Test ``vicinal.run(graph, agent)``: each kind of call, and its results."""
 
-import json
 import pickle
 import pydoc
 import random
 import re
-from dataclasses import fields
 from pathlib import Path
 
 import networkx as nx
@@ -14,7 +12,7 @@ import pytest
 
 import vicinal
 from tests.runner.run_call_agents import ShareBySenders, collect_async, collect_in_rounds, read_own_copy
-from vicinal.agents import Register, launch, linearizable
+from vicinal.agents import Register, linearizable
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case
 from vicinal.node._user_code.nodes import key_to_json
@@ -51,45 +49,44 @@ def draw_numbers(graph):
     return {node: generator.uniform(1, 9) for node in graph}
 
 
-def read_stored(result):
-    """Return the scenario that a run has stored, and its hash."""
-    scenario = json.loads(Path(result.run_dir, "resolved.json").read_text())
-    return scenario, json.loads(Path(result.run_dir, "meta.json").read_text())["hash"]
-
-
 def list_senders_numbers(graph, numbers):
     return {node: {j: numbers[j] for j in graph.to_directed().predecessors(node)} for node in graph}
 
 
 @pytest.mark.parametrize(("kind", "is_directed", "mode"), CASES, ids=str)
-def test_a_function_in_rounds_equals_its_released_call(kind, is_directed, mode):
+def test_a_function_in_rounds_hears_along_the_arrows(kind, is_directed, mode):
     graph = build_graph(kind, is_directed)
     given = {"private": draw_numbers(graph), "seed": 5, **mode}
     result = vicinal.run(graph, collect_in_rounds, **given)
-    options = {"native": True, "overrides": {"synchrony.exact": True}, "plot": False}
-    released = vicinal.run(graph, agent=collect_in_rounds, **options, **given)
-    assert result.values == released.values == list_senders_numbers(graph, given["private"])
+    assert result.values == list_senders_numbers(graph, given["private"])
     assert list(result.values) == list(graph)
-    assert read_stored(result) == read_stored(released)
 
 
 @pytest.mark.parametrize(("kind", "is_directed", "mode"), [*VIRTUAL_CASES, *PROCESS_CASES], ids=str)
-def test_an_async_agent_equals_its_released_call(kind, is_directed, mode):
+def test_an_async_agent_hears_along_the_arrows(kind, is_directed, mode):
     graph = build_graph(kind, is_directed)
     given = {"private": draw_numbers(graph), "seed": 5}
     result = vicinal.run(graph, collect_async, duration=20, **given, **mode)
     if "virtual" in mode:
-        released = vicinal.Simulation(graph, collect_async, duration=20, **given).run()
-        assert result.ended_at == released.now
-    else:
-        released = launch(graph, collect_async, native=True, duration=20, **given, **mode)
-    assert result.values == released.results == list_senders_numbers(graph, given["private"])
+        simulated = vicinal.Simulation(graph, collect_async, duration=20, **given).run()
+        assert (result.ended_at, result.values) == (simulated.now, simulated.results)
+    assert result.values == list_senders_numbers(graph, given["private"])
     assert list(result.values) == list(graph)
+
+
+def predict_answer(mechanism, graph, numbers):
+    mean = np.mean(list(numbers.values()))
+    if mechanism == "consensus":
+        return [mean] * len(graph)
+    if mechanism == "private-goods":  # each agent's marginal utility is its number less its share
+        return [numbers[node] - mean + 9 / len(graph) for node in graph]
+    heard = list_senders_numbers(graph, numbers)
+    return [np.mean([numbers[node], *heard[node].values()]) for node in graph]
 
 
 @pytest.mark.parametrize(("kind", "is_directed", "mode"), CASES, ids=str)
 @pytest.mark.parametrize("mechanism", ["consensus", "private-goods", ShareBySenders])
-def test_a_mechanism_equals_its_released_call_on_the_reversed_graph(mechanism, kind, is_directed, mode):
+def test_a_mechanism_gives_its_answer_by_node_in_the_order_of_the_graph(mechanism, kind, is_directed, mode):
     graph = build_graph(kind, is_directed)
     numbers = draw_numbers(graph)
     given = {"overrides": {"stopping.tolerance": 1e-2}, "seed": 5, **mode}
@@ -101,29 +98,13 @@ def test_a_mechanism_equals_its_released_call_on_the_reversed_graph(mechanism, k
     else:
         given["private"] = numbers
     result = vicinal.run(graph, mechanism, **given)
-    reverse = graph.reverse() if is_directed else graph
-    released = vicinal.run(reverse, agent=mechanism, plot=False, **given)
     assert result.passed
 
     name = "values" if mechanism == "consensus" else "allocation"
-    assert result.numbers[name] == released.numbers[name]
-    by_node = {node: getattr(released, name)[node] for node in graph}
-    if mechanism == "consensus":
-        by_node = {node: number for node, (number,) in by_node.items()}
+    expected = predict_answer(mechanism, graph, numbers)
     for shown in (result, vicinal.open_run(result.run_dir), pickle.loads(pickle.dumps(result))):
-        assert list(getattr(shown, name).items()) == list(by_node.items())
-
-    scenario, digest = read_stored(result)
-    assert len(scenario["topology"].pop("native_nodes")) == len(graph)
-    assert (scenario, digest) == read_stored(released)
-
-
-def test_a_result_has_the_fields_of_version_0_13():
-    own = [field.name for field in fields(vicinal.Result)]
-    assert own[own.index("mechanism") :] == [
-        *("mechanism", "play_rounds", "stopped_unsatisfied", "numbers", "nodes", "stalled", "notices"),
-        *("_family", "presentation", "_stall_reason", "_displaced"),
-    ]
+        assert list(getattr(shown, name)) == list(graph)
+        assert np.ravel(list(getattr(shown, name).values())) == pytest.approx(expected, abs=0.1)
 
 
 def test_consensus_follows_the_arrows():
@@ -137,7 +118,7 @@ def test_consensus_follows_the_arrows():
     assert result.notices == []
 
 
-def test_row_i_of_a_matrix_still_says_whom_i_listens_to():
+def test_row_i_of_a_matrix_says_whom_i_listens_to():
     matrix = np.array([[0, 1, 1], [0, 0, 1], [1, 0, 0]])
     given = {"private": {0: 0.0, 1: 3.0, 2: 9.0}, "lockstep": True, "warn": lambda text: None}
     assert vicinal.run(matrix, ShareBySenders, **given).allocation == {0: [4.0], 1: [6.0], 2: [4.5]}
@@ -272,24 +253,6 @@ def test_inputs_are_not_drawn_at_random(mechanism, argument):
         vicinal.run(nx.path_graph(2), mechanism, capacities=capacities, lockstep=True)
 
 
-def list_notice_names(source, **arguments):
-    given = {"mechanism": "consensus", "lockstep": True, "plot": False, "warn": lambda text: None}
-    result = vicinal.run(source, **given, **arguments)
-    assert result.passed
-    return [notice.name for notice in result.notices]
-
-
-def test_a_former_spelling_of_a_mechanism_gets_advisory_notices():
-    graph = build_graph("integers", True)
-    numbers = draw_numbers(graph)
-    strict = {"notices.strict": True}
-    assert list_notice_names(graph, utilities=numbers, overrides=strict) == ["direction", "text-ids"]
-    assert list_notice_names(graph, utilities=numbers, native=False) == []
-    assert list_notice_names(nx.path_graph(2).to_directed(), utilities={0: 1, 1: 2}) == []
-    scenario = {"topology": {"edges": [[str(a), str(b)] for a, b in graph.edges], "directed": True}}
-    assert list_notice_names(scenario, private={str(node): x for node, x in numbers.items()}) == []
-
-
 @pytest.mark.parametrize(
     ("neighbours", "count"), [({"server": ["a", "b"]}, 0), ({"a": ["b"], "b": ["c"], "c": ["a"]}, 1)]
 )
@@ -380,23 +343,6 @@ def test_the_help_of_run_is_short_and_shows_no_former_spelling():
     # That makes 100 lines with the heading and the signature, which Python 3.13 spreads over further lines.
     assert len(pydoc.getdoc(vicinal.run).splitlines()) <= 97
     assert re.findall(r"native|keep_arrays|(?:protocol|mechanism)[=:] ", text) == []
-
-
-def test_a_mechanism_on_a_directed_scenario_says_that_it_sends_against_the_arrows():
-    def list_names(source, **arguments):
-        numbers = {"a": 1, "b": 2, "c": 6}
-        result = vicinal.run(source, "consensus", private=numbers, lockstep=True, **arguments)
-        assert result.passed
-        return [notice.name for notice in result.notices]
-
-    edges = [["a", "b"], ["b", "c"], ["c", "a"]]
-    strict = {"notices.strict": True}
-    assert list_names({"topology": {"edges": edges, "directed": True}}, overrides=strict) == ["direction"]
-    assert list_names({"topology": {"edges": edges}}) == []
-    assert list_names(nx.DiGraph(edges), out="graph") == []
-    assert list_names("graph/resolved.json") == []  # its edges were turned round when it was stored
-    bundled = vicinal.run("gossip-directed-4", "consensus", lockstep=True)  # no edge is the user's
-    assert not any("against the arrow" in notice for notice in bundled.notices)
 
 
 def test_a_class_in_rounds_is_refused_with_a_call_that_works():

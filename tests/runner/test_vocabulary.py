@@ -1,14 +1,13 @@
 """What users see when they print, complete and catch vicinal's objects."""
 
 import pickle
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 import numpy as np
 import pytest
 
 import vicinal
 from vicinal import agents, mechanisms, topologies
-from vicinal.interface import plugins
 from vicinal.mechanisms import AgentConfig, Heard, Say
 from vicinal.node.protocol.agent_config import NO_INPUT
 
@@ -27,26 +26,6 @@ def test_a_configuration_shows_the_names_of_the_manual():
     assert repr(replace(CONFIG, utility=NO_INPUT)) == shown.replace("private=5, ", "")
 
 
-def test_former_names_work_but_are_not_offered(tmp_path):
-    result = vicinal.run("star-9", lockstep=True, plot=False, out=tmp_path / "run")
-    for owner, former, current in [
-        (Heard({0: 3}), "said", "messages"),
-        (CONFIG, "utility", "private"),
-        (plugins.load_mechanism("consensus"), "laws", "checks"),
-        (result, "kept_promise", "passed"),
-    ]:
-        assert getattr(owner, former) == getattr(owner, current)
-        assert {former, current} & set(dir(owner)) == {current}
-
-
-def test_a_subclass_keeps_a_field_that_is_named_like_a_later_property():
-    @dataclass
-    class Counted(Heard):
-        broadcasts: int
-
-    assert Counted({0: 3}, broadcasts=7).broadcasts == 7
-
-
 @pytest.mark.parametrize("module", [vicinal, agents, mechanisms, topologies])
 def test_exported_errors_have_one_base(module):
     exported = [getattr(module, name) for name in module.__all__]
@@ -59,12 +38,3 @@ def test_a_scenario_error_is_no_user_error():
     with pytest.raises(vicinal.ScenarioError) as caught:
         vicinal.run("nope", lockstep=True)
     assert not isinstance(caught.value, vicinal.UserError)
-
-
-async def idle(node):
-    pass
-
-
-def test_an_async_agent_as_protocol_is_pointed_to_the_door():
-    with pytest.raises(vicinal.VicinalError, match=r"vicinal\.run\(graph, agent\)"):
-        vicinal.run([(0, 1)], agent=idle, lockstep=True)

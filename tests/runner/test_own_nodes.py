@@ -1,4 +1,4 @@
-"""Test that with ``native`` a protocol function sees the graph as a plain loop over networkx does."""
+"""Test that a protocol function sees the graph as a plain loop over networkx does."""
 
 import json
 import random
@@ -12,9 +12,7 @@ import vicinal
 from tests.runner.native_protocols import ROUNDS, describe, draw_inputs, mix, mix_in_a_loop, spell_out
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Allocation, DirectMechanism, Say, survey, together
-from vicinal.runner._sweep.storing.finished_cells import digest_sections
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 NODES = {
     "integers": [10, 9, 0, -1, 2],
@@ -22,7 +20,7 @@ NODES = {
     "strings": ["Bus 2", "Bus 10", "10.0.0.1", "b", "7"],
     "mixed": ["a", 10, (0, 1), 2.5, 2],
 }
-DESCRIBE = {"name": "protocol", "function": "tests.runner.native_protocols:describe", "native": True}
+DESCRIBE = {"agent": "tests.runner.native_protocols:describe"}
 LOCKSTEP = {"lockstep": True, "plot": False}
 
 
@@ -130,12 +128,12 @@ def test_a_graphs_file_is_read_alike_by_a_scenario_and_by_run(tmp_path, text, se
     path = tmp_path / ("graph.csv" if "," in text else "graph.txt")
     path.write_text(text)
     assert list_senders({"topology": {"file": str(path)}, "mechanism": DESCRIBE}) == senders
-    assert list_senders(path, protocol=describe, native=True) == senders
+    assert list_senders(path, agent=describe) == senders
 
 
 def test_a_row_of_a_matrix_says_whom_its_agent_listens_to():
     matrix = np.array([[0, 1, 0], [0, 0, 1], [1, 0, 0]])
-    assert list_senders(matrix, protocol=describe, native=True) == [(0, (1,)), (1, (2,)), (2, (0,))]
+    assert list_senders(matrix, agent=describe) == [(0, (1,)), (1, (2,)), (2, (0,))]
 
 
 def test_a_scenario_names_the_agents_of_a_generator_by_node_or_by_id():
@@ -247,25 +245,15 @@ def count_hops(config):
 
 
 @pytest.mark.extended("four runs")
-def test_a_sweep_and_a_comparison_take_native(tmp_path):
+def test_a_sweep_and_a_comparison_take_nodes(tmp_path):
     graph = nx.grid_2d_graph(1, 3)
     grid = {"mechanism.rules.to": [(0, 0), (0, 1)]}
     table = vicinal.sweep(graph, grid, agent=count_hops, rules={"to": (0, 0)}, lockstep=True)
     assert list(table["mean"]) == pytest.approx([4 / 3, 1.0])  # (1 + 1 + 2) / 3 and (1 + 1 + 1) / 3
-    entries = {"first": DESCRIBE | {"native": None}, "second": {**DESCRIBE, "rules": {"x": 1}}}
+    entries = {"first": DESCRIBE, "second": {**DESCRIBE, "rules": {"x": 1}}}
     vicinal.compare(graph, entries, private=dict.fromkeys(graph, (1,)), lockstep=True, out=tmp_path)
     for label in entries:
         assert vicinal.open_run(tmp_path / label).values[0, 0] == ((0, 0), ((0, 1),), (1,))
-
-
-def test_false_changes_neither_a_hash_nor_the_rules():
-    scenario = {
-        "topology": {"edges": [[1, 2]]},
-        "mechanism": {"name": "protocol", "function": DESCRIBE["function"]},
-    }
-    unstated, stated = (scenario_from_arguments(scenario) for native in (None, False))
-    assert (unstated.hash, unstated.parts("run")) == (stated.hash, stated.parts("run"))
-    assert digest_sections(json.loads(unstated.text)) == digest_sections(json.loads(stated.text))
 
 
 def send_to_text(config):
@@ -273,17 +261,15 @@ def send_to_text(config):
 
 
 @pytest.mark.parametrize(
-    ("source", "arguments", "message"),
+    ("source", "message"),
     [
-        ([(frozenset({1}), 2)], {"protocol": describe}, r"the graph has the node frozenset\(\{1\}\)"),
-        ([((1, None), 2)], {"protocol": describe}, r"the graph has the node \(1, None\)"),
-        ("star-9", {}, "native: given without a protocol function"),
-        ([(1, 2)], {"protocol": describe, "native": "yes"}, "native: got .yes.; expected True or False"),
+        ([(frozenset({1}), 2)], r"the graph has the node frozenset\(\{1\}\)"),
+        ([((1, None), 2)], r"the graph has the node \(1, None\)"),
     ],
 )
-def test_what_cannot_be_native_is_refused_by_name(source, arguments, message):
+def test_an_unusable_node_is_refused_by_name(source, message):
     with pytest.raises(ScenarioError, match=message):
-        vicinal.run(source, **{"native": True} | arguments, **LOCKSTEP)
+        vicinal.run(source, describe, **LOCKSTEP)
 
 
 def test_a_direct_message_to_an_id_is_refused():
@@ -304,12 +290,9 @@ class Gift(DirectMechanism[float]):
         return private * allocation[0]
 
 
-def test_a_mechanism_keeps_its_own_setting_of_that_name():
+def test_a_mechanism_may_name_a_setting_like_a_key_of_stored_functions():
     result = vicinal.run([(0, 1)], agent=Gift, private={0: 1.0, 1: 2.0}, rules={"native": True}, **LOCKSTEP)
     assert list(result.to_frame("pandas")["allocation"]) == [1.0, 1.0]
-
-
-# Without `native`
 
 
 def name_agent(config):
@@ -337,4 +320,4 @@ def test_readings_conditions_and_stored_results_accept_the_names_of_nodes():
     assert main(["check", str(result.run_dir)]) == 0
     stored = vicinal.open_run(result.run_dir)
     assert [stored.values[node] for node in (3, (0, 0), "Bus 1")] == [1, 2, 3]
-    assert list(stored.values) == list(stored.to_frame("pandas")["agent"]) == ["0_0", "3", "Bus_1"]
+    assert list(stored.values) == list(stored.to_frame("pandas")["agent"]) == [3, (0, 0), "Bus 1"]

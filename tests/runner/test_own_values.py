@@ -1,4 +1,4 @@
-"""With ``native``, ordinary values travel as given, and their packed form never shows."""
+"""Ordinary values travel as given, and their packed form never shows."""
 
 import dataclasses
 import datetime
@@ -193,7 +193,7 @@ def test_a_sweep_labels_its_values_without_tags():
     assert list(frame["mechanism.rules.x"]) == ["[1, 2] (value 1)", "[1, 2]", "[1.0, 1.0]", "{ 3 = inf }"]
 
 
-def test_data_that_run_without_native_run_with_it():
+def test_dates_arrays_of_text_and_masked_arrays_become_plain_data():
     private = {
         0: {datetime.date(2030, 1, 2): 1, 3: 4},
         1: np.array(["cat"]),

@@ -95,12 +95,12 @@ def list_building_blocks():
             member = getattr(module, name)
             returns = member.__annotations__.get("return", "") if inspect.isfunction(member) else ""
             if name[0] != "_" and str(returns).startswith(("Generator[Say", "Protocol")):
-                yield member.__name__  # and not a former name
+                yield member.__name__
 
 
 @pytest.mark.parametrize("path", PATHS.values(), ids=PATHS)
-def test_every_building_block_takes_nodes(virtual_network, path):
+def test_every_building_block_takes_nodes(path):
     private = dict(zip(path, (1.0, 2.0, 6.0), strict=True))
-    net = virtual_network(nx.path_graph(path), call_all, private=private, rules={"path": path}, native=True)
-    assert net.run() == {node: dict.fromkeys(list_building_blocks(), True) for node in path}
-    assert not shapes.ID(path[0])  # mechanisms still get only text
+    result = vicinal.run(nx.path_graph(path), call_all, private=private, rules={"path": path}, virtual=True)
+    assert result.values == {node: dict.fromkeys(list_building_blocks(), True) for node in path}
+    assert not shapes.ID(path[0])  # mechanisms get only text
