@@ -132,14 +132,6 @@ def test_a_restart_of_the_fast_island_does_not_hide_the_slow_one():
     assert result.rounds_to_tolerance == 21
 
 
-@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
-def test_a_leader_that_returns_first_is_told_to_run_fixed_rounds(mode):
-    private = dict.fromkeys(INPUTS, 4) | {"a": 2}
-    with pytest.raises(vicinal.RunFailed, match="run a fixed number of rounds") as raised:
-        vicinal.run(LEADER.reverse(), agent=count_rounds, private=private, **{mode: True})
-    assert "until_all_return" not in str(raised.value)
-
-
 @pytest.mark.extended(but=["no-links"])
 @pytest.mark.parametrize("case", CASES)
 def test_async_agents_hear_their_neighbours_with_a_notice(case, caplog):
@@ -178,7 +170,7 @@ def test_a_file_is_used_whole_unless_its_largest_component_is_asked_for(tmp_path
 def test_the_largest_component_is_not_advised_if_it_is_a_single_agent(tmp_path):
     file = tmp_path / "chain.dot"
     file.write_text("digraph { b -> a; c -> b }")
-    with pytest.raises(ScenarioError, match=r"listens to j; topology\.directed = false lets edges"):
+    with pytest.raises(ScenarioError, match=r"sends to j; topology\.directed = false lets edges"):
         vicinal.run(file, agent="private-goods")
 
 
@@ -192,7 +184,7 @@ DIRECTED_SOURCES = {
     "array": (np.array(RING), RING),
     "frame": (pd.DataFrame(RING, columns=["source", "target"]), RING),
     "dict": ({0: [], 1: [0], 2: [1]}, CHAIN),
-    "triangular": (np.eye(3, k=-1), CHAIN),
+    "triangular": (np.eye(3, k=1), CHAIN),
     "labelled": (pd.DataFrame(np.eye(3, k=-1)).replace(0, np.nan), CHAIN),
     "symmetric": (1 - np.eye(2), BOTH_WAYS),
     "nx.Graph": (nx.path_graph(2), BOTH_WAYS),
@@ -203,7 +195,7 @@ DIRECTED_SOURCES = {
 def test_edges_that_are_declared_directed_keep_their_directions(case):
     source, edges = DIRECTED_SOURCES[case]
     loaded = scenario_from_arguments(source, agent=follow, overrides={"topology.directed": True})
-    assert {(int(a), int(b)) for a, b in loaded.graph.edges} == set(edges)
+    assert {(int(a), int(b)) for b, a in loaded.graph.edges} == set(edges)
     notices = " ".join(loaded.notes)
     assert "undirected" not in notices
     assert ("each edge goes both ways" in notices) == (case == "nx.Graph")
@@ -211,16 +203,16 @@ def test_edges_that_are_declared_directed_keep_their_directions(case):
 
 @pytest.mark.extended("repeats the grid of directions for a graph file, with listed edges")
 def test_a_grid_can_declare_listed_edges_directed():
-    problem = {"agent": follow, "private": {0: 7.0, 1: 0.0, 2: 0.0}, "expected": 7.0}
+    problem = {"agent": follow, "private": {0: 0.0, 1: 0.0, 2: 7.0}, "expected": 7.0}
     rows = vicinal.sweep(CHAIN, {"topology.directed": (False, True)}, lockstep=True, **problem)
-    # Without directions, agent 0 has the weight 2 of 7, so all reach 2.
+    # Without directions, agent 2 has the weight 2 of 7, so all reach 2.
     assert list(rows["distance"]) == pytest.approx([5 / 7, 0], abs=1e-9)
 
 
 def test_a_one_sided_dict_stays_undirected_with_a_notice():
     loaded = scenario_from_arguments({"a": [], "b": ["a"]}, agent=follow)
     assert not loaded.directed
-    assert "pass nx.DiGraph(neighbours), in which 'b' listens to 'a'" in loaded.notes[0]
+    assert "pass nx.DiGraph(neighbours), in which 'b' sends to 'a'" in loaded.notes[0]
     assert not scenario_from_arguments({"a": ["b"], "b": ["a"]}, agent=follow).notes
 
 

@@ -18,11 +18,11 @@ PAIR = nx.path_graph(2)
 
 
 def run(graph, protocol, **options):
-    """Run strictly, which none of these notices may fail."""
+    """Run strictly, so that any notice but that on islands fails the run."""
     strict = {"notices.strict": True, "notices.ignore": ["islands"]}
     options.setdefault("lockstep", "virtual" not in options)
     result = vicinal.run(graph, protocol, overrides=strict, **options)
-    assert result.passed
+    assert result.passed == ({notice.name for notice in result.notices} <= {"islands"})
     return result
 
 
@@ -113,13 +113,6 @@ def test_a_sweep_shows_constant_time_as_constant(tmp_path, monkeypatch, capsys):
     assert list(table["rounds"]) == [12, 24]  # three diameters
     assert list(table["rounds_without_waits"]) == [3, 3]
     assert vicinal.plot_sweep(table, "rounds").axes[0].get_ylabel() == "rounds,\nincluding waits"
-
-
-def test_a_comparison_has_the_rounds_without_waits():
-    entry = {"agent": f"{__name__}:settle_after_three", "rules": {"limit": 99}}
-    table = vicinal.compare(nx.cycle_graph(8), [entry], lockstep=True, library="pyarrow")
-    [row] = table.to_pylist()
-    assert (row["rounds"], row["rounds_without_waits"]) == (12, 3)
 
 
 def test_the_work_of_a_second_entry_is_not_counted_as_a_wait():

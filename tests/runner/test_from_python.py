@@ -98,7 +98,14 @@ EVERY = {
     "apex-voting": (RING, {"utilities": LIKED, "environment": {"alternatives": 4}}),
     "apex-allocation": (RING, {"utilities": LIKED}),
     "apex-matching": (ALL, {"utilities": {k: x[:2] for k, x in LIKED.items()}}),
-    "dynamic-game": (RING, {"environment": {"costs": [0.9, 0.2]}, "overrides": {"mechanism.grid": 3}}),
+    "dynamic-game": (
+        RING,
+        {
+            "utilities": dict.fromkeys(RING, 0.2),
+            "environment": {"costs": [0.9, 0.2]},
+            "overrides": {"mechanism.grid": 3},
+        },
+    ),
     "consensus": (RING, {"utilities": TYPES, "overrides": {"mechanism.primitive": "ratio"}}),
 }
 
@@ -147,7 +154,14 @@ def test_the_verdict_is_in_one_line(result, tmp_path):
 
 def test_notebook_shows_the_tables_and_escapes_names(tmp_path):
     graph = nx.path_graph(["<b>ann</b>", "bob", "cyd"])
-    result = vicinal.run(graph, capacities=[8.0], lockstep=True, plot=False, out=tmp_path / "<i>")
+    result = vicinal.run(
+        graph,
+        utilities={node: {"theta": -1, "sigma": 9} for node in graph},
+        capacities=[8.0],
+        lockstep=True,
+        plot=False,
+        out=tmp_path / "<i>",
+    )
     page = result._repr_html_()
     assert "&lt;b&gt;ann&lt;/b&gt;" in page
     assert "<b>" not in page

@@ -107,7 +107,7 @@ KEYS = {
     "synchrony.mode": ({"protocol": "free", "async": "rounds"}, (config, {}), REFUSED),
     "synchrony.tick": (0.5, (config, FREE), (config, {})),
     "synchrony.step_timeout": (5.0, (limits, {}), (limits, {})),
-    "synchrony.exact": (True, (config, {}), (config, {})),
+    "synchrony.exact": (False, (config, {}), (config, {})),
     "recovery.restart": ({"protocol": True, "async": False}, (may_crash, {}), REFUSED),
     "recovery.durable": ("snapshot", (has_stores, {}), REFUSED),
     "recovery.on_down": ("continue", (config, {}), REFUSED),

@@ -35,7 +35,7 @@ async def main():
         made = eval(code, names)
         if made is not None:
             await made
-    assert names["star"].kept_promise and names["slow"].kept_promise
+    assert names["star"].passed and names["slow"].passed
     assert names["slow"].play_rounds > names["star"].play_rounds
     for agent, (price,) in names["star"].prices.items():
         assert abs(names["prices"][agent] - price) <= names["star"].tolerance * price

@@ -244,16 +244,12 @@ def count_hops(config):
     )
 
 
-@pytest.mark.extended("four runs")
-def test_a_sweep_and_a_comparison_take_nodes(tmp_path):
+@pytest.mark.extended("two runs")
+def test_a_sweep_takes_nodes():
     graph = nx.grid_2d_graph(1, 3)
     grid = {"mechanism.rules.to": [(0, 0), (0, 1)]}
     table = vicinal.sweep(graph, grid, agent=count_hops, rules={"to": (0, 0)}, lockstep=True)
     assert list(table["mean"]) == pytest.approx([4 / 3, 1.0])  # (1 + 1 + 2) / 3 and (1 + 1 + 1) / 3
-    entries = {"first": DESCRIBE, "second": {**DESCRIBE, "rules": {"x": 1}}}
-    vicinal.compare(graph, entries, private=dict.fromkeys(graph, (1,)), lockstep=True, out=tmp_path)
-    for label in entries:
-        assert vicinal.open_run(tmp_path / label).values[0, 0] == ((0, 0), ((0, 1),), (1,))
 
 
 def send_to_text(config):

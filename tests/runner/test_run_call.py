@@ -351,7 +351,9 @@ def test_a_class_in_rounds_is_refused_with_a_call_that_works():
             yield vicinal.Say(1)
             return config.agent
 
-    with pytest.raises(vicinal.UserError, match=r"run yields.*lambda config: InRounds\(\)\.run\(config\)"):
+    with pytest.raises(
+        vicinal.ScenarioError, match=r"run yields.*lambda config: InRounds\(\)\.run\(config\)"
+    ):
         vicinal.run([(0, 1)], InRounds, lockstep=True)
     assert vicinal.run([(0, 1)], lambda config: InRounds().run(config), lockstep=True).values == {0: 0, 1: 1}
 

@@ -79,7 +79,7 @@ def test_bound_violation_is_found_in_the_same_round_after_a_crash(tmp_path):
         if crash:
             network.kill("a1", down=0.5)
             network.run_until(lambda network=network: "a1" in network.agents)
-            assert network.agents["a1"].conversation.replayed >= 25
+            assert network.agents["a1"].protocol_instance.replayed >= 25
         with pytest.raises(AgentError) as caught:
             network.run()
         said.append(str(caught.value))
