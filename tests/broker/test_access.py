@@ -144,8 +144,8 @@ def test_mosquitto_takes_no_path_with_a_line_break(path):
         access.require_mosquitto_values("a b", path)
 
 
-async def native_port(broker) -> int:
-    """Wait for the server to log the port of its native NATS listener, which opens after the MQTT port."""
+async def nats_port(broker) -> int:
+    """Wait for the server to log the port of its NATS listener, which opens after the MQTT port."""
     said = r"Listening for client connections on 127\.0\.0\.1:(\d+)"
     async with asyncio.timeout(WAIT):
         while not (port := re.search(said, broker.log)):  # noqa: ASYNC110  # no event to await
@@ -153,9 +153,9 @@ async def native_port(broker) -> int:
     return int(port[1])
 
 
-async def ask_natively(broker, grant, *lines: str) -> str:
-    """Send commands to the native NATS listener as this user, and return the replies up to PONG."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", await native_port(broker))
+async def ask_over_nats(broker, grant, *lines: str) -> str:
+    """Send commands to the NATS listener as this user, and return the replies up to PONG."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", await nats_port(broker))
     try:
         hello = {"user": grant.user, "pass": grant.password, "verbose": False}
         writer.write("\r\n".join([f"CONNECT {json.dumps(hello)}", *lines, "PING", ""]).encode())
@@ -166,44 +166,44 @@ async def ask_natively(broker, grant, *lines: str) -> str:
         await writer.wait_closed()
 
 
-# These tests use the native NATS protocol, which admits the same users as the MQTT listener.
-natively = pytest.mark.parametrize("server", ["nats"], indirect=True)
+# These tests use the NATS protocol, which admits the same users as the MQTT listener.
+over_nats = pytest.mark.parametrize("server", ["nats"], indirect=True)
 
 
 @pytest.mark.extended(but=["run1.b.say-nats"])
-@natively
+@over_nats
 @pytest.mark.broker
 @pytest.mark.parametrize(
     "subject",
     ["run1.b.say", "run1.a.to.c", "$MQTT.msgs.run1.b.say", "$MQTT.JSA.x.SL.y", "$JS.API.STREAM.LIST"],
 )
-async def test_native_publish_elsewhere_is_denied(broker, grants, subject):
-    said = await ask_natively(broker, grants["a"], f"PUB {subject} 1", "x")
+async def test_nats_publish_elsewhere_is_denied(broker, grants, subject):
+    said = await ask_over_nats(broker, grants["a"], f"PUB {subject} 1", "x")
     assert "Permissions Violation for Publish" in said
 
 
 @pytest.mark.extended(but=[">-nats"])
-@natively
+@over_nats
 @pytest.mark.broker
 @pytest.mark.parametrize("subject", [">", "run1.>", "$MQTT.>", "$JS.>", "_INBOX.>", "run1.b.say"])
-async def test_native_subscription_elsewhere_is_denied(broker, grants, subject):
-    said = await ask_natively(broker, grants["a"], f"SUB {subject} 1")
+async def test_nats_subscription_elsewhere_is_denied(broker, grants, subject):
+    said = await ask_over_nats(broker, grants["a"], f"SUB {subject} 1")
     assert "Permissions Violation for Subscription" in said
 
 
-@natively
+@over_nats
 @pytest.mark.broker
-async def test_native_publish_that_is_granted_arrives(broker, grants, connect):
+async def test_nats_publish_that_is_granted_arrives(broker, grants, connect):
     b = await connect("b")
     await b.transport.subscribe([topics.say(RUN, "a")])
-    said = await ask_natively(broker, grants["a"], "PUB run1.a.say 2", "hi")
+    said = await ask_over_nats(broker, grants["a"], "PUB run1.a.say 2", "hi")
     assert "Violation" not in said
     await b.until_received(topics.say(RUN, "a"), b"hi")
 
 
-@natively
+@over_nats
 @pytest.mark.broker
-async def test_native_unknown_users_are_refused(broker, grants):
+async def test_nats_unknown_users_are_refused(broker, grants):
     with pytest.raises(asyncio.IncompleteReadError) as error:
-        await ask_natively(broker, replace(grants["a"], password="wrong"))
+        await ask_over_nats(broker, replace(grants["a"], password="wrong"))
     assert b"Authorization Violation" in error.value.partial

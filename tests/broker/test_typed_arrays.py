@@ -18,12 +18,12 @@ def transmit(body, wire=TYPED):
 
 @pytest.mark.parametrize("name", TYPES)
 def test_an_array_arrives_with_its_type_shape_and_bits(name):
-    native = np.dtype(name).newbyteorder("=")
+    in_machine_order = np.dtype(name).newbyteorder("=")
     for shape in [(), (0, 3), (5,), (2, 3), (1, 2, 1, 2, 3)]:
         sent = np.random.default_rng(0).uniform(0, 100, shape).astype(name).T
         arrived = transmit({"x": sent})["x"]
-        assert (type(arrived), arrived.dtype, arrived.shape) == (np.ndarray, native, sent.shape)
-        assert arrived.tobytes() == sent.astype(native).tobytes()
+        assert (type(arrived), arrived.dtype, arrived.shape) == (np.ndarray, in_machine_order, sent.shape)
+        assert arrived.tobytes() == sent.astype(in_machine_order).tobytes()
 
 
 def test_extreme_values_and_scalars_keep_their_bits():

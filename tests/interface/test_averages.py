@@ -15,7 +15,7 @@ INPUTS = {"private": dict(enumerate([0, 0, 1, 11])), "rules": {"rounds": 120}, "
 def test_one_sweep_compares_them_on_an_irregular_graph(tmp_path):
     values = np.random.default_rng(0).normal(size=(4, 2, 3))
     problem = INPUTS | {"private": dict(enumerate(values)), "expected": values.mean(axis=0)}
-    grid = {"mechanism.function": [averages.metropolis, averages.ratio, averages.flow]}
+    grid = {"agent": [averages.metropolis, averages.ratio, averages.flow]}
     table = vicinal.sweep(nx.lollipop_graph(3, 1), averages.flow, grid, **problem, curves=True, out=tmp_path)
     assert list(table["kept"]) == [True] * 3
     assert len(set(table["bytes_to_tolerance"])) == 3

@@ -24,7 +24,7 @@ def expected(step):
 
 
 def run(tmp_path, **options):
-    arguments = {"protocol": diffuse, "private": DATA, "rules": RULES, "lockstep": True, **options}
+    arguments = {"agent": diffuse, "private": DATA, "rules": RULES, "lockstep": True, **options}
     return vicinal.run(GRAPH, out=tmp_path / "run", plot=False, **arguments)
 
 
@@ -42,8 +42,7 @@ def test_the_values_equal_the_matrix_power(options, tmp_path, monkeypatch):
     # `tests`, which a dependency installs.
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
     result = run(tmp_path, **options)
-    by_node = {result.nodes[agent]: value for agent, value in result.values.items()}
-    np.testing.assert_allclose([by_node[node] for node in GRAPH], expected(0.2), rtol=1e-13)
+    np.testing.assert_allclose([result.values[node] for node in GRAPH], expected(0.2), rtol=1e-13)
     assert (result.agents, result.diameter, result.play_rounds) == (6, 3, 12)
     assert main(["check", result.run_dir]) == 0
 
@@ -63,15 +62,14 @@ def test_a_stored_run_can_be_plotted_swept_and_simulated(tmp_path):
 
 def test_a_protocol_needs_neither_inputs_nor_a_record(tmp_path):
     result = run(tmp_path, agent=count_neighbours, private=None, rules=None)
-    assert {result.nodes[agent]: value for agent, value in result.values.items()} == dict(GRAPH.degree)
+    assert result.values == dict(GRAPH.degree)
     assert main(["check", result.run_dir]) == 0
 
 
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"protocol": 3}, "top level of a module"),
-        ({"mechanism": "summary"}, "only one of the two"),
+        ({"agent": 3}, "top level of a module"),
         ({"private": {(0, 0): [1.0]}}, "an input for every agent"),
         ({"private": {**DATA, "stranger": [1.0]}}, "stranger: no such agent"),
         ({"private": {**DATA, (0, 0): [np.nan]}}, "finite numbers"),

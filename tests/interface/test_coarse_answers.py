@@ -61,7 +61,8 @@ def test_the_notice_reaches_a_strict_run_its_directory_its_check_and_its_page(tm
     result = vicinal.run(nx.path_graph(3), "consensus", **BALANCES, out=tmp_path / "run", plot=False)
     stored = vicinal.open_run(tmp_path / "run")
     for each in (result, stored):
-        assert each.passed
+        assert not each.passed
+        assert "notices.strict forbids coarse-answer" in each.verdict
         assert [(text.name, text[: len(NOTICE)]) for text in each.notices] == [("coarse-answer", NOTICE)]
         assert NOTICE not in each.to_csv()
         assert "coarse_answers" not in each.to_frame()
@@ -74,11 +75,11 @@ def test_the_notice_reaches_a_strict_run_its_directory_its_check_and_its_page(tm
 
 
 @pytest.mark.extended("runs and resumes a sweep")
-def test_the_notice_reaches_a_strict_sweep_also_when_it_resumes(tmp_path, caplog):
+def test_the_notice_fails_a_strict_sweep_also_when_it_resumes(tmp_path, caplog):
     for _ in range(2):
         caplog.clear()
         table = vicinal.sweep(nx.path_graph(3), "consensus", **BALANCES, out=tmp_path / "sweep")
-        assert table["kept"].all()
+        assert list(table["kept"]) == [False]
         assert "coarse_answers" not in table
         assert NOTICE in caplog.text
 

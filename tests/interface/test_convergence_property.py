@@ -98,7 +98,7 @@ def test_random_runs_agree_with_the_oracle_and_prove_no_more_than_is_true(seed, 
     if is_split:
         departures = [{"kind": "leave", "at": at, "agents": [i]} for i, at in [("c", 0.1), ("f", 0.3)]]
         overrides["faults"] = {"latency": 0.01, "event": departures}
-    problem = {"protocol": shrink, "private": private, "expected": targets, "overrides": overrides}
+    problem = {"agent": shrink, "private": private, "expected": targets, "overrides": overrides}
     mode = {"virtual" if is_split else "lockstep": True}
     graph = nx.path_graph("abcdef")
     result = vicinal.run(graph, **problem, **mode, plot=False, out=tmp_path / "run")

@@ -19,7 +19,7 @@ def run_in_modes(seed, helpers, modes):
     graph = nx.relabel_nodes(graph, dict(enumerate(rng.sample(range(size), size))))
     values = {node: rng.uniform(1, 9) for node in graph}
     problem = {
-        "mechanism": Helped,
+        "agent": Helped,
         "private": values,
         "rules": {"helpers": " ".join(h.__name__ for h in helpers)},
     }
@@ -69,7 +69,7 @@ def test_processes_agree_with_lockstep(monkeypatch):
     ],
 )
 def test_a_number_that_is_not_finite_gives_one_line(field, message, mode):
-    problem = {"mechanism": NotFinite, "private": {"a": 0.0, "b": 1.0}, "rules": {"field": field}}
+    problem = {"agent": NotFinite, "private": {"a": 0.0, "b": 1.0}, "rules": {"field": field}}
     with pytest.raises(vicinal.RunFailed, match=message) as failure:
         vicinal.run([("a", "b")], plot=False, **problem, **{mode: True})
     assert "\n" not in str(failure.value)
@@ -90,7 +90,9 @@ def test_a_tree_sum_on_a_directed_graph_is_right_or_names_a_one_way_edge(mode):
         except vicinal.RunFailed as error:
             edge = re.search(r"both directions, but agent (\d) listens to (\d)", str(error))
             assert edge
-            assert not graph.has_edge(int(edge[2]), int(edge[1]))
+            listener, sender = int(edge[1]), int(edge[2])
+            assert graph.has_edge(sender, listener)
+            assert not graph.has_edge(listener, sender)
             refusals.append(seed)
         else:
             assert [x for (x,) in result.allocation.values()] == pytest.approx([len(nodes)] * len(nodes))

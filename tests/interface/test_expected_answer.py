@@ -108,25 +108,16 @@ def test_a_return_value_of_another_shape_fails(run, private, expected, complaint
     assert complaint in result.verdict
 
 
-def test_a_list_has_an_answer_for_each_agent_except_in_the_former_spelling(run):
+def test_a_list_has_an_answer_for_each_agent(run):
     answers = [*INPUTS.values()]
     assert run(agent=return_input, expected=answers).passed
-    former = run(agent=return_input, expected=answers, plot=False)
-    assert not former.passed
-    assert "for one value per agent, use a dict" in former.verdict
-
-
-FORMER = {"agent": None, "protocol": diffuse}  # whose answers must be numbers
 
 
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
         ({"expected": float("nan")}, "mechanism.expected"),
-        (FORMER | {"expected": [[1.0], [1.0, 2.0]]}, "array of finite numbers"),
         ({"expected": {0: 1.0}}, r"mechanism.expected.*\b1\b"),
-        (FORMER | {"expected": "3.0"}, "module:function"),
-        (FORMER | {"expected": max}, 'got "3"'),
         ({"expected": lambda inputs: 1 / 0}, "ZeroDivisionError.*test_expected_answer.py, line"),
         ({"agent": "summary", "private": None, "rules": None}, "without a protocol"),
     ],
@@ -156,16 +147,11 @@ def test_a_stored_run_is_shown_without_calling_its_function(run, monkeypatch):
     assert read_scene(Path(result.run_dir)).aim is None
 
 
-def test_above_1000_entries_only_the_return_value_is_judged(run):
-    result = run(
-        private={node: [float(node)] * 1001 for node in GRAPH},
-        agent=diffuse,
-    )
-    assert result.passed
-    assert result.observed_rate is None
-    [notice] = result.notices
-    assert "1,001 entries" in notice
-    assert "only the return value is judged" in notice
+def test_an_estimate_of_over_1000_entries_is_judged_as_a_short_one(run):
+    long = run(private={node: [value] * 1001 for node, value in INPUTS.items()})
+    assert long.passed
+    assert not long.notices
+    assert long.rounds_to_tolerance == count_rounds_to_tolerance(0.3)
 
 
 @pytest.mark.parametrize("mode", [{}, {"virtual": True}])

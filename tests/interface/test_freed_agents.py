@@ -23,7 +23,7 @@ def hold_arrays(config):
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_inputs_and_last_messages_are_freed(tmp_path, mode):
     HELD.clear()
-    problem = {"protocol": hold_arrays, "private": {0: {}, 1: {}}, "native": True}
+    problem = {"agent": hold_arrays, "private": {0: {}, 1: {}}}
     vicinal.run([(0, 1)], **problem, **{mode: True}, plot=False, out=tmp_path / "run")
     gc.collect()
     assert [reference() is None for reference in HELD] == [True] * 4

@@ -15,8 +15,8 @@ GRAPH = nx.path_graph(3)
 def run(tmp_path):
     def run(private=(1.0, 1.0, 500.0), **arguments):
         out = tmp_path / f"run-{len(list(tmp_path.iterdir()))}"
-        if "mechanism" not in arguments:
-            arguments |= {"protocol": report_input, "lockstep": True}
+        if "agent" not in arguments:
+            arguments |= {"agent": report_input, "lockstep": True}
         return vicinal.run(GRAPH, private=dict(enumerate(private)), out=out, plot=False, **arguments)
 
     return run
@@ -27,7 +27,7 @@ def run_async(run):
     def run_async(function, private, expected, duration=6.0, **overrides):
         mechanism = {
             "name": "async",
-            "function": f"tests.interface.gossiping:{function}",
+            "agent": f"tests.interface.gossiping:{function}",
             "duration": duration,
         }
         overrides = {"stopping.tolerance": 0.3, "synchrony.tick": 0.5} | overrides
@@ -48,7 +48,7 @@ def run_async(run):
 )
 def test_an_agent_that_is_left_out_is_named_and_not_judged(run, arguments):
     result = run(**arguments)
-    assert (result.passed, result.error, result.left_out) == (True, 0.0, ["2"])
+    assert (result.passed, result.error, result.left_out) == (True, 0.0, [2])
     assert result.rounds_to_tolerance == 1
     assert "not compared: 2" in [check.reason for check in result.checks]
     assert main(["check", result.run_dir]) == 0
@@ -56,7 +56,7 @@ def test_an_agent_that_is_left_out_is_named_and_not_judged(run, arguments):
 
 def test_the_other_agents_are_still_judged(run):
     result = run(expected={0: None, 1: 1.0, 2: 400.0})
-    assert (result.passed, result.error, result.worst_agent) == (False, 0.25, "2")
+    assert (result.passed, result.error, result.worst_agent) == (False, 0.25, 2)
 
 
 def test_leaving_out_all_agents_is_not_checked(run):
@@ -82,7 +82,7 @@ def test_a_wrong_list_of_agents_is_refused(run, expected, excepted, complaint):
 def test_async_agents_that_never_return_are_judged_by_their_last_estimate(run_async):
     result = run_async("halve_forever", [[1.0, 0.0], [0.0, 8.0], [2.0, 2.0]], [0.0, 0.0])
     # 8 is halved at 0.25, 1.25, ..., 5.25 s. It falls below 0.3 at 4.25 s, which the sample at 4.5 s sees.
-    assert (result.passed, result.error, result.worst_agent) == (True, 8 / 2**6, "1")
+    assert (result.passed, result.error, result.worst_agent) == (True, 8 / 2**6, 1)
     assert (result.seconds_to_tolerance, result.bytes_to_tolerance) == (4.5, None)
     assert main(["check", result.run_dir]) == 0
 

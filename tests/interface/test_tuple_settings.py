@@ -37,7 +37,7 @@ class Settings(DirectMechanism[float]):
 
 def run_with(**settings):
     overrides = {f"mechanism.{key}": value for key, value in settings.items()}
-    problem = {"mechanism": Settings, "private": {"a": 1.0, "b": 2.0}, "overrides": overrides}
+    problem = {"agent": Settings, "private": {"a": 1.0, "b": 2.0}, "overrides": overrides}
     return vicinal.run([("a", "b")], lockstep=True, plot=False, **problem)
 
 

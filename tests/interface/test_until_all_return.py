@@ -10,7 +10,7 @@ from tests.interface.recording import count_running_neighbours
 
 
 def run(tmp_path, graph, private, rules, **options):
-    problem = {"protocol": count_running_neighbours, "private": private, "rules": rules}
+    problem = {"agent": count_running_neighbours, "private": private, "rules": rules}
     return vicinal.run(graph, **problem, plot=False, out=tmp_path / "run", **options or {"lockstep": True})
 
 
@@ -24,8 +24,9 @@ def test_all_stop_a_diameter_after_the_last_and_hear_none_from_the_finished(tmp_
     options = {"virtual": True, "overrides": {"faults.loss": 0.2}} if seed % 2 else {}
     result = run(tmp_path, graph, rounds, {"diameter": bound}, **options)
     assert result.rounds == max(rounds.values()) + bound
+    senders = graph.pred if graph.is_directed() else graph.adj
     for i in graph:
-        assert result.values[str(i)] == [sum(rounds[j] > k for j in graph[i]) for k in range(rounds[i])]
+        assert result.values[i] == [sum(rounds[j] > k for j in senders[i]) for k in range(rounds[i])]
 
 
 @pytest.mark.parametrize(

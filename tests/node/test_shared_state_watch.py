@@ -158,7 +158,7 @@ def test_only_the_agents_draws_from_the_generator_of_torch_count(define, monkeyp
 
 def test_the_entry_points_are_the_users_functions_dynamics_and_utilities():
     inputs = [1.0, {"family": "custom", "class": "my:Comfort"}, {"family": "car", "class": "size:small"}] * 2
-    rules = {"function": "my:run", "life": "vicinal.agents:launch", "learning": {"dynamics": "my:Rule"}}
+    rules = {"function": "my:run", "life": "vicinal.agents:linearizable", "learning": {"dynamics": "my:Rule"}}
     assert list_agent_code(rules, inputs) == ["my:run", "my:Rule", "my:Comfort"]
     assert list_agent_code({"learning": "my:Rule", "class": "plain"}, []) == ["my:Rule"]
 

@@ -53,10 +53,10 @@ def test_in_pairwise_gossip_each_agent_picks_one_neighbour_and_some_pick_each_ot
     assert EdgeSchedule(alone).recipients_in_round(0) == ()
 
 
-def test_a_scheduled_directed_edge_carries_messages_only_to_its_listener():
+def test_a_scheduled_directed_edge_carries_messages_only_along_its_arrow():
     private = {i: {"directed": True} for i in GRAPH}
     edges = draw_edges(3, private=private, graphs=[[["a", "b"]], [["d", "c"]]])
-    assert edges == [{("b", "a")}, {("c", "d")}, {("b", "a")}]
+    assert edges == [{("a", "b")}, {("d", "c")}, {("a", "b")}]
 
 
 def test_running_sums_deliver_each_share_once():

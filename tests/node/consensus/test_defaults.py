@@ -41,7 +41,7 @@ def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
     for unit in (1e-9, 1e-5, 1e9):
         result = solve(tmp_path / str(unit), [x * unit for x in values], primitive)
         mean = pytest.approx(fmean(values), rel=1e-15, abs=1e-6 * (max(values) - min(values)))
-        assert all(x / unit == mean for (x,) in result.values.values())
+        assert all(x / unit == mean for x in result.values.values())
         assert not verify_run_directory(tmp_path / str(unit)).failed
         if unit < 1:  # a range above 1 is averaged further
             rounds.add(result.play_rounds)
@@ -53,7 +53,7 @@ def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
 @pytest.mark.parametrize("primitive", SCALAR_AVERAGES)
 def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
     result = solve(tmp_path / "run", [1e6 * k for k in range(8)], primitive, [f"stopping.rule={rule}"])
-    assert all(abs(x - 3.5e6) <= 1e-6 for (x,) in result.values.values())
+    assert all(abs(x - 3.5e6) <= 1e-6 for x in result.values.values())
 
 
 @pytest.mark.parametrize("rule", ["counters", "windows"])

@@ -83,7 +83,7 @@ def test_only_scheduled_edges_mix(average):
     result = average(
         values=[0.0, 2.0, 4.0, 6.0, 8.0], primitive="metropolis", graphs=SEQUENCE, overrides=limit
     )
-    assert list(result.values.values()) == [[1.0], [1.0], [5.0], [5.0], [8.0]]
+    assert list(result.values.values()) == [1.0, 1.0, 5.0, 5.0, 8.0]
     assert not result.passed
 
 
@@ -155,7 +155,7 @@ def test_a_cut_edge_does_not_hold_up_a_ring(average, primitive, events, values):
     overrides = {**ASYNCHRONOUS, "faults.event": events}
     result = average(values=values, primitive=primitive, mode="virtual", overrides=overrides)
     assert_mean(result, values)
-    assert result.bypassed == [["0", "1"]]
+    assert result.bypassed == [[0, 1]]
     assert result.seconds < 8
 
 

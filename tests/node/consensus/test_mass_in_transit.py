@@ -18,7 +18,7 @@ def test_two_agents_on_a_slow_lossy_link_reach_the_mean(tmp_path, rule):
         "faults": {"loss": 0.3, "reorder": 0.3, "delay": [0.0, 0.3]},
     }
     result = run(scenario, virtual=True, plot=False, out=tmp_path / "run")
-    assert [x for (x,) in result.values.values()] == pytest.approx([0.5, 0.5], abs=0.02)
+    assert list(result.values.values()) == pytest.approx([0.5, 0.5], abs=0.02)
 
 
 # A rule that compares only the current estimates stops too early on these seeds: for ratio, then for flow.

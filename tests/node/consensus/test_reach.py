@@ -80,9 +80,7 @@ def test_agents_detect_a_too_small_diameter_themselves(virtual_network):
     edges = [("a", "b"), ("b", "c"), ("c", "d")]
     rules = {"primitive": "minimum", "diameter": 2}
     private = {i: {"family": "value", "value": [float(ord(i))]} for i in "abcd"}
-    net = virtual_network(
-        edges, lambda part, resume=None: run_consensus(part), contract=rules, private=private
-    )
+    net = virtual_network(edges, lambda part, resume=None: run_consensus(part), rules=rules, private=private)
     with pytest.raises(
         DiameterTooSmall, match=r"agent [ad]: the diameter was given as 2, but agent [ad] is 3"
     ):

@@ -128,4 +128,4 @@ def test_an_agent_that_is_left_alone_stops_with_its_own_value(primitive):
     }
     result = run(scenario, virtual=True, plot=False)
     assert result.passed
-    assert result.values == {"a": [4.0], "b": [4.0], "c": [9.0]}
+    assert result.values == {"a": 4.0, "b": 4.0, "c": 9.0}

@@ -44,9 +44,8 @@ def test_the_estimate_is_near_the_rounds_that_a_matrix_needs(graph):
 
 
 @pytest.mark.parametrize("overrides", [[], ["environment.shape=[3]"], ["stopping.max_rounds=20000"]], ids=str)
-def test_a_long_path_gets_an_advisory_notice_with_both_quicker_calls(scenario, overrides):
+def test_a_long_path_gets_a_notice_with_both_quicker_calls(scenario, overrides):
     (notice,) = list_slow_notices(scenario, *overrides)
-    assert notice.advisory
     assert all(cure in notice for cure in CURES)
 
 
@@ -115,7 +114,6 @@ def run_briefly(graph, mechanism, limit=5):
 def test_a_failure_at_the_limit_names_it_and_the_quicker_calls_that_apply(graph, mechanism, has_cure):
     result, (notice,) = run_briefly(graph, mechanism)
     assert not result.passed
-    assert notice.advisory
     assert "stopping.max_rounds = 5" in notice
     assert [cure in notice for cure in CURES] == [has_cure] * 2
 

@@ -324,7 +324,7 @@ def test_agent_continues_above_a_forged_incarnation():
         status.decode_status(payload) for topic, payload, _ in wire.out[before:] if topic.endswith("/status")
     ]
     assert hello.incarnation == 10**18 + 1
-    _, kept = wire.agent.conversation.retransmission_for("a")
+    _, kept = wire.agent.protocol_instance.retransmission_for("a")
     assert [(word.incarnation, word.round) for word in map(codec.decode, kept)] == [
         (10**18 + 1, 0),
         (10**18 + 1, 1),
@@ -360,7 +360,12 @@ def test_agent_restarted_after_its_clock_was_set_back_is_accepted(virtual_networ
     client.close()
     client = net.client("b today")
     again = AgentDriver(
-        part, lambda part, resume: mix(part), client.publish, lambda: net.now, "today", forgotten=10**17
+        part,
+        lambda part, resume: mix(part),
+        client.publish,
+        lambda: net.now,
+        "today",
+        incarnation_if_state_lost=10**17,
     )
     switchboard = Dispatcher(part.run, [again])
     client.on_message = switchboard.deliver

@@ -10,6 +10,7 @@ from functools import partial
 import numpy as np
 import pytest
 
+from tests.harness import network as harness
 from tests.harness.network import Network
 from vicinal.broker import codec
 from vicinal.broker.virtual import uniform_delay
@@ -23,7 +24,6 @@ from vicinal.node.consensus.ratio import ratio
 from vicinal.node.consensus.windows import windows
 from vicinal.node.protocol import Say, together
 from vicinal.node.protocol.in_rounds import in_rounds, throughout
-from vicinal.runner import testing
 
 PATH = [("a", "b"), ("b", "c")]
 RING = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")]
@@ -33,7 +33,7 @@ TICK = 0.05
 def parts_of(edges, tick=None):
     """Return the agents' configurations. Passing ``tick`` selects asynchronous mode."""
     how = {} if tick is None else {"synchrony": "free", "tick": tick}
-    return testing.parts_of(edges, **how)
+    return harness.parts_of(edges, **how)
 
 
 def listen(part, resume=None, ticks=10**9):
@@ -84,13 +84,13 @@ class Wire:
 
     def tick(self, times=1):
         for _ in range(times):
-            self.now = max(self.now, self.agent.keeper.deadline)
+            self.now = max(self.now, self.agent.synchroniser.deadline)
             self.agent.tick(self.now)
 
     @property
     def heard(self):
         """The messages that the protocol received at each tick."""
-        return self.agent.conversation.saying.snapshot[1]
+        return self.agent.protocol_instance.current_message.snapshot[1]
 
 
 # Tests of an agent's ticks, the periodic steps that replace rounds in asynchronous mode
@@ -252,12 +252,14 @@ def test_received_messages_are_logged_before_replying_and_survive_a_restart(ever
         twin = Wire()
         twin.start_again(store=store, snapshot_every=every)
         store.begin(0)
-        assert twin.agent.conversation.kept[-1][0][0] == "test/b/say"
-        mine, theirs = (codec.decode(a.conversation.kept[-1][0][1]) for a in (wire.agent, twin.agent))
+        assert twin.agent.protocol_instance.recent_messages[-1][0][0] == "test/b/say"
+        mine, theirs = (
+            codec.decode(a.protocol_instance.recent_messages[-1][0][1]) for a in (wire.agent, twin.agent)
+        )
         assert (mine.body, mine.round) == (theirs.body, theirs.round)
         assert (theirs.incarnation, theirs.since) == (1, theirs.round)
         assert twin.heard == wire.heard
-        assert twin.agent.keeper._newest.keys() == wire.agent.keeper._newest.keys()
+        assert twin.agent.synchroniser._newest.keys() == wire.agent.synchroniser._newest.keys()
 
 
 def test_the_log_holds_a_message_once():
@@ -323,7 +325,7 @@ def lossy(loss, longest):
 
 def pulse(agent):
     """Return the stopping rule's round number from the agent's last message."""
-    return agent.conversation.saying.body[1][0]
+    return agent.protocol_instance.current_message.body[1][0]
 
 
 @pytest.mark.extended(but=["0-windows"])
@@ -376,7 +378,7 @@ def test_killed_agents_recover_with_the_same_accuracy(seed, rule, kind):
 def test_lossless_network_costs_one_message_per_tick_and_no_retransmissions():
     parts = parts_of(RING, tick=TICK)
     net = Network(parts, partial(listen, ticks=20), durable=False, fate=uniform_delay(0.001, 0.002))
-    net.run_until(lambda: all(a.conversation.finished for a in net.agents.values()), 100.0)
+    net.run_until(lambda: all(a.protocol_instance.finished for a in net.agents.values()), 100.0)
     assert [agent.traffic.sent for agent in net.agents.values()] == [20] * 4
 
 

@@ -302,9 +302,9 @@ def test_rounds_far_ahead_are_counted_and_not_kept():
         wire.message("a", k, body=np.zeros(1000))
     wire.message("a", END)
     assert wire.agent.rejected == {"ahead": 999}
-    keeper = wire.agent.keeper
-    assert not keeper._now
-    assert not keeper._next
+    synchroniser = wire.agent.synchroniser
+    assert not synchroniser._now
+    assert not synchroniser._next
 
 
 # Tests of messages that contain huge numbers

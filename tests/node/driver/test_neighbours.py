@@ -28,8 +28,8 @@ RATIO = {
 }
 
 
-def parts(edges=RING, contract=SET, **how):
-    return parts_of(edges, contract=contract, private=VALUES, on_down="continue", grace=GRACE, **how)
+def parts(edges=RING, rules=SET, **how):
+    return parts_of(edges, rules=rules, private=VALUES, on_down="continue", grace=GRACE, **how)
 
 
 def long(part, resume=None):
@@ -39,8 +39,8 @@ def long(part, resume=None):
     return (yield from protocol_of(part))
 
 
-def network(edges=RING, contract=SET, seed=0, faults=None, make=long, **how):
-    return Network(parts(edges, contract, **how), make, seed, faults)
+def network(edges=RING, rules=SET, seed=0, faults=None, make=long, **how):
+    return Network(parts(edges, rules, **how), make, seed, faults)
 
 
 def survivors(net):
@@ -99,7 +99,7 @@ def test_the_others_go_on_without_one_that_died(seed):
 
 
 def test_agents_configured_to_wait_keep_waiting_for_a_lost_neighbour():
-    net = Network(parts_of(RING, contract=SET, private=VALUES), long)
+    net = Network(parts_of(RING, rules=SET, private=VALUES), long)
     net.run_until(lambda: net.agents["a"].round > 20)
     net.kill("c", float("inf"))
     net.advance(60.0)
@@ -108,7 +108,7 @@ def test_agents_configured_to_wait_keep_waiting_for_a_lost_neighbour():
 
 
 def test_the_others_go_on_at_once_without_one_that_leaves_even_if_they_would_wait():
-    net = Network(parts_of(RING, contract=SET, private=VALUES), long)
+    net = Network(parts_of(RING, rules=SET, private=VALUES), long)
     net.run_until(lambda: net.agents["a"].round > 20)
     net.leave("c")
     left = net.now
@@ -214,7 +214,7 @@ def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_whe
 
 def test_agents_that_would_wait_wait_for_one_that_joins_late():
     late = {"event": [{"kind": "join", "at": 20.0, "agents": ["c"]}]}
-    net = Network(parts_of(RING, contract=SET, private=VALUES), long, faults=late)
+    net = Network(parts_of(RING, rules=SET, private=VALUES), long, faults=late)
     net.advance(19.0)
     assert net.agents["b"].state == JOINING
     net.run(200.0)
@@ -237,7 +237,7 @@ def test_agent_that_joins_after_the_end_triggers_a_recomputation():
 @pytest.mark.extended(but=["0"])
 @pytest.mark.parametrize("seed", range(2))
 def test_asynchronous_run_restarts_without_a_dead_agent(seed):
-    net = network(contract=RATIO, seed=seed, make=protocol_of, synchrony="free", tick=0.05)
+    net = network(rules=RATIO, seed=seed, make=protocol_of, synchrony="free", tick=0.05)
     net.run_until(lambda: net.agents["a"].round > 15)
     net.kill("c", float("inf"))
     net.run(300.0)
@@ -428,10 +428,10 @@ def test_too_few_agents_wait_for_others_instead_of_ending():
         "stopping": {"rule": "counters", "tolerance": 0.1, "scale": None},
     }
     wants = {i: {"family": "quadratic", "theta": [-1.0], "sigma": [10.0]} for i in "abc"}
-    pair = parts_of([("a", "b"), ("b", "c")], contract=rules, private=wants, on_down="continue", grace=GRACE)
+    pair = parts_of([("a", "b"), ("b", "c")], rules=rules, private=wants, on_down="continue", grace=GRACE)
     net = Network(pair, protocol_of, faults={"event": [{"kind": "join", "at": 30.0, "agents": ["c"]}]})
-    net.run_until(lambda: net.agents["a"].conversation.stranded is not None)
-    assert net.agents["a"].conversation.stranded == (
+    net.run_until(lambda: net.agents["a"].protocol_instance.stranded is not None)
+    assert net.agents["a"].protocol_instance.stranded == (
         "agent a: 2 left in its connected component; the contract needs at least 3 agents"
     )
     results = net.run(300.0)

@@ -251,5 +251,5 @@ def test_full_disk_ends_crash_recovery_but_not_the_run(virtual_network):
     net = virtual_network(PATH, mix, store=lambda name: Full() if name == "b" else MemoryStore())
     net.run()
     net.assert_equals_lockstep()
-    assert net.agents["b"].memory.failure == "agent b is no longer durable: No space left on device"
-    assert net.agents["a"].memory.failure is None
+    assert net.agents["b"].recovery_storage.failure == "agent b is no longer durable: No space left on device"
+    assert net.agents["a"].recovery_storage.failure is None

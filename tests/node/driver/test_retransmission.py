@@ -147,12 +147,12 @@ def test_eager_requests_follow_the_measured_response_time():
         for _ in range(60):  # a's original messages are lost, but its retransmissions arrive
             k = wire.agent.round
             wire.message("c", k)
-            wire.now = wire.agent.keeper.deadline
+            wire.now = wire.agent.synchroniser.deadline
             wire.agent.tick(wire.now)
             wire.now += there_and_back
             wire.again("a", k)
             assert wire.agent.round == k + 1
-        assert wire.agent.keeper.deadline - wire.now == pytest.approx(pause, rel=0.05)
+        assert wire.agent.synchroniser.deadline - wire.now == pytest.approx(pause, rel=0.05)
 
 
 def test_flapping_neighbour_triggers_no_retransmissions():

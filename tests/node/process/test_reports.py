@@ -80,9 +80,9 @@ def padded(report, size, encode):
 
 
 @pytest.mark.parametrize(("excess", "kind"), [(0, "result"), (1, "failed")])
-def test_a_result_may_fill_a_message(agent, excess, kind):
+def test_a_mechanisms_result_may_fill_a_message(agent, excess, kind):
     report = padded(agent.final_report("b"), codec.SIZE_LIMIT + excess, lambda x: encode_report("result", x))
-    assert decode_report(encode_final_report(report, USERS_RULES), "b")[0] == kind
+    assert decode_report(encode_final_report(report, {"mechanism": "summary"}), "b")[0] == kind
 
 
 @pytest.mark.parametrize(("room", "has_costs"), [(200, True), (70, False), (30, False), (-1, True)])
@@ -98,7 +98,7 @@ def test_returned_arrays_count_with_their_size_before_encoding(agent, monkeypatc
     for size, kind in [(89_000, "result"), (90_000, "failed")]:
         result = attach_arrays(to_json_with_references({"x": np.zeros(size, "u1")}, repr))
         report = agent.final_report("b") | {"result": result}
-        payload = encode_final_report(report, USERS_RULES | {"keep_arrays": True})
+        payload = encode_final_report(report, USERS_RULES)
         assert decode_report(payload, "b", keep_arrays=True)[0] == kind
     with pytest.raises(codec.Malformed):
         decode_report(encode_report("result", report), "b", keep_arrays=True)

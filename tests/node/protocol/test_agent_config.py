@@ -18,7 +18,7 @@ CONFIG = AgentConfig(**REQUIRED)
 
 
 def test_a_configuration_survives_json():
-    wire = wire_format_from_arguments(2, True)
+    wire = wire_format_from_arguments(2)
     config = replace(
         CONFIG, absent=("d",), on_state_loss="rejoin", keyring={"first": 0}, seed=7, _wire_format=wire
     )
@@ -73,9 +73,7 @@ def test_each_launch_of_a_run_has_its_own_voice():
     ("rules", "mib", "typed"),
     [
         ({"mechanism": "protocol", "function": "f"}, 2, True),
-        ({"mechanism": "async", "function": "f"}, 2, False),
-        ({"mechanism": "async", "function": "f", "typed_arrays": True}, 2, True),
-        ({"mechanism": "async", "function": "f", "keep_arrays": True}, 2, True),
+        ({"mechanism": "async", "function": "f"}, 2, True),
         ({"mechanism": "protocol"}, 1, False),
         ({"mechanism": "auction", "function": "f"}, 1, False),
     ],
@@ -86,26 +84,20 @@ def test_only_a_users_function_gets_larger_messages_and_typed_arrays(rules, mib,
 
 
 def test_the_message_size_is_a_whole_number_of_mib_within_its_limits():
-    assert [wire_format_from_arguments(mib, False).size_limit for mib in (1, 32)] == [2**20, 2**25]
+    assert [wire_format_from_arguments(mib).size_limit for mib in (1, 32)] == [2**20, 2**25]
     for mib in (0, 1.5, codec.MAX_MESSAGE_MIB + 1):
         with pytest.raises(ValueError, match="max_message_mib"):
-            wire_format_from_arguments(mib, False)
-    with pytest.raises(ValueError, match="typed_arrays"):
-        wire_format_from_arguments(1, "no")
+            wire_format_from_arguments(mib)
 
 
 @pytest.mark.parametrize(
-    ("keeps", "expects", "record_every", "sends"),
-    [(True, True, 1, True), (True, False, 0, True), (True, False, 1, False), (False, True, 0, False)],
+    ("expects", "record_every", "sends"), [(True, 1, True), (False, 0, True), (False, 1, False)]
 )
-def test_a_long_estimate_needs_kept_arrays_and_if_recorded_an_expected_answer(
-    keeps, expects, record_every, sends
-):
+def test_a_long_estimate_that_is_recorded_needs_an_expected_answer(expects, record_every, sends):
     rules = {
         "mechanism": "async",
         "function": "f",
         "rules": {},
-        "keep_arrays": keeps,
         "reports_estimate": expects,
     }
     config = replace(CONFIG, utility={"value": 1}, contract=rules, record_every=record_every)

@@ -11,7 +11,6 @@ from vicinal.node.protocol._contract import require_say, start_protocol
 from vicinal.node.protocol._early_return import until_all_return
 from vicinal.node.protocol.free_run import AsynchronousPlan, run_asynchronously
 from vicinal.node.protocol.in_rounds import in_rounds, newest
-from vicinal.node.protocol.protocol import read_takes
 from vicinal.node.protocol.shapes import REAL, TEXT
 
 
@@ -91,7 +90,7 @@ def test_an_async_function_or_a_class_is_no_protocol_and_an_own_error_is_kept():
 
 def test_a_missing_time_is_zero_and_an_invalid_one_is_left_for_the_driver_to_refuse():
     say = Say(takes="long")
-    assert read_takes(say) == "long"
+    assert say.takes == "long"
     del say.takes
     assert say.takes == 0.0
 

@@ -1,7 +1,5 @@
 """Kept arrays of async agents."""
 
-import importlib
-
 import pytest
 
 import vicinal
@@ -9,7 +7,6 @@ from tests.runner.arrays import agents
 from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem
 from vicinal import Simulation
 from vicinal._cli.entry_point import main
-from vicinal.agents import launch
 
 
 @pytest.mark.extended("repeats the simulated agent with arrays, through a scenario")
@@ -18,12 +15,12 @@ def test_a_scenario_returns_arrays_and_passes_the_check(virtual):
     problem = pair_problem()
     mechanism = {
         "name": "async",
-        "function": "arrays:add_neighbours_async",
+        "agent": "arrays:add_neighbours_async",
         "rules": problem["rules"],
         "eventually": ["arrays:results_are_arrays"],
         "expected": "arrays:answer_for_a_pair",
     }
-    options = {"keep_arrays": True, "virtual": virtual, "plot": False}
+    options = {"virtual": virtual, "plot": False}
     result = vicinal.run(PAIR, agent=mechanism, private=problem["private"], **options)
     assert (result.passed, result.error) == (True, 0.0)
     assert_answer(vicinal.open_run(result.run_dir).values, problem)
@@ -35,12 +32,3 @@ def test_a_simulated_agent_restarts_with_its_original_arrays():
     faults = {"event": [{"kind": "crash", "agents": ["a"], "at": 0.2, "down": 0.1}]}
     simulation = Simulation(PAIR, agents.add_neighbours_async, faults=faults, **problem)
     assert_answer(simulation.run().results, problem)
-
-
-@pytest.mark.processes
-def test_launch_takes_arrays_only_with_the_key():
-    problem = pair_problem()
-    agent = importlib.import_module("arrays").add_neighbours_async
-    with pytest.raises(TypeError, match=r"private\['a'\].*keep_arrays=True"):
-        launch(PAIR, agent, **problem)
-    assert_answer(launch(PAIR, agent, keep_arrays=True, hosts=1, **problem).results, problem)

@@ -88,14 +88,21 @@ def attach_bytes(size):
 
 
 @pytest.mark.parametrize(
-    ("keep_arrays", "result", "message"),
+    ("rules", "result", "message"),
     [
-        (True, lambda: attach_bytes(34_000_000), r"takes 34,000,\d+ bytes; expected at most 32 MiB"),
-        (False, lambda: {"value": [0.5] * 200_000}, r"takes 1,800,\d+ bytes.*mechanism.agent"),
+        (
+            {"mechanism": "protocol", "function": "arrays:fill"},
+            lambda: attach_bytes(34_000_000),
+            r"takes 34,000,\d+ bytes; expected at most 32 MiB",
+        ),
+        (
+            {"mechanism": "summary"},
+            lambda: {"value": [0.5] * 200_000},
+            r"takes 1,800,\d+ bytes; expected at most 1 MiB",
+        ),
     ],
 )
-def test_a_result_too_large_for_the_broker_becomes_an_error_with_its_size(keep_arrays, result, message):
-    rules = {"mechanism": "protocol", "function": "arrays:fill", "keep_arrays": keep_arrays}
+def test_a_result_too_large_for_the_broker_becomes_an_error_with_its_size(rules, result, message):
     payload = report_format.encode_final_report({"agent": "a", "result": result()}, rules)
     assert re.search(message, report_format.decode_report(payload, "a")[1]["error"])
 

@@ -23,7 +23,7 @@ class Tensor(Buffer):
 
 
 def test_only_a_users_function_can_keep_arrays():
-    rules = {"mechanism": "async", "function": "module:function", "keep_arrays": True}
+    rules = {"mechanism": "async", "function": "module:function"}
     assert references.keeps_arrays(rules)
     for missing in rules:
         assert not references.keeps_arrays({key: value for key, value in rules.items() if key != missing})

@@ -1,4 +1,4 @@
-"""Arrays in the inputs and results of single runs, with and without ``keep_arrays``."""
+"""Arrays in the inputs and results of single runs."""
 
 import gc
 import json
@@ -19,7 +19,7 @@ from vicinal.topologies import ScenarioError, load_scenario
 
 
 def run(protocol, **arguments):
-    defaults = {"keep_arrays": True, "lockstep": True, "plot": False}
+    defaults = {"lockstep": True, "plot": False}
     return vicinal.run(PAIR, agent=protocol, **defaults | arguments)
 
 
@@ -56,15 +56,14 @@ def test_arrays_keep_their_type_and_shape_in_a_run_that_was_moved(tmp_path):
 
 
 @pytest.mark.extended(but=["loaded"])
-@pytest.mark.parametrize("way", ["override", "text", "section", "file", "loaded"])
-def test_the_key_keeps_arrays_wherever_it_is_set(way, tmp_path):
+@pytest.mark.parametrize("way", ["call", "section", "file", "loaded"])
+def test_arrays_are_kept_wherever_the_agent_is_named(way, tmp_path):
     problem = pair_problem(4)
     function = "arrays:add_neighbours"
-    section = {"name": "protocol", "function": function, "rules": problem["rules"], "keep_arrays": True}
+    section = {"agent": function, "rules": problem["rules"]}
     path = write_scenario(tmp_path, problem)
     source, arguments = {
-        "override": (PAIR, {"protocol": function, "overrides": {"mechanism.keep_arrays": True}, **problem}),
-        "text": (PAIR, {"protocol": function, "overrides": "mechanism.keep_arrays=true", **problem}),
+        "call": (PAIR, {"agent": function, **problem}),
         "section": ({"topology": {"edges": PAIR}, "mechanism": section}, {"private": problem["private"]}),
         "file": (path, {"private": problem["private"]}),
         "loaded": (load_scenario(path), {"seed": 1}),
@@ -147,32 +146,25 @@ def test_a_returned_array_must_be_finite():
         run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
 
 
-def test_without_the_key_large_arrays_become_lists_with_a_notice():
-    private = {"a": np.zeros(100_001, bool), "b": {"array_file": "b.npy"}}
-    warned = []
-    result = run("arrays:echo", private=private, warn=warned.append)
-    assert sorted(warned) == sorted(result.notices)
-    assert result.values["a"]["private"] == [False] * 100_001
-    assert result.values["b"]["private"] == private["b"]
-    names_the_door = ["mechanism.agent" in x or "graph, agent" in x for x in result.notices]
-    assert names_the_door == [True] * 3  # file, input and result
+def test_a_long_list_that_is_returned_gets_the_advice_to_use_an_array():
+    result = run("arrays:echo", private={"a": [False] * 100_001, "b": 0})
+    assert any("return NumPy arrays" in notice for notice in result.notices)
+    assert not run("arrays:echo", private={"a": np.zeros(100_001, bool), "b": 0}).notices
 
 
-def test_without_the_key_inputs_too_large_for_a_process_are_refused(tmp_path, monkeypatch):
-    processes = {"keep_arrays": None, "lockstep": False}
-    with pytest.raises(UserError, match=r"agent b take 76 MiB as lists.*stay arrays"):
-        run("arrays:echo", private={"a": 0, "b": np.broadcast_to(1 / 3, 4_000_000)}, **processes)
-    assert not (tmp_path / "runs").exists()
+def test_lists_too_large_for_a_process_are_refused(tmp_path, monkeypatch):
     monkeypatch.setattr("vicinal.runner._launch.hosts.input_size.MAX_INPUT_BYTES", 3000)
     with pytest.raises(UserError, match=r"agent b take .*stay arrays"):
-        run("arrays:echo", private={"a": 0, "b": [0] * 1000}, **processes)
+        run("arrays:echo", private={"a": 0, "b": [0] * 1000}, lockstep=False)
+    assert not (tmp_path / "runs").exists()
 
 
 @pytest.mark.processes
-@pytest.mark.extended("converts 900,000 numbers to JSON several times")
-def test_without_the_key_a_process_can_return_a_large_model():
+@pytest.mark.extended("a large instance")
+def test_a_process_can_return_a_large_model():
     problem = {"private": {"a": 900_000, "b": 1}, "rules": {"value": 1 / 3}}
-    assert run("arrays:fill", lockstep=False, **problem).values["a"] == [1 / 3] * 900_000
+    result = run("arrays:fill", lockstep=False, **problem)
+    np.testing.assert_array_equal(result.values["a"], np.full(900_000, 1 / 3), strict=True)
 
 
 @pytest.mark.processes
@@ -214,6 +206,6 @@ def test_a_file_that_is_longer_than_its_array_is_refused(spoil, tmp_path):
         load_scenario(path)
 
 
-def test_a_configuration_without_the_key_has_no_field_for_it():
+def test_a_mechanisms_configuration_has_no_field_of_a_function():
     config = next(iter(load_scenario("consensus-ratio-er-31").parts("run").values()))
     assert [key for key in config.as_dict() if key.startswith("_")] == []

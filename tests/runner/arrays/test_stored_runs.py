@@ -88,7 +88,7 @@ def test_the_advice_on_a_file_too_large_for_include_names_the_key(tmp_path, monk
     monkeypatch.setattr(bundle, "_MAX_DATA_BYTES", 100)
     (tmp_path / "reader.py").write_text("def read(config):\n    yield open('a.npz')\n")
     path = write_scenario(tmp_path, PROBLEM)
-    (notice,) = load_scenario(path, "mechanism.function=reader:read").notes
+    (notice,) = load_scenario(path, "mechanism.agent=reader:read").notes
     assert "mechanism.agent" in notice
     assert "add include" not in notice
     with pytest.raises(ScenarioError, match=r"mechanism\.agent"):

@@ -7,8 +7,8 @@ from vicinal.runner._request.load_scenario import load_user_scenario
 from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
-ROUNDS = {"name": "protocol", "function": "tests.interface.gossiping:halve"}
-ASYNC = {"name": "async", "function": "tests.interface.gossiping:return_input"}
+ROUNDS = {"name": "protocol", "agent": "tests.interface.gossiping:halve"}
+ASYNC = {"name": "async", "agent": "tests.interface.gossiping:return_input"}
 HOLD = {"kind": "hold", "at": 1.0, "links": [["a", "b"]], "lasts": 1.0}
 
 

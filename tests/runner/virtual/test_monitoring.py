@@ -131,11 +131,7 @@ def test_each_long_estimate_is_compared_before_the_next_displaces_it(
 ):
     monkeypatch.setattr(telemetry, "MAX_VECTOR_BYTES", 40_000)  # two vectors
     loaded = scenario_from_arguments(
-        PAIR,
-        agent=estimate_vectors,
-        rules={"length": length},
-        expected=np.ones(2000),
-        overrides={"mechanism.keep_arrays": True},
+        PAIR, agent=estimate_vectors, rules={"length": length}, expected=np.ones(2000)
     )
     write_estimate_targets(tmp_path, loaded)
     warnings = []

@@ -11,8 +11,8 @@ from vicinal.runner._async_runs import recording
 from vicinal.runner._modes import lockstep
 from vicinal.runner._virtual import virtual_time
 
-IN_ROUNDS = {"name": "protocol", "function": f"{__name__}:count_in_rounds"}
-IN_SECONDS = {"name": "async", "function": f"{__name__}:count_in_seconds", "duration": 1}
+IN_ROUNDS = {"name": "protocol", "agent": f"{__name__}:count_in_rounds"}
+IN_SECONDS = {"name": "async", "agent": f"{__name__}:count_in_seconds", "duration": 1}
 
 
 def count_in_rounds(config):

@@ -172,9 +172,9 @@ def records_steps(config):
     yield Say(to=dict.fromkeys(config.agents), record={"steps": 1})
 
 
-def gives_infinity(config):
+def gives_nan(config):
     yield dict.fromkeys(config.agents, 0.0)
-    yield dict.fromkeys(config.agents, 0.0) | {"b": math.inf}
+    yield dict.fromkeys(config.agents, 0.0) | {"b": math.nan}
 
 
 def has_other_ids(config):
@@ -208,10 +208,10 @@ def test_a_failing_world_is_named(world, text, mode):
 
 
 @pytest.mark.parametrize("mode", SIMULATED)
-def test_the_former_spelling_refuses_an_infinite_reading(mode):
-    text = r"the world, step 1: .*the reading of agent b is inf: .*test_runs.py, line \d+"
+def test_a_reading_that_is_nan_is_refused(mode):
+    text = r"the world, step 1: .*the reading of agent b is nan: .*test_runs.py, line \d+"
     with pytest.raises(RunFailed, match=text):
-        vicinal.run(LINE, agent=gather, world=gives_infinity, **mode)
+        vicinal.run(LINE, agent=gather, world=gives_nan, **mode)
 
 
 @pytest.mark.parametrize(
@@ -273,7 +273,7 @@ def test_the_random_faults_of_simulate_spare_the_world(tmp_path):
     path = tmp_path / "arena.toml"
     path.write_text(
         'topology.edges = [["a", "b"]]\n[mechanism]\nname = "protocol"\nrules.steps = 2\n'
-        'function = "tests.runner.world.plants:gather"\nworld = "tests.runner.world.plants:arena"\n'
+        'agent = "tests.runner.world.plants:gather"\nworld = "tests.runner.world.plants:arena"\n'
     )
     cases = [generate_case(seed, [load_scenario(path)]) for seed in range(30)]
     descriptions = [case.describe() for case in cases]
