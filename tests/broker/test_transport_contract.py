@@ -293,7 +293,7 @@ async def test_a_refused_reconnection_is_retried(library):
 
 
 async def test_a_stalled_broker_is_reported_despite_a_full_write_buffer(make, library, monkeypatch):
-    monkeypatch.setattr(f"broker.{library}_client.KEEPALIVE", 1)
+    monkeypatch.setattr(f"vicinal.broker.{library}_client.KEEPALIVE", 1)
     async with fake_server(CONNACK, then="deaf") as address:
         client = make(address)
         await client.transport.open(WAIT)
@@ -338,7 +338,7 @@ async def test_a_socket_that_closes_before_a_pending_write_is_not_registered(mak
 
 
 def test_a_reset_during_a_burst_is_reported_on_uvloop_without_the_keep_alive(library, monkeypatch):
-    monkeypatch.setattr(f"broker.{library}_client.KEEPALIVE", 3600)
+    monkeypatch.setattr(f"vicinal.broker.{library}_client.KEEPALIVE", 3600)
     errors = []
 
     async def reset(listener, messages):
@@ -378,7 +378,7 @@ async def test_unanswered_subscription(make):
 
 
 async def test_what_exceeds_the_write_limit_is_dropped_and_counted(make, library, monkeypatch):
-    monkeypatch.setattr(f"broker.{library}_client.CLOSE_TIMEOUT", 0.1)
+    monkeypatch.setattr(f"vicinal.broker.{library}_client.CLOSE_TIMEOUT", 0.1)
     async with fake_server(CONNACK, then="deaf") as address:
         client = make(address)
         await client.transport.open()
@@ -450,8 +450,8 @@ def test_flood_on_one_connection_does_not_starve_the_event_loop(library, loop):
 async def test_even_messages_without_content_are_bounded_while_the_broker_does_not_read(
     make, library, monkeypatch
 ):
-    monkeypatch.setattr(f"broker.{library}_client.WRITE_LIMIT", 10_000)
-    monkeypatch.setattr(f"broker.{library}_client.CLOSE_TIMEOUT", 0.1)
+    monkeypatch.setattr(f"vicinal.broker.{library}_client.WRITE_LIMIT", 10_000)
+    monkeypatch.setattr(f"vicinal.broker.{library}_client.CLOSE_TIMEOUT", 0.1)
     async with fake_server(CONNACK, then="deaf") as address:
         client = make(address)
         await client.transport.open()

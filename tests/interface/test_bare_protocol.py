@@ -69,10 +69,9 @@ def test_a_protocol_needs_neither_inputs_nor_a_record(tmp_path):
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"agent": 3}, "top level of a module"),
-        ({"private": {(0, 0): [1.0]}}, "an input for every agent"),
+        ({"agent": 3}, "expected a function"),
         ({"private": {**DATA, "stranger": [1.0]}}, "stranger: no such agent"),
-        ({"private": {**DATA, (0, 0): [np.nan]}}, "finite numbers"),
+        ({"private": {**DATA, (0, 0): [np.nan]}}, "numbers other than NaN"),
         ({"private": [1.0] * 6}, "a dict from each node"),
     ],
 )
@@ -81,11 +80,16 @@ def test_bad_arguments_are_refused_before_the_run(options, message, tmp_path):
         run(tmp_path, **options)
 
 
+def test_an_agent_that_reads_a_missing_input_is_named(tmp_path):
+    with pytest.raises(vicinal.RunFailed, match=r"nothing for \(0, 1\).*an input for every agent"):
+        run(tmp_path, private={(0, 0): [1.0]})
+
+
 def test_a_result_that_is_not_finite_names_the_agent(tmp_path):
-    with pytest.raises(vicinal.RunFailed, match=r"(?s)(?=.*0_0)(?=.*returned nan)"):
+    with pytest.raises(vicinal.RunFailed, match=r"(?s)(?=.*agent \(0, 0\))(?=.*returned nan)"):
         run(tmp_path, agent=return_nan)
 
 
 def test_a_function_of_the_main_script_can_be_given_by_name(tmp_path, monkeypatch):
     monkeypatch.setattr(sys.modules["__main__"], "diffuse", diffuse, raising=False)
-    assert run(tmp_path, agent="__main__:diffuse").mean == pytest.approx(expected(0.2).mean())
+    assert run(tmp_path, agent={"agent": "__main__:diffuse"}).mean == pytest.approx(expected(0.2).mean())

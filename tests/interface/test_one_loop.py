@@ -6,7 +6,7 @@ import threading
 import weakref
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +19,6 @@ from tests.interface.drawn_functions import draw_case, drawn_function, observe_r
 from vicinal import Say
 from vicinal._functions import one_loop
 from vicinal.interface import registry
-from vicinal.node.protocol import Heard
 
 LINKS = [None, {"loss": 0.0}, {"loss": 0.4}, {"up": 0.5}, {"delay": [0, 2], "up": 0.8}]
 
@@ -232,24 +231,3 @@ def test_a_slow_step_and_ctrl_c_name_an_agent_whose_generator_has_no_config(capl
         vicinal.run([((0, 0), (0, 1))], start, lockstep=True, overrides={"synchrony.step_timeout": 0.05})
     assert "a step of agent (0, 1) in wait" in caplog.text
     assert "interrupted agent (0, 1) in wait" in caplog.text
-
-
-def test_a_subclass_of_heard_may_have_its_own_broadcasts():
-    @dataclass(slots=True)
-    class Slotted(Heard):
-        pass
-
-    class Assigning(Slotted):
-        pass
-
-    class Overriding(Heard):
-        broadcasts = "its own"
-
-    class Both(Assigning, Overriding):
-        pass
-
-    heard = Assigning({0: 1, 1: None})
-    assert heard.broadcasts == {0: 1}
-    heard.broadcasts = 5
-    assert heard.broadcasts == 5
-    assert Both({}).broadcasts == "its own"

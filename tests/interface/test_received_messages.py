@@ -57,7 +57,7 @@ def take_one_of_each(config):
 
 def test_the_parts_of_a_message_are_copied_too(tmp_path):
     options = {"private": INPUTS, "lockstep": True, "out": tmp_path / "run", "plot": False}
-    result = vicinal.run(STAR, agent=take_one_of_each, **options)
+    result = vicinal.run(STAR, take_one_of_each, overrides={"synchrony.exact": False}, **options)
     assert result.numbers["values"] == {agent: [9.0] * 4 for agent in INPUTS}
 
 

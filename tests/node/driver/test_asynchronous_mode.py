@@ -388,7 +388,7 @@ def test_store_of_another_format_is_ignored():
     store.reset(StoredState(0, 0))
     store.append([b"nothing of ours"])
     wire = Wire(store=store)
-    assert wire.agent.amnesic
+    assert wire.agent.owes_new_epoch
 
 
 def test_a_restart_resumes_from_the_latest_snapshot():

@@ -88,13 +88,6 @@ def test_an_async_function_or_a_class_is_no_protocol_and_an_own_error_is_kept():
         start_protocol(lambda config: len(config), 3)
 
 
-def test_a_missing_time_is_zero_and_an_invalid_one_is_left_for_the_driver_to_refuse():
-    say = Say(takes="long")
-    assert say.takes == "long"
-    del say.takes
-    assert say.takes == 0.0
-
-
 def test_until_all_return_needs_a_generator_and_a_diameter_from_zero():
     assert list(until_all_return(script(), diameter=0)) == []
     with pytest.raises(ValueError, match="-1"):

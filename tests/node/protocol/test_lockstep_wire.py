@@ -63,7 +63,7 @@ def test_plain_lockstep_delivers_the_object_itself_and_notices_a_part_that_would
     body = (1, {"x": inner})
     wire, heard = send_from_hub(Say(body))
     assert heard["a"][0].messages[HUB] is body
-    assert len(wire.notices) == notices
+    assert len(wire.list_notices()) == notices
 
 
 def test_plain_lockstep_refuses_a_number_that_is_not_finite_and_shows_the_message():
@@ -79,7 +79,7 @@ def test_a_message_may_fill_the_size_limit_with_its_header_and_no_more(direct):
     for excess in (0, 1):
         wire = LockstepWire(CONFIGS, exact=False)
         wire.transmit(0, kind, {HUB: Say(bytes(room + excess), to={"a": direct}, kind=kind)})
-        assert len(wire.notices) == excess
+        assert len(wire.list_notices()) == excess
 
 
 def test_exact_lockstep_applies_the_size_limit_to_each_direct_message_alone():

@@ -18,7 +18,7 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 PROBLEM = pair_problem(5_000)  # large enough for temporary files
 PROBLEM["private"]["b"]["rows"] = PROBLEM["private"]["a"]["rows"].copy()  # two arrays with one name
-OPTIONS = {"agent": "arrays:add_neighbours", "lockstep": True, "out": "out"}
+OPTIONS = {"agent": {"agent": "arrays:add_neighbours"}, "lockstep": True, "out": "out"}
 JOBS = {
     "run": lambda: vicinal.run(PAIR, **PROBLEM, **OPTIONS, plot=False).passed,
     "sweep": lambda: vicinal.sweep(PAIR, **PROBLEM, **OPTIONS, library="pyarrow")["kept"][0].as_py(),
@@ -58,7 +58,7 @@ def test_a_loaded_scenario_outlives_the_folders_of_its_jobs(changes, tmp_path):
 
 def test_a_result_outlives_its_folder():
     rows = PROBLEM["private"]["a"]["rows"]
-    options = OPTIONS | {"agent": "arrays:record_private"}
+    options = OPTIONS | {"agent": {"agent": "arrays:record_private"}}
     result = vicinal.run(PAIR, private={"a": rows, "b": rows}, expected=rows, plot=False, **options)
     shutil.rmtree("out")
     assert "passed" in str(result)
@@ -83,5 +83,5 @@ def test_only_the_owner_reads_the_arrays_in_a_public_folder(size):
 @pytest.mark.parametrize("count", [2_000, 2_001])
 def test_thousands_of_arrays_get_the_advice_to_stack_them(count):
     private = {"a": [np.full(51, k) for k in range(count)], "b": []}
-    loaded = scenario_from_arguments(PAIR, agent="arrays:echo", private=private)
+    loaded = scenario_from_arguments(PAIR, agent={"agent": "arrays:echo"}, private=private)
     assert any("numpy.stack" in note for note in loaded.notes) == (count > 2_000)

@@ -18,9 +18,9 @@ from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies import ScenarioError, load_scenario
 
 
-def run(protocol, **arguments):
+def run(function, **arguments):
     defaults = {"lockstep": True, "plot": False}
-    return vicinal.run(PAIR, agent=protocol, **defaults | arguments)
+    return vicinal.run(PAIR, {"agent": function}, **defaults | arguments)
 
 
 @pytest.mark.processes
@@ -28,7 +28,7 @@ def test_every_mode_returns_the_same_arrays():
     problem = pair_problem()
     result = assert_same_in_all_modes(
         PAIR,
-        agent="arrays:add_neighbours",
+        agent={"agent": "arrays:add_neighbours"},
         expected="arrays:answer_for_a_pair",
         **problem,
     )
@@ -63,7 +63,7 @@ def test_arrays_are_kept_wherever_the_agent_is_named(way, tmp_path):
     section = {"agent": function, "rules": problem["rules"]}
     path = write_scenario(tmp_path, problem)
     source, arguments = {
-        "call": (PAIR, {"agent": function, **problem}),
+        "call": (PAIR, {"agent": {"agent": function}, **problem}),
         "section": ({"topology": {"edges": PAIR}, "mechanism": section}, {"private": problem["private"]}),
         "file": (path, {"private": problem["private"]}),
         "loaded": (load_scenario(path), {"seed": 1}),

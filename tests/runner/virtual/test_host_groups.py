@@ -18,11 +18,10 @@ from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.runner._record.recording.send_logs import take_reported_logs
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner._virtual.virtual_time import run_virtual
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
-GROUPS = {"broker.connections": "group", "synchrony.exact": True, "record.every": 0}
+GROUPS = {"broker.connections": "group", "record.every": 0}
 COUNTED = ("result", "rounds", "received", "heard_from", "neighbours")
 
 
@@ -98,20 +97,17 @@ def test_groups_give_the_values_counts_costs_and_notices_of_single_agents(seed, 
 
 @pytest.mark.extended(but=["0", "1"])
 @pytest.mark.parametrize("seed", range(30))
-def test_an_early_return_fails_as_in_lockstep_wherever_the_cut_is(seed):
+def test_an_early_return_ends_as_in_lockstep_wherever_the_cut_is(seed):
     rng = random.Random(seed)
     graph, shares = draw_network(rng)
     early = rng.choice(sorted(graph))
     loaded = load(graph, group_protocols.chatter, {i: rng.randint(0, 2) if i == early else 3 for i in graph})
-    with pytest.raises(RunFailed, match=rf"\['{early}'\] returned"):
-        run_scenario_in_lockstep(loaded.parts("run"))
-    with pytest.raises(AgentError, match=rf"\['{early}'\] returned"):
-        run_in_groups(loaded, shares)
+    in_lockstep, _ = run_scenario_in_lockstep(loaded.parts("run"))
+    assert select(run_in_groups(loaded, shares), COUNTED) == select(in_lockstep, COUNTED)
 
 
 MISTAKES = {
     "raises": r"^agent b, round 0: KeyError: 'price' \(.*group_protocols.py, line \d+\)$",
-    "returns": r"^round 0: \['b'\] returned",
     "not finite": r"^agent b, round 1: ValueError: a number in the message is not finite",
     "not encodable": r"^agent b, round 1: TypeError: cannot encode set",
     "other kind": r"b sent (kind )?'other'|^agent b, round 1: neighbour . sent kind ''",

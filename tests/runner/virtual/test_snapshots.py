@@ -44,7 +44,8 @@ def test_arrays_come_back_writable(caplog):
             arrays["n"] += 1
         return first, arrays
 
-    assert run(add).values["a"] == [64, {"x": [40.0], "n": [80]}]
+    first, arrays = run(add).values["a"]
+    assert (first, arrays["x"].tolist(), arrays["n"].tolist()) == (64, [40.0], [80])
     assert caplog.messages == []
 
 

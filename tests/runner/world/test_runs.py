@@ -1,6 +1,5 @@
 """Test that a world gives a plain loop's bits, and counts for nothing in the network."""
 
-import dataclasses
 import math
 import threading
 from pathlib import Path
@@ -12,7 +11,7 @@ import pytest
 
 import vicinal
 from tests.runner.world.plants import LINE, STEPS, arena, gather, gather_in_a_loop, gather_without_world
-from vicinal.mechanisms import AgentConfig, Say
+from vicinal.mechanisms import Say
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import together
 from vicinal.node.protocol._world import name_world
@@ -253,20 +252,6 @@ def test_a_reading_may_be_as_large_as_a_message():
 
     result = run(look, camera, [("a", "b")], lockstep=True, overrides={"mechanism.max_message_mib": 2})
     assert result.values["a"] == 150_000
-
-
-def test_a_subclass_of_the_configuration_may_have_its_own_world():
-    @dataclasses.dataclass(frozen=True, kw_only=True)
-    class Config(AgentConfig):
-        world: int | None
-
-    assert [Config("a", "run", (), (), {}, {}, world=x).world for x in (4, None)] == [4, None]
-
-
-def test_a_configuration_that_was_pickled_without_the_worlds_fields_is_whole():
-    config, restored = AgentConfig("a", "run", (), (), {}, {}, seed=3), object.__new__(AgentConfig)
-    restored.__setstate__(config.__getstate__()[:-2])
-    assert restored.as_dict() == config.as_dict()
 
 
 def test_the_random_faults_of_simulate_spare_the_world(tmp_path):
