@@ -128,7 +128,7 @@ def test_a_text_is_cut_only_if_it_exceeds_the_width():
 
 
 def test_an_agent_with_an_unusable_name_does_not_take_that_of_another():
-    diagram = draw_diagram([TraceEvent(0, DELIVERED, "end", "agent0", "x")], ["end", "agent0"])
+    diagram = draw_diagram([TraceEvent(0, DELIVERED, "end", "agent0", "x")], ["end", "agent0"], {})
     handles = [line.split()[1] for line in diagram.splitlines() if "participant" in line]
     assert len(set(handles)) == 2
     assert f"{handles[1]}->>{handles[0]}:" in diagram

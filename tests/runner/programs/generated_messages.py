@@ -117,10 +117,10 @@ def compare_modes(seed, threads):
             assert library["num_threads"] == threads
     result = assert_same_in_all_modes(
         [("a", "b"), ("b", "c")],
-        agent=exchange,
+        exchange,
         seed=seed,
         hosts=1,
-        overrides={"synchrony.exact": True, "record.every": 0},
+        overrides={"record.every": 0},
     )
     drawn = {name for value in result.values.values() for name in value["drawn"]}
     assert drawn == {*LEAVES, *CONTAINERS}

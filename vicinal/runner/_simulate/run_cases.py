@@ -295,7 +295,7 @@ def run_seed(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SeedResult:
 
 
 def simulate_seeds(
-    seeds: Iterable[int], jobs: int = 1, scenarios: Sequence[LoadedScenario] = ()
+    seeds: Iterable[int], jobs: int, scenarios: Sequence[LoadedScenario] = ()
 ) -> Iterator[SeedResult]:
     """Simulate seeds in ``jobs`` processes, yielding results in order of completion."""
     work = partial(run_seed, scenarios=scenarios)

@@ -238,6 +238,6 @@ def encode_properties(properties: Iterable[bytes] = (), *, is_v5: bool) -> bytes
     return encode_variable_number(len(data)) + data
 
 
-def encode_packet(kind: Kind, body: bytes = b"", flags: int = 0) -> bytes:
+def encode_packet(kind: Kind, body: bytes, flags: int = 0) -> bytes:
     """Return a whole packet. Only a PUBLISH takes ``flags``."""
     return bytes([kind << 4 | kind.flags | flags]) + encode_variable_number(len(body)) + body

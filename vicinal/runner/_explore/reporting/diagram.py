@@ -25,14 +25,11 @@ _KEYWORDS = re.compile(
 _SPECIAL = re.compile(r"[#;%<>&$`\x00-\x1f\x7f-\x9f\u2028\u2029]|:(?=\S)")
 
 
-def draw_diagram(
-    events: Sequence[TraceEvent], agents: Sequence[str], nodes: Mapping[str, Hashable] | None = None
-) -> str:
+def draw_diagram(events: Sequence[TraceEvent], agents: Sequence[str], nodes: Mapping[str, Hashable]) -> str:
     """Return the diagram of ``events``. It shows those of the ``agents`` that take part in them.
 
     If they have ``nodes``, they are called by those, and stand in their order.
     """
-    nodes = nodes or {}
     places = {agent: place for place, agent in enumerate(nodes)}
     agents = sorted(agents, key=lambda agent: places.get(agent, len(places)))
     involved = {name for event in events for name in (event.agent, event.sender)}

@@ -138,7 +138,7 @@ class VirtualLoop(_BaseLoop):
         hash_offset: keeps its tasks apart from those of other loops, in asyncio's set of all tasks.
     """
 
-    def __init__(self, clock: VirtualClock, on_timer: Callable[[], None], rate: float = 1.0) -> None:
+    def __init__(self, clock: VirtualClock, on_timer: Callable[[], None], rate: float) -> None:
         self.ready: deque[CallbackHandle] = deque()
         self.callbacks_run = 0
         self.error: BaseException | None = None

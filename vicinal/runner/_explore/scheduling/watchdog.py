@@ -23,7 +23,7 @@ class StepTooLong(Spinning):
 
 
 @contextlib.contextmanager
-def watch_for_endless_steps(step_timeout: float | None = None) -> Iterator[None]:
+def watch_for_endless_steps(step_timeout: float | None) -> Iterator[None]:
     """Raise ``StepTooLong`` in any step that takes more than ``step_timeout`` CPU seconds, or the default.
 
     This needs a timer signal. It therefore does nothing on Windows, outside the main thread, or if the

@@ -188,7 +188,7 @@ class _Shrinker:
                     start += chunk
             chunk //= 2
 
-    def try_other_seeds(self, seconds: float = math.inf) -> None:
+    def try_other_seeds(self, seconds: float) -> None:
         """Move the last few events to earlier times, and try them with other seeds.
 
         With random timeouts, deleting an early event changes all that follows, so deletion alone gets stuck.
