@@ -321,7 +321,7 @@ def test_the_broker_lets_no_message_travel_against_an_edge(scenario):
     ring = {"nodes": ["a", "b", "c"], "edges": [["a", "b"], ["b", "c"], ["c", "a"]], "directed": True}
     grant = create_agent_grant("r", load_scenario(scenario, {"topology": ring}).parts("r")["a"])
     direct = [topic for topic in (*grant.publish, *grant.subscribe) if "/to/" in topic]
-    assert direct == [topics.to("r", "a", "c"), topics.to("r", "b", "a")]
+    assert direct == [topics.to("r", "a", "b"), topics.to("r", "c", "a")]
 
 
 @pytest.mark.extended("starts real processes")

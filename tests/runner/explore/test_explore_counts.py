@@ -68,6 +68,7 @@ def test_the_counts_add_up_the_runs(set_plans):
     ) == Exploration(
         runs=10,
         complete_runs=9,
+        options_off=("hold", "stall"),
         steps=steps,
         faults={"crash": 1, "pause": 1, "permanent crash": 1},
         rates={"loss": 6},

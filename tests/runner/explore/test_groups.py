@@ -79,7 +79,8 @@ def run_in_one_group(faults):
 @pytest.mark.extended("starts real processes")
 def test_a_run_keeps_messages_in_memory_if_faults_strike_only_processes():
     result = run_in_one_group({"event": [CRASH]})
-    assert (result.values["a"], result.messages, result.notices) == (True, 22, [])
+    assert (result.values["a"], result.messages) == (True, 22)
+    assert result.notices == ["the run ended before 1 of its 1 faults could happen"]
 
 
 @pytest.mark.processes

@@ -188,7 +188,7 @@ def test_a_class_of_another_shape_is_refused(cls, text):
 
 
 def test_run_does_not_take_a_dict_of_classes_for_a_mechanism():
-    with pytest.raises(vicinal.UserError, match="chooses its role"):
+    with pytest.raises(vicinal.ScenarioError, match="chooses its role"):
         vicinal.run(PAIR, {"server": Service, "client": Service}, duration=1)
 
 

@@ -12,7 +12,7 @@ from collections import OrderedDict
 import pytest
 
 from tests.runner.explore.examples import FOLDER
-from vicinal import Failure, ScenarioError, Simulation, explore, run
+from vicinal import Failure, Simulation, UserError, explore, run
 from vicinal.agents import KeyValue, Operation, Register, Undecided, check_linearizable, linearizable
 from vicinal.node._async.linearizability import _Search, _shorten
 
@@ -303,7 +303,7 @@ def test_explore_refutes_the_shortcuts_of_the_raft_example(shortcut):
 
 
 def test_processes_refuse_drift():
-    with pytest.raises(ScenarioError, match=r"faults\.drift: got 0\.1"):
+    with pytest.raises(UserError, match=r"faults\.drift: .*expected virtual=True"):
         run(SERVERS, raft["raft"], faults={"drift": 0.1})
 
 

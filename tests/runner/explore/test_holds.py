@@ -7,7 +7,7 @@ import pytest
 
 from benchmarks.etcd_bugs import STORIES
 from tests.harness.network import Network, parts_of, to_directed_graph
-from vicinal import Failure, Simulation, run
+from vicinal import Failure, Simulation, UserError, run
 from vicinal.topologies import ScenarioError, load_scenario
 
 PAIR = [("a", "b")]
@@ -99,7 +99,7 @@ def test_only_a_simulation_of_async_agents_takes_a_hold():
         yield
 
     refusal = r"faults\.event\[0\]\.kind.*only simulated async agents"
-    with pytest.raises(ScenarioError, match=refusal):
+    with pytest.raises(UserError, match=r"faults\.event\[0\]\.kind: processes cannot hold messages"):
         run(PAIR, count, faults={"event": [HOLD]})
     with pytest.raises(ValueError, match=refusal):
         Network(parts_of(to_directed_graph(PAIR, False)[0]), protocol, 0, {"event": [HOLD]})

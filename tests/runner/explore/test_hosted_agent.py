@@ -18,6 +18,7 @@ from vicinal.node._process.async_agents import start_wave
 from vicinal.node._process.async_agents.clock import RunClock
 from vicinal.node._process.async_agents.hosted_agent import HostedAsyncAgent
 from vicinal.node._process.ticker import tick_agents_forever
+from vicinal.node._user_code.nodes import tell_nodes
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._record.measurements.batch import decode_batch
 
@@ -37,7 +38,8 @@ class Process:
     def __init__(self, function, rules=None, *, duration=30.0, agent="a", on_publish=None, **start):
         contract = {"function": f"{function.__module__}:{function.__name__}", "rules": rules or {}}
         contract |= {"duration": duration, "tick": 0.01, "seed": 0}
-        part = replace(parts_of([("a", "b")])[agent], contract=contract, utility={"value": {}})
+        configs = tell_nodes(parts_of([("a", "b")]), {"a": "a", "b": "b"}, {})
+        part = replace(configs[agent], contract=contract, utility={"value": {}})
         self.clock, self.errors, self.sent, self.status = RunClock(start, "launch"), [], [], None
         self.on_publish = on_publish or (lambda: None)
         self.agent = HostedAsyncAgent(part, start, self.clock, self.publish, self.errors.append, print)

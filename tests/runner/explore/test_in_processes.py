@@ -22,7 +22,7 @@ def test_first_messages_arrive_and_the_outcome_is_that_of_the_simulation(hosts):
 
 @pytest.mark.extended("starts real processes")
 def test_a_killed_agent_keeps_its_store_and_its_clock():
-    assert run(EDGE, agents.die_after_sending).values == {"a": "restarted", "b": [7, True]}
+    assert run(EDGE, agents.die_after_sending).values == {"a": "restarted", "b": (7, True)}
 
 
 @pytest.mark.extended("starts real processes")

@@ -79,12 +79,12 @@ async def publish_at(node):
 
 
 @pytest.mark.parametrize(("time", "is_late"), [(9.9, False), (10, True), (60, True)])
-def test_a_message_after_the_end_gives_a_notice_that_fails_no_strict_run(time, is_late):
+def test_a_message_after_the_end_gives_a_notice_that_fails_a_strict_run(time, is_late):
     overrides = {"notices.strict": True, "notices.ignore": ["not-checked"], "mechanism.intercept": True}
     result = vicinal.run(
         [("a", "b")], publish_at, duration=10, rules={"at": time}, overrides=overrides, virtual=True
     )
-    assert result.passed
+    assert result.passed is not is_late
     assert ["never sends the message to 'valve/set'" in text for text in result.notices] == [True] * is_late
 
 

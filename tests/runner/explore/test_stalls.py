@@ -147,7 +147,5 @@ def test_a_crash_during_a_stall_does_not_blame_an_exception_that_is_on_its_way(t
 
 
 def test_processes_refuse_a_stall():
-    with pytest.raises(
-        vicinal.ScenarioError, match=r"faults.event\[0\].turns: .*only simulated async agents"
-    ):
+    with pytest.raises(vicinal.UserError, match=r"faults.event\[0\].turns: processes cannot stall"):
         vicinal.run(PAIR, leak_slot, faults={"event": [stall(1)]})

@@ -80,7 +80,7 @@ def test_a_strike_follows_its_step_and_loses_its_messages_only_if_it_is_mute(act
     assert all(1 <= event.at <= 1.000001 for event in world.events)
     longest = {"restart": 0.002, "drop": 2 * INSTANT}.get(action, 0.15)
     assert longest / 3 < event_end_time(world.events[-1]) - 1 < longest
-    assert world.snapshot.states["b"]["heard"] == [1.125] * arrives + [2.125, 3.125]
+    assert world.snapshot.states["b"]["heard"] == (1.125,) * arrives + (2.125, 3.125)
     assert world.members["a"].starts == 1 + ("crash" in kinds)
     assert world.struck == {SENDS}
     assert_replays(world)
@@ -121,7 +121,7 @@ def test_the_first_rule_that_fires_and_has_something_to_do_applies():
 def test_a_strike_does_not_reach_back_to_a_message_of_the_same_instant():
     world = strike(rule("isolate", mute=True), sends={"a": [1], "b": [1]}, target="b")
     assert len(world.events) == 1
-    assert world.snapshot.states["b"]["heard"] == [1.125]
+    assert world.snapshot.states["b"]["heard"] == (1.125,)
     assert_replays(world)
 
 

@@ -141,8 +141,8 @@ def test_a_slip_gets_its_remedy(slip, advice):
 
 def test_an_agent_may_wrap_its_send():
     async def agent(node):
-        node._send = node.send
-        node.send = lambda to, body: node._send(to, body + 1)
+        send = node.send
+        node.send = lambda to, body: send(to, body + 1)
         node.send(node.neighbours[0], 1)
         return (await node.receive()).body
 
