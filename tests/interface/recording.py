@@ -52,7 +52,7 @@ async def halve_async(node):
 
 def _count_neighbours(config):
     counts = []
-    kind = config.agent if config.rules.get("misaligned") else "busy"
+    kind = str(config.agent) if config.rules.get("misaligned") else "busy"
     for _ in range(config.private):
         heard = yield Say(config.rules.get("body", 1.0), kind=kind, accepts=shapes.REAL)
         counts.append(sum(body is not None for body in heard.messages.values()))

@@ -92,4 +92,6 @@ def test_a_result_that_is_not_finite_names_the_agent(tmp_path):
 
 def test_a_function_of_the_main_script_can_be_given_by_name(tmp_path, monkeypatch):
     monkeypatch.setattr(sys.modules["__main__"], "diffuse", diffuse, raising=False)
-    assert run(tmp_path, agent={"agent": "__main__:diffuse"}).mean == pytest.approx(expected(0.2).mean())
+    assert run(
+        tmp_path, agent={"agent": "__main__:diffuse", "rules": RULES}, rules=None
+    ).mean == pytest.approx(expected(0.2).mean())

@@ -20,12 +20,12 @@ def chatter(config):
     for round_ in range(config.private):
         bodies = [None, x, x.T, x.astype(np.float32), [round_, x[0, 0]], {"x": x, "n": [1]}, "text"]
         receivers = [*config.out_neighbours]
-        if not config.rules.get("only_neighbours"):  # the former spelling allows other names, with a notice
-            receivers += [*config.in_neighbours, "nobody"]
+        if not config.rules.get("only_neighbours"):  # those who do not listen cause a notice
+            receivers += config.in_neighbours
         to = {j: rng.choice(bodies) for j in receivers if rng.random() < 0.3}
         heard = yield Say(rng.choice(bodies), to=to, record={"sum": x.sum()})
-        received.append(repr((heard.messages, heard.direct)))
-        for body in (*heard.messages.values(), *heard.direct.values()):
+        received.append(repr((heard.broadcasts, heard.direct, heard.gone)))
+        for body in (*heard.broadcasts.values(), *heard.direct.values()):
             if isinstance(body, dict):
                 body = body.pop("x")  # which no other listener may notice
             if isinstance(body, np.ndarray):
@@ -52,7 +52,7 @@ def misbehave(config):
         case "not finite":
             yield Say(math.nan)
         case "not encodable":
-            yield Say(1.0, to={j: {1, 2} for j in config.out_neighbours})
+            yield Say(1.0, to={j: object() for j in config.out_neighbours})
         case "long":
             yield Say(bytes(600_000))
         case "other kind":

@@ -1,9 +1,16 @@
+import importlib
+
 import numpy as np
 
 from tests.runner.arrays import agents
 
 PAIR = [("a", "b")]
 LARGE = 300_000  # entries of float32, enough for a mapped file and for a report above 1 MiB
+
+
+def import_agents():
+    """Return the copy of ``agents`` that is the user's package in the current test."""
+    return importlib.import_module("arrays")
 
 
 def pair_problem(size=LARGE, **rules):

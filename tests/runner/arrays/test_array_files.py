@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem, write_scenario
+from tests.runner.arrays.problems import PAIR, assert_answer, import_agents, pair_problem, write_scenario
 from vicinal._cli.entry_point import main
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.topologies import load_scenario
@@ -18,10 +18,12 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 PROBLEM = pair_problem(5_000)  # large enough for temporary files
 PROBLEM["private"]["b"]["rows"] = PROBLEM["private"]["a"]["rows"].copy()  # two arrays with one name
-OPTIONS = {"agent": {"agent": "arrays:add_neighbours"}, "lockstep": True, "out": "out"}
+OPTIONS = {"lockstep": True, "out": "out"}
 JOBS = {
-    "run": lambda: vicinal.run(PAIR, **PROBLEM, **OPTIONS, plot=False).passed,
-    "sweep": lambda: vicinal.sweep(PAIR, **PROBLEM, **OPTIONS, library="pyarrow")["kept"][0].as_py(),
+    "run": lambda: vicinal.run(PAIR, import_agents().add_neighbours, **PROBLEM, **OPTIONS, plot=False).passed,
+    "sweep": lambda: vicinal.sweep(
+        PAIR, import_agents().add_neighbours, **PROBLEM, **OPTIONS, library="pyarrow"
+    )["kept"][0].as_py(),
     "run command": lambda: main(["run", "pair.toml", "--lockstep"]) == 0,
     "sweep command": lambda: main(["sweep", "pair.toml", "--lockstep", "--seeds", "0", "--jobs", "1"]) == 0,
 }
@@ -58,8 +60,8 @@ def test_a_loaded_scenario_outlives_the_folders_of_its_jobs(changes, tmp_path):
 
 def test_a_result_outlives_its_folder():
     rows = PROBLEM["private"]["a"]["rows"]
-    options = OPTIONS | {"agent": {"agent": "arrays:record_private"}}
-    result = vicinal.run(PAIR, private={"a": rows, "b": rows}, expected=rows, plot=False, **options)
+    agent = import_agents().record_private
+    result = vicinal.run(PAIR, agent, private={"a": rows, "b": rows}, expected=rows, plot=False, **OPTIONS)
     shutil.rmtree("out")
     assert "passed" in str(result)
     np.testing.assert_array_equal(result.values["a"], rows)
@@ -68,14 +70,16 @@ def test_a_result_outlives_its_folder():
 def test_a_resumed_sweep_replaces_a_damaged_array():
     assert JOBS["sweep"]()
     next(Path("out/arrays").iterdir()).write_text("damaged")
-    table = vicinal.sweep(PAIR, **PROBLEM, **OPTIONS, seeds=2, library="pyarrow")
+    table = vicinal.sweep(
+        PAIR, import_agents().add_neighbours, **PROBLEM, **OPTIONS, seeds=2, library="pyarrow"
+    )
     assert table["error"].to_pylist() == [None, None]
 
 
 @pytest.mark.parametrize("size", [3, 5_000])
 def test_only_the_owner_reads_the_arrays_in_a_public_folder(size):
     Path("out").mkdir(0o755)
-    vicinal.sweep(PAIR, **pair_problem(size), **OPTIONS, library="pyarrow")
+    vicinal.sweep(PAIR, import_agents().add_neighbours, **pair_problem(size), **OPTIONS, library="pyarrow")
     paths = [Path("out/arrays"), *Path("out/arrays").iterdir()]
     assert [path.stat().st_mode & 0o777 for path in paths] == [0o700, 0o600, 0o600, 0o600]
 
@@ -83,5 +87,5 @@ def test_only_the_owner_reads_the_arrays_in_a_public_folder(size):
 @pytest.mark.parametrize("count", [2_000, 2_001])
 def test_thousands_of_arrays_get_the_advice_to_stack_them(count):
     private = {"a": [np.full(51, k) for k in range(count)], "b": []}
-    loaded = scenario_from_arguments(PAIR, agent={"agent": "arrays:echo"}, private=private)
+    loaded = scenario_from_arguments(PAIR, agent=import_agents().echo, private=private)
     assert any("numpy.stack" in note for note in loaded.notes) == (count > 2_000)

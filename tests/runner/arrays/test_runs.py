@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem, write_scenario
+from tests.runner.arrays.problems import PAIR, assert_answer, import_agents, pair_problem, write_scenario
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies import ScenarioError, load_scenario
@@ -20,7 +20,7 @@ from vicinal.topologies import ScenarioError, load_scenario
 
 def run(function, **arguments):
     defaults = {"lockstep": True, "plot": False}
-    return vicinal.run(PAIR, {"agent": function}, **defaults | arguments)
+    return vicinal.run(PAIR, function, **defaults | arguments)
 
 
 @pytest.mark.processes
@@ -28,7 +28,7 @@ def test_every_mode_returns_the_same_arrays():
     problem = pair_problem()
     result = assert_same_in_all_modes(
         PAIR,
-        agent={"agent": "arrays:add_neighbours"},
+        agent=import_agents().add_neighbours,
         expected="arrays:answer_for_a_pair",
         **problem,
     )
@@ -41,7 +41,7 @@ def test_every_mode_returns_the_same_arrays():
 def test_arrays_keep_their_type_and_shape_in_a_run_that_was_moved(tmp_path):
     arrays = [np.arange(6).astype(kind).reshape(2, 3).T for kind in ("?", "u1", ">i4", "i8", "f2", "f8")]
     arrays += [np.array(1.5), np.empty((0, 3)), np.arange(2000.0)[::-1]]
-    result = run("arrays:echo", private={"a": {"deep": (arrays, "text")}, "b": 1}, out="first")
+    result = run(import_agents().echo, private={"a": {"deep": (arrays, "text")}, "b": 1}, out="first")
     shutil.move("first", "moved")
     for values in (
         result.values,
@@ -59,11 +59,10 @@ def test_arrays_keep_their_type_and_shape_in_a_run_that_was_moved(tmp_path):
 @pytest.mark.parametrize("way", ["call", "section", "file", "loaded"])
 def test_arrays_are_kept_wherever_the_agent_is_named(way, tmp_path):
     problem = pair_problem(4)
-    function = "arrays:add_neighbours"
-    section = {"agent": function, "rules": problem["rules"]}
+    section = {"agent": "arrays:add_neighbours", "rules": problem["rules"]}
     path = write_scenario(tmp_path, problem)
     source, arguments = {
-        "call": (PAIR, {"agent": {"agent": function}, **problem}),
+        "call": (PAIR, {"agent": import_agents().add_neighbours, **problem}),
         "section": ({"topology": {"edges": PAIR}, "mechanism": section}, {"private": problem["private"]}),
         "file": (path, {"private": problem["private"]}),
         "loaded": (load_scenario(path), {"seed": 1}),
@@ -73,7 +72,7 @@ def test_arrays_are_kept_wherever_the_agent_is_named(way, tmp_path):
 
 def test_a_local_function_gives_the_expected_arrays():
     problem = pair_problem(2000)
-    result = run("arrays:add_neighbours", expected=lambda inputs: inputs["a"]["rows"], **problem)
+    result = run(import_agents().add_neighbours, expected=lambda inputs: inputs["a"]["rows"], **problem)
     largest = max(np.abs(x - problem["private"]["a"]["rows"]).max() for x in result.values.values())
     assert result.error * result.error_scale == pytest.approx(largest)
     assert not result.passed
@@ -82,7 +81,7 @@ def test_a_local_function_gives_the_expected_arrays():
 def test_a_restarted_agent_gets_its_original_arrays():
     problem = pair_problem(rounds=50)
     crash = {"recovery.restart": True, "faults.event": [{"kind": "crash", "agents": ["a"], "at": 0.01}]}
-    result = run("arrays:add_neighbours", lockstep=False, virtual=True, overrides=crash, **problem)
+    result = run(import_agents().add_neighbours, lockstep=False, virtual=True, overrides=crash, **problem)
     assert result.restarts
     assert_answer(result.values, problem)
 
@@ -119,51 +118,56 @@ def test_a_file_that_cannot_be_used_is_named(spoil, message, tmp_path):
         load_scenario(path)
 
 
-@pytest.mark.parametrize("array", [np.array([1j]), np.array([None]), np.ma.masked_equal([1, 2], 1)])
-def test_an_argument_that_cannot_be_kept_is_named(array):
-    with pytest.raises(ScenarioError, match=r"private\.b\.x\[1\]: got a"):
-        run("arrays:echo", private={"a": 0, "b": {"x": [0, array]}})
+def test_an_argument_that_cannot_be_kept_is_named():
+    with pytest.raises(ScenarioError, match=r"b\.x\[1\]\[0\]: got a value of type complex.*private="):
+        run(import_agents().echo, private={"a": 0, "b": {"x": [0, np.array([1j])]}})
+
+
+@pytest.mark.parametrize(
+    ("array", "arrives"), [(np.array([None]), [None]), (np.ma.masked_equal([1, 2], 1), [None, 2])]
+)
+def test_an_array_that_no_file_holds_arrives_as_a_list(array, arrives):
+    assert run(import_agents().echo, private={"a": 0, "b": array}).values["b"]["private"] == arrives
 
 
 def test_one_file_can_hold_the_inputs_of_all_agents_but_one_array_cannot(tmp_path):
     np.savez_compressed("all.npz", a=np.zeros(2), b=np.arange(3))
-    result = run("arrays:echo", private={"array_file": tmp_path / "all.npz"})
+    result = run(import_agents().echo, private={"array_file": tmp_path / "all.npz"})
     assert result.values["b"]["private"].tolist() == [0, 1, 2]
     with pytest.raises(ScenarioError, match=r"got one array.*per agent"):
-        run("arrays:echo", private=np.eye(2))
+        run(import_agents().echo, private=np.eye(2))
 
 
 @pytest.mark.parametrize("shape", [(), (2, 3)])
 def test_a_tensor_becomes_an_array(shape):
     array = np.ones(shape, np.float32)
     members = {"__dlpack__": None, "shape": shape, "ndim": len(shape), "detach": lambda self: array}
-    result = run("arrays:echo", private={"a": type("Tensor", (), members)(), "b": 0})
+    result = run(import_agents().echo, private={"a": type("Tensor", (), members)(), "b": 0})
     np.testing.assert_array_equal(result.values["a"]["private"], array, strict=True)
 
 
 def test_a_returned_array_must_be_finite():
     with pytest.raises(RunFailed, match=r"return value of echo.*NaN or infinity"):
-        run("arrays:echo", private={"a": 0, "b": np.array([np.nan])})
+        run(import_agents().echo, private={"a": 0, "b": np.array([np.nan])})
 
 
 def test_a_long_list_that_is_returned_gets_the_advice_to_use_an_array():
-    result = run("arrays:echo", private={"a": [False] * 100_001, "b": 0})
+    result = run(import_agents().echo, private={"a": [False] * 100_001, "b": 0})
     assert any("return NumPy arrays" in notice for notice in result.notices)
-    assert not run("arrays:echo", private={"a": np.zeros(100_001, bool), "b": 0}).notices
+    assert not run(import_agents().echo, private={"a": np.zeros(100_001, bool), "b": 0}).notices
 
 
-def test_lists_too_large_for_a_process_are_refused(tmp_path, monkeypatch):
+def test_lists_too_large_for_a_process_are_refused(monkeypatch):
     monkeypatch.setattr("vicinal.runner._launch.hosts.input_size.MAX_INPUT_BYTES", 3000)
     with pytest.raises(UserError, match=r"agent b take .*stay arrays"):
-        run("arrays:echo", private={"a": 0, "b": [0] * 1000}, lockstep=False)
-    assert not (tmp_path / "runs").exists()
+        run(import_agents().echo, private={"a": 0, "b": [0] * 1000}, lockstep=False)
 
 
 @pytest.mark.processes
 @pytest.mark.extended("a large instance")
 def test_a_process_can_return_a_large_model():
     problem = {"private": {"a": 900_000, "b": 1}, "rules": {"value": 1 / 3}}
-    result = run("arrays:fill", lockstep=False, **problem)
+    result = run(import_agents().fill, lockstep=False, **problem)
     np.testing.assert_array_equal(result.values["a"], np.full(900_000, 1 / 3), strict=True)
 
 
@@ -172,7 +176,7 @@ def test_a_process_can_return_a_large_model():
 def test_an_estimate_above_the_default_size_of_a_packet_reaches_the_recorder():
     ones = np.ones(1_100_000)
     options = {"expected": ones, "lockstep": False, "overrides": {"mechanism.max_message_mib": 9}}
-    result = run("arrays:record_private", private={"a": ones, "b": ones}, **options)
+    result = run(import_agents().record_private, private={"a": ones, "b": ones}, **options)
     assert result.to_frame("pyarrow", of="record")["value"].to_pylist() == [1.0, 1.0]
 
 

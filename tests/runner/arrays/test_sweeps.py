@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from tests.runner.arrays.agents import answer_for_a_pair
-from tests.runner.arrays.problems import PAIR, assert_answer, pair_problem, write_scenario
+from tests.runner.arrays.problems import PAIR, assert_answer, import_agents, pair_problem, write_scenario
 from tests.runner.dask.conftest import cluster, url  # noqa: F401
 from vicinal._cli.entry_point import main
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
@@ -24,7 +24,7 @@ def mean_of(problem, **rules):
 
 def sweep(source, grid=None, **arguments):
     if source is PAIR:
-        arguments["agent"] = {"agent": "arrays:add_neighbours"}
+        arguments["agent"] = import_agents().add_neighbours
     return vicinal.sweep(source, grid, lockstep=True, library="pyarrow", **arguments)["mean"].to_pylist()
 
 
@@ -104,7 +104,7 @@ def test_a_graph_object_in_a_grid_is_refused_with_advice_that_works():
     with pytest.raises(UserError, match=r"topology: a sweep cannot store .*To compare graphs, name them"):
         sweep(PAIR, {"topology": [nx.Graph(PAIR)]}, **problem)
     named = {"graph": {"pair": nx.Graph(PAIR)}}
-    assert sweep(None, named, agent={"agent": "arrays:add_neighbours"}, **problem) == [mean_of(problem)]
+    assert sweep(None, named, agent=import_agents().add_neighbours, **problem) == [mean_of(problem)]
     nx.write_graphml(nx.Graph(PAIR), "pair.graphml")
     assert sweep(PAIR, {"topology": [{"file": "pair.graphml"}]}, **problem) == [mean_of(problem)]
 
