@@ -123,8 +123,9 @@ def test_an_altered_file_still_fails(alter, has_new_finding, monkeypatch):
 
 @pytest.mark.parametrize("forged", [{}, {"verdict": "kept"}])
 def test_a_failure_cannot_be_edited_into_a_pass(forged, monkeypatch):
-    change_judge(monkeypatch, EFFICIENCY, 2.0)
-    directory = backdate(store_consensus())
+    with monkeypatch.context() as then:
+        change_judge(then, EFFICIENCY, 2.0)
+        directory = backdate(store_consensus())
     edit(directory / "result.json", kept_promise=True, **forged)
     assert "stored-result" in verify_run_directory(directory).failed
 

@@ -30,7 +30,7 @@ def play(url, tmp_path, monkeypatch, capsys):
         scenario = {
             "seed": seed,
             "topology": {"edges": list(edges)},
-            "mechanism": {"name": "async", "function": f"async_on_workers:{function.__name__}", **mechanism},
+            "mechanism": {"agent": f"async_on_workers:{function.__name__}", **mechanism},
             "environment": {"values": private or {}},
             "broker": {"connections": connections, "client": client},
             "record": {"plot": False},
@@ -87,14 +87,14 @@ def test_agents_do_not_go_on_without_their_stores_on_another_machine(play, monke
     assert "give the workers a shared --local-directory" in " ".join(printed.err.split())
 
 
-def test_native_agents_on_a_ring_of_twelve_hear_along_the_arrows(url, tmp_path, monkeypatch):
+def test_agents_on_a_ring_of_twelve_hear_along_the_arrows(url, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("ring_on_workers.py").write_text(
         "async def agent(node):\n    node.broadcast({node.id: 0})\n    return (await node.receive()).body\n"
     )
     scenario = {
         "topology": {"edges": [[k, (k + 1) % 12] for k in range(12)], "directed": True},
-        "mechanism": {"name": "async", "function": "ring_on_workers:agent", "native": True},
+        "mechanism": {"agent": "ring_on_workers:agent"},
         "broker": {"connections": "group"},
     }
     Path("ring.json").write_text(json.dumps(scenario))

@@ -39,9 +39,7 @@ def url(tmp_path, monkeypatch):
         record.plot = false
         recovery.restart = true
         [mechanism]
-        name = "protocol"
-        function = "swap_on_workers:swap"
-        native = true
+        agent = "swap_on_workers:swap"
         rules.folder = '{tmp_path}'
     """)
     is_working = worker_tasks._is_working

@@ -65,9 +65,9 @@ def test_server_on_each_machine_gives_the_same_run(url, expected, capsys, tmp_pa
 
 
 @pytest.mark.extended("starts real processes")
-def test_workers_see_native_nodes(url, tmp_path):
-    shutil.copy(native_protocols.__file__, tmp_path / "native_on_workers.py")
-    mechanism = {"name": "protocol", "function": "native_on_workers:describe", "native": True}
+def test_workers_see_the_graphs_nodes(url, tmp_path):
+    shutil.copy(native_protocols.__file__, tmp_path / "nodes_on_workers.py")
+    mechanism = {"agent": "nodes_on_workers:describe"}
     topology = {"edges": [[10, 2], [2, "x"], ["x", 10]], "directed": True}
     (tmp_path / "ring.json").write_text(json.dumps({"topology": topology, "mechanism": mechanism}))
     assert main(["run", "ring.json", "--workers", url, "--hosts", "2", "--set", "record.plot=false"]) == 0
@@ -216,13 +216,11 @@ def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, m
 def test_the_trace_from_workers_is_what_the_agents_noted(url, tmp_path, name):
     shutil.copy(noting_agents.__file__, tmp_path / f"noting_{name}.py")
     mechanism = {
-        "name": name,
-        "function": f"noting_{name}:note_rounds",
-        "native": True,
+        "agent": f"noting_{name}:note_rounds",
         "rules": {"rounds": 6},
     }
     if name == "async":
-        mechanism = noting_agents.ASYNC_MECHANISM | {"function": f"noting_{name}:note_messages"}
+        mechanism = noting_agents.ASYNC_MECHANISM | {"agent": f"noting_{name}:note_messages"}
     topology = {"edges": list(noting_agents.GRAPH.edges)}
     (tmp_path / "noting.json").write_text(json.dumps({"topology": topology, "mechanism": mechanism}))
     assert (

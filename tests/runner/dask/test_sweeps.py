@@ -144,8 +144,8 @@ def test_workers_run_closures_unless_their_python_differs(url, monkeypatch):
         heard = yield Say(config.private)
         return step * sum(heard.messages.values())
 
-    grid = {"mechanism.function": [partial(mix, step=0.25), partial(mix, step=0.5)]}
-    options = {"protocol": mix, "private": {"a": 0, "b": 8}, "lockstep": True, "workers": url}
+    grid = {"agent": [partial(mix, step=0.25), partial(mix, step=0.5)]}
+    options = {"private": {"a": 0, "b": 8}, "lockstep": True, "workers": url}
     assert [row["mean"] for row in sweep([("a", "b")], grid, **options)] == [1.0, 2.0]
     monkeypatch.setattr(pickler, "PYTHON_VERSION", "cpython 3.2")
     with pytest.raises(UserError, match=r"worker .* the script runs in cpython 3\.2"):

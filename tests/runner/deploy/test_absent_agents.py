@@ -33,7 +33,7 @@ def scenario(tmp_path):
     rules = {"folder": str(tmp_path)}
     content = {
         "topology": {"edges": [["idle", name] for name in SIGNALS]},
-        "mechanism": {"name": "async", "function": "idle_agent:idle", "duration": 6, "rules": rules},
+        "mechanism": {"agent": "idle_agent:idle", "duration": 6, "rules": rules},
         "record": {"plot": False},
     }
     (tmp_path / "idle.json").write_text(json.dumps(content))

@@ -25,7 +25,7 @@ def run_in_groups(folder, edges, function, hosts):
     shutil.copy(agents.__file__, folder / "async_in_containers.py")
     scenario = {
         "topology": {"edges": list(edges)},
-        "mechanism": {"name": "async", "function": f"async_in_containers:{function.__name__}"},
+        "mechanism": {"agent": f"async_in_containers:{function.__name__}"},
         "broker": {"connections": "group"},
     }
     (folder / "groups.json").write_text(json.dumps(scenario))

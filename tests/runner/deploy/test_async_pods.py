@@ -48,10 +48,10 @@ def collect(loaded, starts, **added):
 
 
 @pytest.mark.parametrize("starts", [[BEGAN], [BEGAN, BEGAN + 21]], ids=["the run goes on", "it starts over"])
-def test_a_pod_that_is_replaced_during_the_run_gets_an_advisory_notice(loaded, starts):
+def test_a_pod_that_is_replaced_during_the_run_gets_a_notice(loaded, starts):
     (notice,), _ = collect(loaded, starts, replaced_at=BEGAN + 20)
     assert notice.startswith("agent b ")  # a has only restarted
-    assert (notice.name, notice.advisory) == ("faults", True)
+    assert notice.name == "faults"
 
 
 def test_a_pod_that_is_replaced_before_the_run_has_lost_nothing(loaded):

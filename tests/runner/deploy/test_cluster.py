@@ -397,7 +397,7 @@ def test_a_notice_names_the_agent_of_a_replaced_pod_and_not_that_of_a_restarted_
 
     allow(lab, "edit")
     scenario = write_waiting_scenario(tmp_path, 'agent = "waiting:count_starts", duration = 600')
-    played = play(scenario=scenario, overrides=["notices.strict=true"], namespace=lab)
+    played = play(scenario=scenario, namespace=lab)
     signal_child(lab, wait_for_start(0, 1), "KILL")
     kubectl(lab, "delete", wait_for_start(1, 1))
     for pod in (wait_for_start(0, 2), wait_for_start(1, 1)):
@@ -409,7 +409,7 @@ def test_a_notice_names_the_agent_of_a_replaced_pod_and_not_that_of_a_restarted_
     (notice,) = [text for text in found["notices"] if "node.store" in text]
     assert notice.startswith("agent b came back")
     assert "agent b came back" in (played.out / "result").read_text()
-    assert entry_point.main(["check", str(run_dir)]) == 0  # it is advisory in the stored run too
+    assert entry_point.main(["check", str(run_dir)]) == 0
 
 
 def write_function_scenario(folder, edges):

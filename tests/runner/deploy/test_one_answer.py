@@ -64,7 +64,7 @@ def write_scenario(folder, function, **sections):
     duration = {"duration": LATE_SECONDS / 2} if function == "flood" else {}
     scenario = {
         "topology": {"edges": [(i, (i + 1) % len(NODES)) for i in NODES]},
-        "mechanism": {"function": f"ring_programs:{function}", "native": True, **duration},
+        "mechanism": {"agent": f"ring_programs:{function}", **duration},
         "record": {"plot": False},
     }
     (folder / "ring.json").write_text(json.dumps(scenario | sections))

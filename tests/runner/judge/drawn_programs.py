@@ -8,7 +8,7 @@ ROUNDS = 4  # enough for a path of five agents
 
 
 def largest(config):
-    x = 2 * (config.agent if config.rules["is_native"] else int(config.agent))
+    x = 2 * config.agent
     for _ in range(ROUNDS):
         record = {"estimate": x + config.rules["estimate_error"]} if config.rules["estimates"] else None
         heard = yield Say(x, record=record)
@@ -24,12 +24,7 @@ def tell_largest(actions):
 
 def are_even(net):
     """Look up the agents 8 and 10, so that this raises if either is missing."""
-    return net.results[8] % 2 == net.results[10] % 2 == 0
-
-
-def are_even_nodes(net):
-    """With native nodes, the keys are numbers too."""
-    return are_even(net) and min(net.results) == 8
+    return net.results[8] % 2 == net.results[10] % 2 == 0 and min(net.results) == 8
 
 
 def count_lives(config):

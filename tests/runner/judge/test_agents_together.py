@@ -95,7 +95,5 @@ def test_a_graph_shows_the_last_value_of_a_recorded_name(runs):
 @pytest.mark.extended("takes over a quarter of a second")
 def test_a_sweep_takes_its_function_from_the_grid():
     private = dict.fromkeys(RING, 2.0)
-    table = vicinal.sweep(
-        RING, {"mechanism.function": [keep]}, private=private, rules={"k": 0}, lockstep=True
-    )
+    table = vicinal.sweep(RING, {"agent": [keep]}, private=private, rules={"k": 0}, lockstep=True)
     assert list(table["mean"]) == [2.0]

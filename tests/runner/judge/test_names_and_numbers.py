@@ -93,7 +93,8 @@ def test_a_name_has_one_number_everywhere_or_help_gives_the_reason(case):
     stored = vicinal.open_run(result.run_dir)
     in_file = json.loads(Path(result.run_dir, "result.json").read_text())
     for name, number in json.loads(json.dumps(result.numbers)).items():
-        assert in_file[name] == getattr(stored, name) == number, name
+        assert in_file[name] == stored.numbers[name] == number, name
+        assert getattr(stored, name) == getattr(result, name), name
     for name in result.family._strategy_fields:
         assert getattr(stored, name) == getattr(result, name) != {}
 

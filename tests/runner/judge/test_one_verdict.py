@@ -5,7 +5,6 @@ import random
 import re
 import shutil
 from dataclasses import dataclass
-from itertools import product
 from pathlib import Path
 
 import networkx as nx
@@ -51,7 +50,6 @@ class Program:
     has_eventually: bool
     estimate_error: int | None
     is_right: bool
-    is_native: bool = False
 
     @classmethod
     def draw(cls, seed):
@@ -66,7 +64,6 @@ class Program:
             has_eventually="eventually" in judged,
             estimate_error=rng.choice([None, 0, 3]),
             is_right=seed % 2 == 0,
-            is_native=(seed // 2) % 2 == 1,  # the number of settings is odd, so each gets both
         )
 
     @property
@@ -85,8 +82,7 @@ class Program:
         graph = GRAPHS[self.graph]
         overrides = {None: {}, "leaves": LEAVES, "gives up": GIVES_UP}[self.departure] | settings
         if self.has_eventually:
-            condition = "are_even_nodes" if self.is_native else "are_even"
-            overrides["mechanism.eventually"] = [f"{PROGRAMS}:{condition}"]
+            overrides["mechanism.eventually"] = [f"{PROGRAMS}:are_even"]
         return vicinal.run(
             graph,
             agent=drawn_programs.largest,
@@ -94,7 +90,6 @@ class Program:
             private={i: int(i == 10 and not self.is_right) for i in graph},
             rules={
                 "has_world": self.has_world,
-                "is_native": self.is_native,
                 "estimates": self.estimate_error is not None,
                 "estimate_error": self.estimate_error,
             },
@@ -112,7 +107,7 @@ def test_the_drawn_programs_have_each_feature_with_both_verdicts():
         assert {(p.graph, p.has_world, p.departure) for p in drawn} == set(SETTINGS)
         assert {(p.has_expected, p.has_eventually) for p in drawn} >= {(True, False), (False, True)}
         assert {p.estimate_error for p in drawn} == {None, 0, 3}
-        assert {(p.is_native, p.has_world) for p in drawn} == set(product([False, True], repeat=2))
+        assert {p.has_world for p in drawn} == {False, True}
 
 
 @pytest.mark.extended("runs each program in five ways")
@@ -141,7 +136,7 @@ def test_all_commands_give_the_verdict_that_a_program_has_by_construction(seed, 
 
 def simulate_pair(function, capsys, **sections):
     """Simulate one seed of two asynchronous agents, and return the violations."""
-    mechanism = {"name": "protocol", "function": f"{PROGRAMS}:{function}", **sections.pop("mechanism")}
+    mechanism = {"agent": f"{PROGRAMS}:{function}", **sections.pop("mechanism")}
     scenario = {"topology": {"edges": [["a", "b"]]}, "mechanism": mechanism, "synchrony": {"mode": "free"}}
     Path("pair.json").write_text(json.dumps(scenario | sections))
     main(["simulate", "pair.json", "--seeds", "0", "--jobs", "1", "--json"])
@@ -157,8 +152,8 @@ def strike(kind, **fields):
 def test_losing_an_agent_or_its_state_fails_only_a_function_that_is_wrong_anyway(faults, offset, capsys):
     judged = {"expected": 0, "eventually": [f"{PROGRAMS}:are_zero"], "rules": {"offset": offset}}
     violations = simulate_pair("count_lives", capsys, mechanism=judged, faults=faults)
-    named = [text.removeprefix("fails even in lockstep: ").partition(":")[0] for text in violations]
-    assert named == (["are_zero", "expected"] if offset else [])
+    named = [text.removeprefix("fails even in lockstep: ").split()[0] for text in violations]
+    assert named == (["are_zero:", "agent"] if offset else [])
 
 
 def test_another_fault_can_fail_a_condition_of_asynchronous_agents_but_not_their_expected_answer(capsys):
@@ -174,13 +169,13 @@ def test_async_agents_fail_if_their_answer_is_wrong_with_and_without_faults(expe
     function = "drawn_listeners:hear_from_neighbour"
     scenario = {
         "topology": {"edges": [["a", "b"]]},
-        "mechanism": {"name": "async", "function": function, "duration": 2, "expected": expected},
+        "mechanism": {"agent": function, "duration": 2, "expected": expected},
         "faults": {"delay": [1.2, 1.3]},
     }
     Path("async.json").write_text(json.dumps(scenario))
     assert main(["simulate", "async.json", "--seeds", "0", "--json"]) == code
     failure = json.loads(capsys.readouterr().out)["failure"]
-    assert "returned 1; expected 2" in failure["reason"] if code else failure is None
+    assert "returned 1 instead of 2" in failure["reason"] if code else failure is None
 
 
 @pytest.mark.extended("simulates nine agents")

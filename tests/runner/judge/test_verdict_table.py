@@ -17,7 +17,7 @@ from tests.runner.judge import verdict_subjects as subjects
 from tests.runner.judge.verdict_subjects import all_ok, all_return_42, answer, greet, store
 from vicinal import Simulation, agents, explore, search
 from vicinal._cli import entry_point
-from vicinal.agents import Operation, Register, launch, linearizable
+from vicinal.agents import Operation, Register, linearizable
 from vicinal.mechanisms import testing as kit
 from vicinal.runner._show.page.gallery import _summarise_run
 
@@ -54,9 +54,7 @@ def crashing_auction(at):
 
 def async_scenario(rules):
     function, condition = (f"{subjects.__name__}:{name}" for name in ("answer", "all_return_42"))
-    return write_scenario(
-        {"name": "async", "function": function, "duration": 1, "rules": rules, "eventually": [condition]}
-    )
+    return write_scenario({"agent": function, "duration": 1, "rules": rules, "eventually": [condition]})
 
 
 def check_by_assert(net):
@@ -98,6 +96,10 @@ def check_edges(seconds):
     network = Network(parts_of(PATH), greet)
     network.advance(seconds)
     network.trace.assert_only_along(network.parts)
+
+
+def run_in_processes(rules):
+    vicinal.run(PAIR, answer, rules=rules, duration=0.5, hosts=1, eventually=[all_return_42])
 
 
 def run_and_then(verb, name):
@@ -165,13 +167,7 @@ CASES = [
     ("explore", explore_answers, 200, 1500, "fewer than 10 runs"),
     ("explore", lambda rules: explore_answers(rules=rules), NEVER, SOON, "no agent returned"),
     ("explore", lambda given: explore_answers(eventually=given), [], [all_ok], "no condition was given"),
-    (
-        "launch",
-        lambda rules: launch(PAIR, answer, rules=rules, duration=0.5, hosts=1, eventually=[all_return_42]),
-        NEVER,
-        {"wait": 0},
-        "no agent returned",
-    ),
+    ("run", run_in_processes, NEVER, {"wait": 0}, "no agent returned"),
     ("Network.assert_equals_lockstep", compare_with_lockstep, 50, 0.01, "before any of its fault events"),
     ("Network.run_until", wait_for_results, iter, all, "returned a generator"),
     ("Trace.assert_only_along", check_edges, 0, 1, "no message was delivered"),
@@ -279,8 +275,8 @@ COUNTED = {"vicinal ledger"}
 
 
 def as_parameter(case):
-    verdict, *_, notice = case
-    marks = [pytest.mark.processes, pytest.mark.broker] if verdict == "launch" else []
+    verdict, ask, *_, notice = case
+    marks = [pytest.mark.processes, pytest.mark.broker] if ask is run_in_processes else []
     return pytest.param(*case[1:], id=f"{verdict}: {notice}", marks=marks)
 
 
@@ -341,7 +337,7 @@ def test_the_table_names_every_command_and_public_function():
     ("mechanism", "state", "words"),
     [
         (
-            {"name": "protocol", "function": f"{subjects.__name__}:greet"},
+            {"agent": f"{subjects.__name__}:greet"},
             "unchecked",
             "finished, not checked",
         ),

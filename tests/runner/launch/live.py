@@ -22,10 +22,10 @@ if TYPE_CHECKING:
 
     import pytest
 
+    from vicinal import Result
     from vicinal.broker.access import Grant
     from vicinal.broker.embedded import EmbeddedBroker
     from vicinal.broker.transport import Address
-    from vicinal.runner import RunResult
     from vicinal.runner._launch.hosts.host_processes import HostProcesses
 
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
@@ -154,7 +154,7 @@ class Live:
         self._source = source
 
     async def __aenter__(self) -> Self:
-        self.task: asyncio.Task[RunResult] = asyncio.create_task(
+        self.task: asyncio.Task[Result] = asyncio.create_task(
             run_async(
                 self._source,
                 watch=self.progress.__setitem__,
@@ -189,7 +189,7 @@ class Live:
             f"{agents} agents play beyond round {beyond}",
         )
 
-    async def result(self, within: float = 100.0) -> RunResult:
+    async def result(self, within: float = 100.0) -> Result:
         """Wait for the run to finish and return its result."""
         return await asyncio.wait_for(asyncio.shield(self.task), within)
 

@@ -10,7 +10,6 @@ import vicinal
 from tests.harness.network import Network, parts_of
 from tests.runner.launch import workloads
 from vicinal import Simulation
-from vicinal.agents import launch
 from vicinal.broker.workload import Workload
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.runner._launch.launchers.preloading import list_modules_to_preload
@@ -102,21 +101,20 @@ def test_a_bundled_mechanism_refuses_the_keys(key):
         load_scenario("star-9", [f"mechanism.{key}"])
 
 
-def test_async_agents_get_typed_arrays_only_on_request():
-    def types(**options):
-        return Simulation(PAIR, workloads.echo_types, rules={"size": 3}, **options).run().results["0"]
-
-    assert types() == ["tuple", "tuple", "tuple"]
-    assert types(typed_arrays=True) == ["float32", "float32", "tuple"]
+def test_async_agents_get_typed_arrays():
+    results = Simulation(PAIR, workloads.echo_types, rules={"size": 3}).run().results
+    assert results[0][:2] == ["float32", "float32"]
 
 
 @pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_async_agents_in_processes_exchange_large_typed_arrays():
-    options = {"rules": {"size": 9 << 18}, "typed_arrays": True, "max_message_mib": 10}
+    options = {"rules": {"size": 9 << 18}, "max_message_mib": 10}
     simulated = Simulation(PAIR, workloads.echo_types, **options).run()
-    assert launch(PAIR, workloads.echo_types, **options).results == simulated.results
-    assert simulated.results["0"][0] == "float32"
+    overrides = {"mechanism.max_message_mib": 10}
+    result = vicinal.run(PAIR, workloads.echo_types, rules=options["rules"], overrides=overrides)
+    assert result.values == simulated.results
+    assert simulated.results[0][0] == "float32"
 
 
 @pytest.mark.extended("starts real processes")

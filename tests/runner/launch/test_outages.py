@@ -139,7 +139,7 @@ async def test_async_agents_that_lose_the_users_broker_get_a_notice():
         if report["round"] and not disconnected:
             disconnected.append(broker.disconnect_all())
 
-    mechanism = {"name": "async", "function": f"{__name__}:wait_until_the_end", "duration": 4}
+    mechanism = {"agent": f"{__name__}:wait_until_the_end", "duration": 4}
     scenario = {"topology": {"edges": [["a", "b"]]}, "mechanism": mechanism}
     async with LimitedBroker() as broker:
         result = await run_async(scenario, broker=str(broker.address), watch=disconnect_once, plot=False)

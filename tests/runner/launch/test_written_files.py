@@ -77,7 +77,7 @@ def test_the_others_have_run_their_finally_blocks_when_a_failure_is_raised(mode)
 def test_a_sweep_with_two_jobs_returns_if_a_step_uses_joblib(vicinal, tmp_path):
     pytest.importorskip("joblib")
     (tmp_path / "pooled.py").write_text(WITH_JOBLIB)
-    options = ("--set=mechanism.function=pooled:add", "--lockstep", "--seeds=0-1", "--jobs=2")
+    options = ("--set=mechanism.agent=pooled:add", "--lockstep", "--seeds=0-1", "--jobs=2")
     finished = vicinal("sweep", write_scenario(tmp_path), *options)
     assert finished.code == 0, finished.err
 
@@ -108,9 +108,9 @@ if __name__ == "__main__":
 @pytest.mark.parametrize(
     "call",
     [
-        "run([(0, 1)], protocol=greet, plot=False)",
-        "run([(0, 1)], protocol=greet, plot=False, lockstep=True)",
-        "sweep([(0, 1)], protocol=greet, seeds=2, jobs=2, library='pyarrow', out=f'sweep{row}')",
+        "run([(0, 1)], greet, plot=False)",
+        "run([(0, 1)], greet, plot=False, lockstep=True)",
+        "sweep([(0, 1)], greet, seeds=2, jobs=2, library='pyarrow', out=f'sweep{row}')",
     ],
     ids=["processes", "lockstep", "workers"],
 )
@@ -130,7 +130,7 @@ async def clean_up_slowly(node):
 
 
 def run_with_cleanup(folder, seconds):
-    overrides = {"mechanism.name": "async", "mechanism.duration": 0.1, "notices.strict": True}
+    overrides = {"mechanism.duration": 0.1, "notices.strict": True}
     rules = {"folder": str(folder), "seconds": seconds}
     return run([("a", "b")], agent=clean_up_slowly, rules=rules, overrides=overrides, plot=False)
 
@@ -145,12 +145,12 @@ def test_the_finally_block_of_an_async_agent_may_wait(tmp_path, monkeypatch):
 
 @pytest.mark.processes
 @pytest.mark.extended("waits for real time")
-def test_a_finally_block_that_overruns_is_named_and_fails_no_strict_run(tmp_path, monkeypatch):
+def test_a_finally_block_that_overruns_is_named_and_fails_a_strict_run(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))
     monkeypatch.setattr("vicinal.runner._launch.broker_run._USER_CODE_EXIT_SECONDS", 0.1)
     result = run_with_cleanup(tmp_path, 100)
     (notice,) = result.notices
-    assert (result.passed, notice.name) == (True, "unfinished-work")
+    assert (result.passed, notice.name) == (False, "unfinished-work")
     assert "the process of agent a, b still ran a finally block" in notice
 
 
@@ -172,6 +172,6 @@ def write(config):
 @pytest.mark.parametrize("options", [(), ("--lockstep",)], ids=["processes", "lockstep"])
 def test_an_open_stream_of_arrow_is_completed(vicinal, tmp_path, options):
     (tmp_path / "streams.py").write_text(WITH_ARROW)
-    finished = vicinal("run", write_scenario(tmp_path), "--set=mechanism.function=streams:write", *options)
+    finished = vicinal("run", write_scenario(tmp_path), "--set=mechanism.agent=streams:write", *options)
     assert finished.code == 0, finished.err
     assert gzip.decompress((tmp_path / "a.arrow.gz").read_bytes()) == b"row"

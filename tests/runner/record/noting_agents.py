@@ -11,9 +11,7 @@ import vicinal
 # A triangle with a tail. As texts, 10 would come before 2.
 GRAPH = nx.Graph([(0, 1), (1, 2), (2, 0), (2, 10)])
 ASYNC_MECHANISM = {
-    "name": "async",
-    "function": f"{__name__}:note_messages",
-    "native": True,
+    "agent": f"{__name__}:note_messages",
     "duration": 30,
     "rules": {"seconds": 0.3},
 }

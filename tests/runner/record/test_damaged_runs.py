@@ -14,7 +14,7 @@ from vicinal.runner._record.measurements.costs import read_total_costs
 
 PROBLEM = {
     "source": [("a", "b")],
-    "protocol": f"{notice_sources.__name__}:decay",
+    "agent": notice_sources.decay,
     "private": {"a": {"pace": 0.5, "seconds": 0.01}, "b": {"pace": 0.3, "seconds": 0.02}},
     "expected": 0.0,
 }

@@ -17,7 +17,7 @@ from vicinal.runner._record.journal.trace_file import append_trace
 from vicinal.runner._record.run_files.stored_code import load_for_display
 from vicinal.runner.errors import UserError
 
-PROBLEM = {"protocol": note_rounds, "native": True, "rules": {"rounds": 8}}
+PROBLEM = {"agent": note_rounds, "rules": {"rounds": 8}}
 COLUMNS = ("round", "sender", "receiver", "kind", "body", "epoch")
 
 
@@ -125,8 +125,8 @@ def test_no_message_arrives_before_it_is_sent_or_is_lost_if_a_copy_arrives():
 
 def test_a_finished_trace_counts_the_messages_that_only_their_receivers_reported():
     lines, nodes = ['["b",0,1.0,"arrive","a","0.7"]'], {"a": "a", "b": "b"}
-    assert RunTrace(lines, nodes, is_timed=True).notices == []  # the sender's line may still come
-    [notice] = RunTrace([*lines, '{"end": true}'], nodes, is_timed=True).notices
+    assert RunTrace(lines, nodes, is_timed=True).list_notices() == []  # the sender's line may still come
+    [notice] = RunTrace([*lines, '{"end": true}'], nodes, is_timed=True).list_notices()
     assert "lacks 1 of" in notice
 
 

@@ -17,7 +17,6 @@ from tests.runner.record.noting_agents import (
     note_until_settled,
 )
 from vicinal import Simulation
-from vicinal.agents import launch
 from vicinal.runner._record.journal.run_trace import RunTrace
 from vicinal.runner._record.run_files.stored_code import load_for_display
 
@@ -31,8 +30,8 @@ def importable(monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))
 
 
-def run(protocol, graph=GRAPH, trace=True, **options):
-    return vicinal.run(graph, protocol, trace=trace, **options)
+def run(agent, graph=GRAPH, trace=True, **options):
+    return vicinal.run(graph, agent, trace=trace, **options)
 
 
 def list_faults(result):
@@ -124,11 +123,11 @@ def test_a_run_of_async_agents_traces_what_was_noted(options):
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-def test_launch_traces_what_was_noted_and_draws_its_partition():
+def test_async_agents_in_processes_trace_what_was_noted_and_their_partition():
     faults = {**LOSSY, "event": [{"kind": "partition", "at": 0.1, "groups": [[10]], "lasts": 0.2}]}
-    final = launch(GRAPH, note_messages, native=True, rules={"seconds": 1}, faults=faults, trace=True)
-    check_messages(final, final.results, is_simulated=False)
-    [details] = [x[6] for x in final._traced.trace.events if x[3:5] == ["fault", "partition"]]
+    result = run(note_messages, rules={"seconds": 1}, faults=faults, duration=60)
+    check_messages(result, result.values, is_simulated=False)
+    [details] = [fault[6] for fault in list_faults(result) if fault[4] == "partition"]
     assert (details["lasts"], sorted(details["links"])) == (0.2, [["10", "2"], ["2", "10"]])
 
 

@@ -10,7 +10,6 @@ import vicinal
 from tests.costs import read_costs
 from tests.runner import group_protocols
 from vicinal._cli.entry_point import main
-from vicinal.agents import launch
 from vicinal.runner._launch.stall_timer import StallTimer
 from vicinal.runner.testing import assert_same_in_all_modes
 
@@ -96,14 +95,16 @@ async def greet(node):
 
 
 @pytest.mark.extended("starts real processes")
-def test_launch_can_share_connections():
-    states = launch([("a", "b"), ("c", "d")], greet, hosts=1, connections="host").states
+def test_async_agents_can_share_connections():
+    overrides = {"broker.connections": "host"}
+    states = vicinal.run([("a", "b"), ("c", "d")], greet, hosts=1, overrides=overrides).states
     assert [states[i]["greeted_by"] for i in "abcd"] == list("badc")
 
 
-def test_launch_refuses_link_faults_on_shared_connections_and_unknown_values():
+def test_link_faults_on_shared_connections_and_unknown_values_are_refused():
     cut = {"kind": "cut", "at": 0, "links": [["a", "b"]], "lasts": 1}
+    shared = {"broker.connections": "host"}
     with pytest.raises(vicinal.UserError, match="a shared connection hides individual links"):
-        launch([("a", "b")], greet, hosts=1, connections="host", faults={"event": [cut]})
-    with pytest.raises(ValueError, match="connections: got 'process'"):
-        launch([("a", "b")], greet, connections="process")
+        vicinal.run([("a", "b")], greet, hosts=1, overrides=shared, faults={"event": [cut]})
+    with pytest.raises(vicinal.UserError, match=r"connections: got .process."):
+        vicinal.run([("a", "b")], greet, overrides={"broker.connections": "process"})

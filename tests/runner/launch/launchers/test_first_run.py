@@ -22,8 +22,8 @@ def largest(config):
 def fail(config):
     yield Say(1 / 0)
 
-def run(protocol=largest, **more):
-    return vicinal.run([("a", "b")], protocol, private={{"a": 3, "b": 8}}, **more).values
+def run(agent=largest, **more):
+    return vicinal.run([("a", "b")], agent, private={{"a": 3, "b": 8}}, **more).values
 
 async def run_in_a_loop():
     return run()

@@ -1,4 +1,4 @@
-"""Test that a run with ``native`` equals a plain loop over networkx under Compose and in a lab."""
+"""Test that a run of a function equals a plain loop over networkx under Compose and in a lab."""
 
 # ruff: noqa: F811  (the fixtures are imported)
 
@@ -50,11 +50,11 @@ rules.rounds = {ROUNDS}
 
 @pytest.fixture(scope="module")
 def scenario(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("native")
+    folder = tmp_path_factory.mktemp("mixing")
     shutil.copy(native_protocols.__file__, folder / "deployed_protocols.py")
     (folder / "even_mixing.py").write_text(MODULE)
-    (folder / "native.toml").write_text(SCENARIO)
-    return folder / "native.toml"
+    (folder / "mixing.toml").write_text(SCENARIO)
+    return folder / "mixing.toml"
 
 
 def assert_equal_to_the_loop(run_dir):
