@@ -6,7 +6,7 @@
 - Any other failure counts, because it is how an altered record or report shows. So does a number that exceeds
   the very tolerance which it had met. If you change what a check measures, also change its name or tolerance.
 - A replay that differs proves nothing, because the agents may compute otherwise today.
-- A run that has failed still fails.
+- A run that has failed still fails, unless the user has set a tolerance or left its outcome unchecked.
 - Stored code that no longer works is refused, and is no fault of the run.
 """
 
