@@ -83,7 +83,7 @@ def group_edges_by_pair(
     sheet: GraphData,
     directed: bool | None,
     *,
-    native: bool = False,
+    for_function: bool = False,
     has_rules: bool = False,
     adds_capacities: bool = False,
 ) -> tuple[Pairs, bool, list[str]]:
@@ -92,7 +92,7 @@ def group_edges_by_pair(
     Args:
         sheet: the parsed file.
         directed: the scenario's setting; None follows the file.
-        native: whether agents see their self-loops and attributes, which changes only the notices.
+        for_function: whether agents see their self-loops and attributes, which changes only the notices.
         has_rules: whether ``topology.parallel`` says how to merge parallel edges, so they need no notice.
         adds_capacities: whether the caller adds the capacities of parallel edges, as the notices then say.
 
@@ -111,11 +111,13 @@ def group_edges_by_pair(
     notes = []
     if parallel and not has_rules:
         added = ", and their capacities added" if adds_capacities else ""
-        notes.append(_describe_parallel_edges(parallel, native=native) + added)
+        notes.append(_describe_parallel_edges(parallel, for_function=for_function) + added)
     if bidirectional:
-        notes.append(_describe_opposite_edges(bidirectional, may_be_directed=native and directed is None))
+        notes.append(
+            _describe_opposite_edges(bidirectional, may_be_directed=for_function and directed is None)
+        )
     if loops:
-        notes.append(describe_self_loops(loops, native=native))
+        notes.append(describe_self_loops(loops, for_function=for_function))
     return pairs, one_way, notes
 
 
@@ -147,24 +149,24 @@ def _collect_pairs(sheet: GraphData, *, one_way: bool) -> tuple[Pairs, int, int,
 
 
 def describe_repeated_edges(
-    edges: Iterable[tuple[object, object]], directed: bool, *, native: bool, has_rules: bool
+    edges: Iterable[tuple[object, object]], directed: bool, *, for_function: bool, has_rules: bool
 ) -> list[str]:
     """Return the notices of ``group_edges_by_pair`` on parallel and opposite edges that are in no file."""
     listed = [(a, b) for a, b in edges if a != b]
     pairs = set(listed)
     notes = []
     if len(listed) > len(pairs) and not has_rules:
-        notes.append(_describe_parallel_edges(len(listed) - len(pairs), native=native))
+        notes.append(_describe_parallel_edges(len(listed) - len(pairs), for_function=for_function))
     opposite = sum((b, a) in pairs for a, b in pairs)
     if not directed and 0 < opposite < len(pairs):  # if every edge has its opposite, both stay
-        notes.append(_describe_opposite_edges(opposite // 2, may_be_directed=native))
+        notes.append(_describe_opposite_edges(opposite // 2, may_be_directed=for_function))
     return notes
 
 
-def _describe_parallel_edges(count: int, *, native: bool) -> str:
+def _describe_parallel_edges(count: int, *, for_function: bool) -> str:
     """Return the notice about edges that repeat an earlier one."""
     text = f"{format_count(count, 'parallel edge')} merged with the first one"
-    if native:
+    if for_function:
         text += ": equal attributes count once and others are refused, unless you set topology.parallel"
     return text
 
@@ -175,10 +177,12 @@ def _describe_opposite_edges(count: int, *, may_be_directed: bool) -> str:
     return f"{text} ({DIRECTED_ADVICE})" if may_be_directed else text
 
 
-def describe_self_loops(count: int, *, native: bool) -> str:
+def describe_self_loops(count: int, *, for_function: bool) -> str:
     """Return the notice about a graph's self-loops."""
     fate = (
-        ": a loop is in its agent's in_edges and out_edges, but carries no message" if native else " dropped"
+        ": a loop is in its agent's in_edges and out_edges, but carries no message"
+        if for_function
+        else " dropped"
     )
     return format_count(count, "self-loop") + fate
 

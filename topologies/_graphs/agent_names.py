@@ -1,6 +1,6 @@
 """Call an agent by the name that its code sees, wherever people read of it.
 
-``nodes`` maps ids to the nodes of a run with ``native``, and is empty for any other run. Only vicinal's own
+``nodes`` maps ids to the user's nodes, and is empty for a run that has only ids. Only vicinal's own
 words are changed. What the user wrote is kept apart from them: see ``node.protocol._user_text``.
 """
 

@@ -1,4 +1,4 @@
-"""With ``native``, check and complete the inputs, rules and expected answer that a scenario holds."""
+"""Check and complete the inputs, rules and expected answer of a user's function."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""With ``native``, say where the labels of a user's data do not reach the code as nodes."""
+"""Say where the labels of a user's data do not reach the code as nodes."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class _LastGraph:
         return _LastGraph, ()  # a worker builds its own
 
 
-def reuse_or_build_graph(topology: AnyTopology, seed: int, folder: Path, native: bool) -> BuiltGraph:
+def reuse_or_build_graph(topology: AnyTopology, seed: int, folder: Path, for_function: bool) -> BuiltGraph:
     """Return what ``build_any_graph`` returns. A file stays as the job first read it.
 
     The graph has its own dict ``graph``. All else is shared with other scenarios, and must not be changed.
@@ -50,12 +50,12 @@ def reuse_or_build_graph(topology: AnyTopology, seed: int, folder: Path, native:
     # Unlike `==`, the text tells the node or the weight 1 from 1.0, and shows the order of attributes.
     section = hashlib.sha256(repr(topology).encode()).digest()
     uses_seed = isinstance(topology, GraphGenerator) and not isinstance(topology, DeterministicGenerator)
-    key = section, seed if uses_seed else None, folder.absolute(), native
+    key = section, seed if uses_seed else None, folder.absolute(), for_function
     entry = last.entry
     if entry is None or entry[0] != key:
         del entry
         last.release()  # first, because two large graphs may not fit in memory
-        entry = last.entry = key, build_any_graph(topology, seed, folder, native)
+        entry = last.entry = key, build_any_graph(topology, seed, folder, for_function)
     graph, directed = entry[1]
     own = copy.copy(graph)
     own.graph = dict(graph.graph)

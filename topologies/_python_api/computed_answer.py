@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal._functions.expected_answer import EXPECTED_FROM_INPUTS, ExpectedAnswer
+from vicinal._functions.expected_answer import ExpectedAnswer
 from vicinal.topologies._files.array_files import read_array_files
 from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._loading.function_inputs import complete_function_inputs
@@ -39,12 +39,13 @@ def with_computed_answer(
         complete_function_inputs(data, loaded.nodes)
         stated = {key: getattr(section, key) for key in section.model_fields_set}
         section = type(section).model_validate(stated | data["mechanism"])
-    loaded.graph.graph["array_files"] = {**loaded._array_files, **array_files}
-    loaded.graph.graph[EXPECTED_FROM_INPUTS] = True
-    spec = loaded.spec.model_copy(update={"mechanism": section})
-    answered = replace(loaded, spec=spec, text=_write_answer(loaded, answer))
-    answered._data_digests.update(loaded._data_digests)
-    return answered
+    return replace(
+        loaded,
+        spec=loaded.spec.model_copy(update={"mechanism": section}),
+        text=_write_answer(loaded, answer),
+        array_files={**loaded.array_files, **array_files},
+        has_computed_answer=True,
+    )
 
 
 def _write_answer(loaded: LoadedScenario, answer: object) -> str:

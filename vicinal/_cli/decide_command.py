@@ -184,5 +184,4 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
         # with the corresponding option.
         text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
         raise UserError(text.replace("environment.file: ", "")) from None
-    loaded.graph.graph["notes"] = (*(with_name("doubtful-file", note) for note in notes), *loaded.notes)
-    return loaded
+    return loaded._with_notes((*(with_name("doubtful-file", note) for note in notes), *loaded.notes))

@@ -60,7 +60,7 @@ def test_the_stall_timer_starts_once_the_upload_has_arrived_or_lost_its_worker(i
 
     monkeypatch.setattr(observe, "_collect_final_reports", start_timer)
     with pytest.raises(RunFailed, match="the timer starts"):
-        asyncio.run(run_on_workers(load_scenario("star-9"), url, None, Options(hosts=2, _show_status=show)))
+        asyncio.run(run_on_workers(load_scenario("star-9"), url, None, Options(hosts=2), show))
     assert lines[2].startswith("uploading the inputs: process 1 of 2")
 
 

@@ -23,7 +23,7 @@ def explain_array_errors() -> AbstractContextManager[None]:
 
 def list_agents_arrays(loaded: LoadedScenario, agents: Iterable[str]) -> dict[str, ArrayFile]:
     """Return the arrays that these agents may see, by name: those of their inputs and of the rules."""
-    if not loaded._array_files:
+    if not loaded.array_files:
         return {}
     return references.list_files([loaded.rules, *(loaded.private.get(agent) for agent in agents)])
 
@@ -31,7 +31,7 @@ def list_agents_arrays(loaded: LoadedScenario, agents: Iterable[str]) -> dict[st
 def save_input_arrays(loaded: LoadedScenario, directory: Path) -> None:
     """Write those arrays of a scenario that a directory lacks. Raise ``OSError`` if that fails."""
     with explain_array_errors():
-        for file in loaded._array_files.values():
+        for file in loaded.array_files.values():
             file.save(directory)
 
 

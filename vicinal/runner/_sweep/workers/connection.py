@@ -121,7 +121,7 @@ class WorkerConnection:
             self._uploads[worker, "code"] = self._submit_task(worker, bytes, self._worker_code)
         code = self._uploads[worker, "code"]
         uploaded = self._uploads[worker, digest]
-        arrays = self._arrays.send(worker, loaded._array_files)
+        arrays = self._arrays.send(worker, loaded.array_files)
         arguments = self._sweep, build_id(), request, uploaded, arrays, code, choose_hash_seed()
         task = self._submit_task(worker, tasks.execute_request, *arguments)
         self._running.add(task)
