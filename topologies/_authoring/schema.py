@@ -11,6 +11,7 @@ from vicinal._functions.function_mechanism import BareProtocolSection, ProtocolF
 from vicinal.interface import plugins
 from vicinal.topologies._loading.validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies._sections.derived_settings import DERIVED_KEY
+from vicinal.topologies._sections.function_keys import STORED_KEYS
 from vicinal.topologies._tables.column_types import AgentTableFile
 from vicinal.topologies.model import Scenario
 
@@ -25,7 +26,7 @@ _OWN_SECTIONS: dict[str, type[BareProtocolSection]] = {
 # This matches a [mechanism] that runs a user's function.
 _RUNS_FUNCTION = {
     "properties": {"name": {"enum": list(_OWN_SECTIONS)}},
-    "anyOf": [{"required": [key]} for key in ("name", "agent", "function")],
+    "anyOf": [{"required": [key]} for key in ("name", "agent")],
 }
 
 
@@ -96,7 +97,7 @@ def build_schema() -> dict[str, object]:
                 }
             }
     for model in _OWN_SECTIONS.values():
-        _require_one_function_key(schema["$defs"][model.__name__])
+        _offer_only_agent(schema["$defs"][model.__name__])
     for definition in schema["$defs"].values():
         # The utility family is optional, because it can be inferred from the parameters.
         _make_optional(definition, "family")
@@ -106,12 +107,12 @@ def build_schema() -> dict[str, object]:
     }
 
 
-def _require_one_function_key(definition: dict[str, Any]) -> None:
-    """Require ``agent`` or the former ``function``, and mark the former spellings for editors."""
-    _make_optional(definition, "function")
-    definition["anyOf"] = [{"required": ["agent"]}, {"required": ["function"]}]
-    for key in BareProtocolSection._former_keys & definition["properties"].keys():
-        definition["properties"][key]["deprecated"] = True
+def _offer_only_agent(definition: dict[str, Any]) -> None:
+    """Require ``agent``, and remove the keys under which a run stores it."""
+    for key in STORED_KEYS:
+        _make_optional(definition, key)
+        definition["properties"].pop(key, None)
+    definition["required"].append("agent")
 
 
 def _make_optional(definition: dict[str, Any], key: str) -> None:

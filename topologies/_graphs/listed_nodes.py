@@ -48,10 +48,7 @@ def read_listed_nodes(topology: Mapping[str, Any]) -> dict[str, Any]:
 
 def complete_function_sections(data: dict[str, Any]) -> None:
     """Write what a run stores for a user's function into a scenario's unvalidated sections."""
-    section = data["mechanism"]
-    if "function" in section and "native" not in section:  # which only loading writes
-        raise invalid("mechanism.function", "unknown key", 'agent = "module:function"')
-    section.setdefault("keep_arrays", True)
+    data["mechanism"].setdefault("keep_arrays", True)
     if isinstance(topology := data.get("topology"), dict) and "edges" in topology:
         topology.pop("sender_first", None)
         _move_edge_attributes(topology)
@@ -88,7 +85,7 @@ def _move_edge_attributes(topology: dict[str, Any]) -> None:
 
 
 def drop_edge_attributes(topology: dict[str, Any]) -> None:
-    """Let edges that an override has given replace the former attributes, if they bring their own."""
+    """Let edges that an override has given replace the earlier attributes, if they bring their own."""
     match topology:
         case {"edges": list(edges), "attributes": dict(attributes)} if any(map(_has_attributes, edges)):
             attributes.pop("edges", None)

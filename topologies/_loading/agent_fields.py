@@ -29,6 +29,7 @@ class NodeTranslator:
         self._find_nodes = find_nodes
         self._seen_ids: set[str] = set()
         self._unknown_names: set[str] = set()
+        self._mentioned: dict[str, None] = {}
 
     @cached_property
     def _ids(self) -> dict[str, str]:
@@ -53,7 +54,7 @@ class NodeTranslator:
                 return tuple(translated) if isinstance(items, tuple) else translated
         elif _is_model(annotation) and isinstance(value, dict):
             fields = _list_fields_with_ids(annotation)
-            return value | {key: self.translate(value[key], fields[key]) for key in fields.keys() & value}
+            return value | {key: self.translate(value[key], fields[key]) for key in value if key in fields}
         return value
 
     def assign_missing_ids(self) -> dict[str, str]:
@@ -73,6 +74,10 @@ class NodeTranslator:
         self._ids.update(ids)
         return {new_id: name for name, new_id in ids.items()}
 
+    def list_mentioned_ids(self) -> list[str]:
+        """Return the ids of all that has been translated, in the order of its first mention."""
+        return [name if LEVEL.match(name) else self._ids.get(name, name) for name in self._mentioned]
+
     def _translate_table(self, table: dict[Any, Any], key_type: Any, value_type: Any) -> dict[Any, Any]:
         has_ids_in_values = _takes_ids(value_type)
         translated = {}
@@ -87,6 +92,7 @@ class NodeTranslator:
         name = format_node(node)
         if not isinstance(name, str):
             return name
+        self._mentioned[name] = None
         if LEVEL.match(name):
             self._seen_ids.add(name)
             return name

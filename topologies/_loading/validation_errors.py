@@ -16,6 +16,7 @@ from vicinal.interface._hints import suggest_environment, suggest_mechanism, sug
 from vicinal.interface._payment_rules import VCG_MECHANISMS
 from vicinal.interface._utility_parameters import SCALAR_FAMILIES
 from vicinal.interface.errors import Problem, did_you_mean, format_for_error, format_got, format_key_path
+from vicinal.node._notice import NOTICE_NAMES
 from vicinal.topologies._graphs.generators import AnyGenerator
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS
 from vicinal.topologies._sections.value_types import Uniform
@@ -130,6 +131,10 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
         return keys, got, f"{expected} ({hint})"
     if kind == "unknown_name":
         return _describe_unknown_plugin(keys, context)
+    if kind == "notice_name":
+        name = context["name"]
+        advice = f"{did_you_mean(str(name), NOTICE_NAMES)}; correct or remove {format_for_error(name)}"
+        return keys, f"{got}, but no notice is called {format_for_error(name)}", expected + advice
     if kind == "union_tag_invalid":
         return _describe_unknown_variant(keys, context["tag"])
     if kind == "union_tag_not_found" and keys[0] == "faults":
@@ -263,9 +268,9 @@ def fields_by_key(model: type[BaseModel]) -> dict[str, FieldInfo]:
 
 
 def taught_fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
-    """Return the fields that errors, templates and the reference list, which are all but former spellings."""
-    former = getattr(model, "_former_keys", ())
-    return {key: info for key, info in fields_by_key(model).items() if key not in former}
+    """Return the fields that errors, templates and the reference list, without those that loading writes."""
+    stored = getattr(model, "_former_keys", ())
+    return {key: info for key, info in fields_by_key(model).items() if key not in stored}
 
 
 def list_settable_keys(needed: str | None = None) -> list[str]:

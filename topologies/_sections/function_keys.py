@@ -1,17 +1,17 @@
-"""The two keys that name a user's function: ``mechanism.agent``, and its former spelling ``function``."""
+"""The key ``mechanism.agent``, which names a user's function, and the keys under which a run stores it."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from vicinal.interface._environment_kinds import PRIVATE_INPUTS
+from vicinal.interface.errors import Invalid, Problem
 
-if TYPE_CHECKING:
-    from vicinal.interface.errors import Problem
-
-FUNCTION_KEYS = ("mechanism.agent", "mechanism.function")
+AGENT_KEY = "mechanism.agent"
+# Loading writes these keys of ``[mechanism]``. Only the files that vicinal has written may have them.
+STORED_KEYS = ("function", "native", "keep_arrays")
 
 
 def may_name_function(data: Mapping[str, Any]) -> bool:
@@ -27,24 +27,26 @@ def may_name_function(data: Mapping[str, Any]) -> bool:
     return isinstance(data.get("mechanism"), dict)
 
 
-def follow_function_override(data: dict[str, Any], key: str, overridden: Collection[str]) -> None:
-    """Let an override of one of ``FUNCTION_KEYS`` replace the function, by whichever key it was named.
+def refuse_stored_keys(data: Mapping[str, Any], stated: Collection[str]) -> None:
+    """Raise ``Invalid`` if a user has ``stated`` one of the ``STORED_KEYS`` for a function."""
+    if may_name_function(data) and (keys := [key for key in STORED_KEYS if key in stated]):
+        expected = 'only agent = "module:function" to name the function'
+        raise Invalid(*(Problem(f"mechanism.{key}", "unknown key", expected) for key in keys))
+
+
+def follow_agent_override(data: dict[str, Any], overridden: Collection[str]) -> None:
+    """Let an override of ``mechanism.agent`` replace the function of a scenario that has been loaded.
 
     A new agent may be of the other kind, so it keeps ``mechanism.name`` only if that was ``overridden`` too.
     """
-    if key not in FUNCTION_KEYS or not may_name_function(data):
-        return
-    section = data["mechanism"]
-    if key == "mechanism.agent":
-        section.pop("function", None)
+    if may_name_function(data):
+        data["mechanism"].pop("function", None)
         if "mechanism.name" not in overridden:
-            section.pop("name", None)
-    elif "agent" in section:
-        section["agent"] = section["function"]
+            data["mechanism"].pop("name", None)
 
 
 def blame_function_key(problem: Problem, data: Mapping[str, Any]) -> Problem:
     """Return the problem under the key ``mechanism.agent``, which users write for ``function``."""
     if problem.key != "mechanism.function" or not may_name_function(data):
         return problem
-    return problem if problem.got == "unknown key" else replace(problem, key="mechanism.agent")
+    return problem if problem.got == "unknown key" else replace(problem, key=AGENT_KEY)

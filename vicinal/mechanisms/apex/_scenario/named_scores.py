@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.errors import format_name_list, invalid
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
@@ -53,6 +54,28 @@ def order_scores_by_id(
             scores = dict(zip(partners, row, strict=True))
             ordered[agent] = [scores[partner] for partner in sorted(partners)]
     return ordered
+
+
+def list_scores_by_partner(section: dict[str, Any], nodes: Mapping[str, Hashable]) -> None:
+    """Replace each table by partner in ``environment.scores`` with a list in ascending order of their ids.
+
+    Raises:
+        Invalid: unless each table names exactly the agents of the other side.
+    """
+    ids = {str(node): agent for agent, node in nodes.items()}
+    first = set(_find_first_side(section, sorted(nodes), ids))
+    for agent, row in section["scores"].items():
+        if not isinstance(row, dict) or agent not in nodes:  # validation reports an unknown agent
+            continue
+        partners = [j for j in sorted(nodes) if (j in first) != (agent in first)]
+        scores = {ids.get(name, name): score for name, score in row.items()}
+        if len(scores) < len(row) or scores.keys() != set(partners):
+            names = format_name_list([str(nodes[j]) for j in partners])
+            expected = f"one for each of {names}, who are on the other side by environment.side"
+            raise invalid(
+                f"environment.scores.{agent}", f"got scores for {format_name_list(list(row))}", expected
+            )
+        section["scores"][agent] = [scores[j] for j in partners]
 
 
 def _find_first_side(section: dict[str, Any], agents: list[str], ids: Mapping[str, str]) -> list[str]:
