@@ -100,7 +100,7 @@ HUB = {"topology": {"links": "hub"}}
 def test_flows_and_links_have_any_names(graph):
     utilities = {"flow/1": {"w": 1, "s": 0}, "flow 1": {"w": 3, "s": 0}}  # shares go by w
     links = {"main line": {"capacity": 8, "agents": list(utilities)}}
-    problem = {"utilities": utilities, "environment": {"links": links}, "mechanism": "unicast"}
+    problem = {"utilities": utilities, "environment": {"links": links}, "agent": "unicast"}
     result = vicinal.run(graph, **problem, lockstep=True, plot=False)
     assert [result.allocation[name][0] for name in utilities] == pytest.approx([2, 6], rel=1e-4)
     assert result.link_prices == pytest.approx({"main_line": 1 / 2})

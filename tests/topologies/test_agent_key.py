@@ -1,8 +1,9 @@
-"""A scenario with ``mechanism.agent`` equals one with ``function``, ``native`` and ``synchrony.exact``."""
+"""The key ``mechanism.agent`` names a user's function, and a run stores it under other keys."""
 
 import json
 import re
 import sys
+from pathlib import Path
 
 import jsonschema
 import networkx as nx
@@ -78,11 +79,27 @@ def write(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(("function", "name"), [("senders", "protocol"), ("greet", "async")])
-def test_it_is_stored_as_the_former_keys(write, function, name):
+def test_a_run_stores_other_keys_and_reads_them_again(write, function, name):
     loaded = load_scenario(write(f'agent = "ring_agents:{function}"'))
-    former = (f'name = "{name}"', f'function = "ring_agents:{function}"', "native = true")
-    spelled_out = load_scenario(write(*former, "[synchrony]", "exact = true"))
-    assert (loaded.hash, loaded.resolved()) == (spelled_out.hash, spelled_out.resolved())
+    stored = {"name": name, "function": f"ring_agents:{function}", "native": True, "keep_arrays": True}
+    assert stored.items() <= loaded.resolved()["mechanism"].items()
+    Path("resolved.json").write_text(json.dumps(loaded.resolved()))
+    assert load_scenario("resolved.json").hash == loaded.hash
+
+
+@pytest.mark.parametrize("key", ["function", "native", "keep_arrays"])
+def test_a_user_may_not_write_the_stored_keys(write, key):
+    section = {"agent": "ring_agents:senders"}
+    value = "ring_agents:senders" if key == "function" else True
+    calls = [
+        lambda: load_scenario(write('agent = "ring_agents:senders"', f"{key} = {json.dumps(value)}")),
+        lambda: load_scenario(write('agent = "ring_agents:senders"'), {f"mechanism.{key}": value}),
+        lambda: vicinal.run({"topology": TOPOLOGY, "mechanism": section | {key: value}}),
+        lambda: vicinal.run(TOPOLOGY["edges"], section | {key: value}),
+    ]
+    for call in calls:
+        with pytest.raises(ScenarioError, match=rf"mechanism\.{key}: unknown key.*agent = "):
+            call()
 
 
 def test_every_way_to_name_the_agent_gives_its_options(write):
@@ -97,10 +114,7 @@ def test_every_way_to_name_the_agent_gives_its_options(write):
     assert run(nx.DiGraph(TOPOLOGY["edges"]), section) == SENDERS
     assert run(write(), overrides=override) == SENDERS
     assert run(write('agent = "missing:agent"'), overrides=override) == SENDERS
-    assert run(write('name = "async"', 'function = "ring_agents:greet"'), overrides=override) == SENDERS
-    assert (
-        run(write('agent = "missing:agent"'), overrides="mechanism.function=ring_agents:senders") == SENDERS
-    )
+    assert run(write('name = "async"', 'agent = "ring_agents:greet"'), overrides=override) == SENDERS
 
 
 def test_a_class_is_an_async_agent_whose_node_has_its_public_name(write):
@@ -125,11 +139,10 @@ def test_a_function_of_neither_kind_is_async_if_it_has_a_duration(write):
         (['agent = "ring_agents:sender"'], "mechanism.agent: "),
         (["agent = 3"], "mechanism.agent: got 3"),
         (['name = "async"'], "mechanism.agent: missing"),
-        (['agent = "ring_agents:degree"', 'function = "ring_agents:senders"'], "only one of the two"),
         (['agent = "ring_agents:degree"', "rule = 1"], "mechanism.rule: unknown key"),
     ],
 )
-def test_mistakes_name_no_former_key(write, lines, message):
+def test_mistakes_name_no_stored_key(write, lines, message):
     with pytest.raises(ScenarioError, match=re.escape(message)) as caught:
         load_scenario(write(*lines))
     assert not re.search(r"native|mechanism\.function", str(caught.value))
@@ -151,30 +164,27 @@ def test_the_schema_checks_the_keys_beside_it():
 
     assert is_valid(agent="a:b", rules={"step": 1})
     assert is_valid(agent="a:b", duration=1)
-    assert is_valid(name="protocol", function="a:b", native=True)
+    assert not is_valid(name="protocol", function="a:b")
+    assert not is_valid(agent="a:b", native=True)
     assert not is_valid(agent="a:b", duraton=1)
     assert not is_valid(name="async")
 
 
 @pytest.mark.extended("repeats a seed in another process")
-@pytest.mark.parametrize(
-    ("key", "without", "struck"),
-    [("agent", "loss", {"hold", "stall"}), ("agent", "delay,pause", set()), ("function", "loss", set())],
-)
-def test_exploring_holds_and_stalls_unless_they_are_left_out(write, capsys, key, without, struck):
-    scenario = write(f'{key} = "ring_agents:greet"', "duration = 1", 'always = ["ring_agents:holds"]')
+@pytest.mark.parametrize(("without", "struck"), [("loss", {"hold", "stall"}), ("delay,pause", set())])
+def test_exploring_holds_and_stalls_unless_they_are_left_out(write, capsys, without, struck):
+    scenario = write('agent = "ring_agents:greet"', "duration = 1", 'always = ["ring_agents:holds"]')
     assert main(["simulate", scenario, "--explore", "--steps=3000", f"--without={without}", "--json"]) == 0
     faults = json.loads(capsys.readouterr().out)["faults"]
     assert {kind for kind in ("hold", "stall") if faults.get(kind)} == struck
 
 
 @pytest.mark.extended("repeats a seed in another process")
-@pytest.mark.parametrize(("key", "code"), [("agent", 1), ("function", 0)])
-def test_exploring_intercepted_sockets_tries_short_reads(write, capsys, key, code):
-    scenario = write(f'{key} = "ring_agents:read_once"', "duration = 1", "intercept = true")
+def test_exploring_intercepted_sockets_tries_short_reads(write, capsys):
+    scenario = write('agent = "ring_agents:read_once"', "duration = 1", "intercept = true")
     words = ["--explore", "--steps=3000", "--without=loss,delay,crash,pause", "--set=topology.directed=false"]
-    assert main(["simulate", scenario, *words]) == code
-    assert ("short read of" in capsys.readouterr().out) == bool(code)
+    assert main(["simulate", scenario, *words]) == 1
+    assert "short read of" in capsys.readouterr().out
 
 
 def test_errors_name_arguments_in_python_and_flags_on_the_command_line(write, capsys):

@@ -14,7 +14,6 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._request.agent_argument import expand_agent
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
@@ -109,7 +108,7 @@ def prepare(source, arguments):
 
 def load(source, **arguments):
     source, arguments = prepare(source, arguments)
-    return scenario_from_arguments(source, **expand_agent(arguments))
+    return scenario_from_arguments(source, **arguments)
 
 
 def list_unused(notices):
@@ -264,7 +263,6 @@ def test_a_dropped_input_is_named_and_the_advice_keeps_it(case):
     source, arguments, wording, values = DROPS[case]
     [notice] = list_unused(load(source, **arguments).notes)
     assert re.search(wording, notice)
-    assert notice.advisory
 
     advice = re.search(r"overrides=(\{.*\})(?: in place of (?:(\w+) in )?(\w+)=)?$", notice)
     if key := advice[2]:
@@ -382,10 +380,10 @@ def test_a_call_that_drops_nothing_gets_no_notice(case):
     assert not list_unused(load(source, **arguments).notes)
 
 
-def test_the_notice_fails_no_strict_run_and_nothing_is_merged():
+def test_nothing_is_merged_so_only_the_notice_fails_a_strict_run():
     source = write(own_scenario("echo", {"notices": {"strict": True}}, expected=4))
     result = vicinal.run(source, sys.modules["dropping_agents"].echo, lockstep=True, out=False, plot=False)
-    assert result.passed
+    assert result.verdict == "notices given, notices.strict forbids unused-input"
     assert "without expected = 4" in list_unused(result.notices)[0]
 
 
@@ -428,9 +426,9 @@ def test_a_rate_that_a_links_new_table_lacks_is_named():
 def test_conditions_of_a_script_are_advised_as_an_argument(own):
     source = write(own_scenario("echo", eventually=[NEVER]))
     conditions = [lambda net: True]
-    loaded = scenario_from_arguments(source, **expand_agent({"eventually": conditions}))
+    loaded = scenario_from_arguments(source, eventually=conditions)
     assert list_unused(loaded.notes)[0].endswith("list them all in eventually=")
-    followed = scenario_from_arguments(source, **expand_agent({"eventually": [own.never, *conditions]}))
+    followed = scenario_from_arguments(source, eventually=[own.never, *conditions])
     assert not list_unused(followed.notes)
 
 
@@ -544,11 +542,9 @@ def test_agents_get_the_values_in_the_environment(own):
 
 
 @pytest.mark.parametrize("values", [[1, 2], np.ones(2), {0: 1, 7: 2}, {0: object(), 1: 2}], ids=type)
-def test_values_that_private_would_refuse_are_named_and_left_out(values):
-    loaded = load([(0, 1)], agent="echo", environment={"values": values})
-    assert loaded.hash == load([(0, 1)], agent="echo").hash
-    [notice] = list_unused(loaded.notes)
-    assert re.search(r"private= would refuse .* from environment=; .*expected", notice)
+def test_values_that_private_would_refuse_are_refused(values):
+    with pytest.raises(ScenarioError, match=r"environment\.values.*expected"):
+        load([(0, 1)], agent="echo", environment={"values": values})
 
 
 # Keys in the wrong place

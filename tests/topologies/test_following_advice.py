@@ -14,6 +14,7 @@ from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 CONSENSUS = {"name": "consensus", "primitive": "ratio"}
+DRAWN = {"values": {"uniform": [0.0, 1.0]}}
 RING = b"a b\nb c\nc a\n"
 # The file, its content, the advice, the key and value that follow it, and the number of agents.
 GRAPH_ADVICE = [
@@ -38,8 +39,13 @@ def test_the_advice_on_a_graph_file_works(case, capsys):
     file, content, advice, key, value, agents = case
     Path(file).write_bytes(content)
     with pytest.raises(ScenarioError, match=advice):
-        vicinal.run(file, agent=CONSENSUS, lockstep=True, plot=False)
-    options = {"mechanism": CONSENSUS, "overrides": {f"topology.{key}": value}, "lockstep": True}
+        vicinal.run(file, agent=CONSENSUS, environment=DRAWN, lockstep=True, plot=False)
+    options = {
+        "agent": CONSENSUS,
+        "environment": DRAWN,
+        "overrides": {f"topology.{key}": value},
+        "lockstep": True,
+    }
     result = vicinal.run(file, plot=False, **options)
     assert (result.passed, len(result.to_frame())) == (True, agents)
     assert list(vicinal.sweep(file, **options)["rounds"]) == [result.rounds]
@@ -53,7 +59,7 @@ def test_the_advice_on_a_graph_file_works(case, capsys):
 
 def test_a_graph_file_can_be_read_as_directed_also_in_a_grid():
     Path("ring.txt").write_bytes(RING)
-    options = {"mechanism": CONSENSUS, "lockstep": True}
+    options = {"agent": CONSENSUS, "environment": DRAWN, "lockstep": True}
     rounds = [
         vicinal.run("ring.txt", overrides={"topology.directed": directed}, plot=False, **options).rounds
         for directed in (False, True)
@@ -70,7 +76,9 @@ def test_the_names_of_a_graph_file_can_be_chosen():
     )
 
     def load(names):
-        return scenario_from_arguments("pair.gml", agent=CONSENSUS, overrides=f"topology.names={names}")
+        return scenario_from_arguments(
+            "pair.gml", agent=CONSENSUS, environment=DRAWN, overrides=f"topology.names={names}"
+        )
 
     assert list(load("ids").agents) == ["1", "2"]
     assert list(load("labels").agents) == ["a", "b"]
@@ -84,7 +92,7 @@ def test_the_names_of_a_graph_file_can_be_chosen():
 )
 def test_weights_that_are_dropped_get_a_notice(convert, weight):
     graph = nx.Graph(np.array([[0, weight, 0], [weight, 0, 1], [0, 1, 0]]))
-    notes = scenario_from_arguments(convert(graph), agent=CONSENSUS).notes
+    notes = scenario_from_arguments(convert(graph), agent=CONSENSUS, environment=DRAWN).notes
     assert sum("the weights of the edges are not used" in note for note in notes) == (weight != 1)
 
 

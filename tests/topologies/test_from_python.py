@@ -13,6 +13,7 @@ from vicinal.topologies._loading.table_insertion import takes_parameter_tables
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 SMALL = [name for name, _, _ in bundled() if not name.endswith(("1000", "1023", "1093"))]
+DRAWN = {"sigma": {"uniform": [10.0, 20.0]}}
 RING = nx.cycle_graph(4)
 ROWS = [{"agent": k, "theta": -0.5 - k / 10, "sigma": 10.0 + k} for k in range(4)]
 FRAME = pd.DataFrame(ROWS)
@@ -32,14 +33,16 @@ def test_a_graph_with_numbers_for_nodes_keeps_them():
 
 
 def test_names_invalid_as_agent_ids_become_labels():
-    loaded = scenario_from_arguments(nx.path_graph(["São Paulo", "b", "c/d"]), capacities=[8.0])
+    loaded = scenario_from_arguments(
+        nx.path_graph(["São Paulo", "b", "c/d"]), utilities=DRAWN, capacities=[8.0]
+    )
     assert loaded.nodes == {"Sao_Paulo": "São Paulo", "b": "b", "c_d": "c/d"}
     assert loaded.labels == {"Sao_Paulo": "São Paulo", "c_d": "c/d"}
 
 
 def test_parallel_edges_and_self_loops_are_ignored():
     graph = nx.MultiGraph([(0, 1), (1, 0), (1, 2), (2, 2), (2, 0)])
-    loaded = scenario_from_arguments(graph, capacities=[8.0])
+    loaded = scenario_from_arguments(graph, utilities=DRAWN, capacities=[8.0])
     assert loaded.graph.number_of_edges() == 6
     assert loaded.notes[:2] == (
         "run(...): 1 parallel edge merged with the first one",
@@ -50,8 +53,8 @@ def test_parallel_edges_and_self_loops_are_ignored():
 @pytest.mark.parametrize("source", [{0: [1, 3], 1: [2], 2: [3]}, [(0, 1), (1, 2), (2, 3), (3, 0)]])
 def test_neighbours_and_edges_are_a_graph(source):
     assert (
-        scenario_from_arguments(source, capacities=[8.0]).hash
-        == scenario_from_arguments(RING, capacities=[8.0]).hash
+        scenario_from_arguments(source, utilities=FRAME, capacities=[8.0]).hash
+        == scenario_from_arguments(RING, utilities=FRAME, capacities=[8.0]).hash
     )
 
 
@@ -172,7 +175,9 @@ def test_values_that_are_no_tables_come_from_the_only_column_or_from_all():
     ],
 )
 def test_overrides_come_last_in_whatever_form(overrides, eta):
-    loaded = scenario_from_arguments(RING, capacities=[8.0], environment={"eta": 20.0}, overrides=overrides)
+    loaded = scenario_from_arguments(
+        RING, utilities=FRAME, capacities=[8.0], environment={"eta": 20.0}, overrides=overrides
+    )
     assert loaded.spec.environment.eta == eta
 
 
@@ -200,7 +205,7 @@ def test_overrides_come_last_in_whatever_form(overrides, eta):
         ({"utilities": "nowhere.csv"}, r"nowhere.csv: No such file"),
         ({"utilities": 3}, r"utilities: got int 3; expected a frame"),
         ({"capacities": ["much"]}, r"environment.capacities.*got \[\"much\"\]; expected a list"),
-        ({"mechanism": "sumary"}, r"mechanism.name: got \"sumary\".*did you mean summary"),
+        ({"agent": "sumary"}, r"mechanism.name: got \"sumary\".*did you mean summary"),
         ({"overrides": "environment.eta"}, r"overrides='environment.eta': expected dotted.key=value"),
     ],
 )
@@ -229,3 +234,8 @@ def test_capacities_do_not_replace_a_scenarios_links():
 def test_invalid_graph_is_refused(source, said):
     with pytest.raises(ScenarioError, match=said):
         scenario_from_arguments(source, capacities=[8.0])
+
+
+def test_a_graph_may_have_any_attribute_of_its_own():
+    graph = nx.Graph(RING, stated="2020", notes="surveyed")
+    assert scenario_from_arguments(graph, utilities=FRAME, capacities=[8.0]).notes == ()

@@ -1,4 +1,4 @@
-"""With ``native``, an agent knows the attributes of its own node and edges, and no others."""
+"""An agent knows the attributes of its own node and edges, and no others."""
 
 import json
 import math

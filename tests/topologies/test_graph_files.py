@@ -24,8 +24,8 @@ def load(folder, name, content, **keys):
 
 
 def edges(scenario):
-    """Format the edges as ``a-b`` (undirected) or ``a>b`` (directed)."""
-    graph = scenario.graph
+    """Format the edges as ``a-b`` (undirected) or ``a>b`` (a sends to b)."""
+    graph = scenario.graph.reverse()
     both = {f"{a}-{b}" for a, b in graph.edges if graph.has_edge(b, a) and a < b}
     return " ".join(sorted(both | {f"{a}>{b}" for a, b in graph.edges if not graph.has_edge(b, a)}))
 
@@ -484,5 +484,5 @@ def test_show_lists_agent_labels_and_merged_edges(tmp_path, capsys):
     load(tmp_path, "towns.gml", TOWNS)
     assert main(["show", str(tmp_path / "s.json")]) == 0
     said = capsys.readouterr()
-    assert "New_Town  (New Town)" in said.out
+    assert "New Town  Old Town" in said.out
     assert 'towns.gml was read as format = "gml"; 1 parallel edge merged with the first one' in said.err

@@ -18,12 +18,12 @@ def silent(config):
 
 
 def read(text, name="g.txt", **keys):
-    """Return the edges, each as its sorted ends with a blank between them, and all notices as one text."""
+    """Return the edges, each as its sorted ends with a blank between them, and the notices on reading."""
     Path(name).write_text(text, "utf-8")
     overrides = {f"topology.{key}": value for key, value in keys.items()}
     loaded = scenario_from_arguments(name, agent=silent, overrides=overrides)
     edges = {" ".join(sorted(loaded.labels.get(i, i) for i in edge)) for edge in loaded.graph.edges}
-    return edges, "\n".join(loaded.notes)
+    return edges, "\n".join(note for note in loaded.notes if note.name != "lost-labels")
 
 
 @pytest.fixture(autouse=True)
@@ -223,9 +223,7 @@ def test_a_header_that_became_an_island_is_to_be_named():
 def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
     Path("g.txt").write_text("3\n0 1\n1 2\n")
     function = f"{__name__}:silent"
-    Path("s.toml").write_text(
-        f'topology.file = "g.txt"\nmechanism = {{agent = "{function}", native = false}}'
-    )
+    Path("s.toml").write_text(f'topology.file = "g.txt"\nmechanism = {{agent = "{function}"}}')
     (notice,) = load_scenario("s.toml").notes
     assert notice.endswith("Line 1 forms an island, so it may be a header: keep only the lines of edges")
     with pytest.raises(ScenarioError, match="Line 1 forms an island"):

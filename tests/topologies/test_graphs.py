@@ -54,7 +54,7 @@ def test_graph_file_is_equivalent_to_nodes_and_edges(tmp_path: Path, graph: nx.G
     said = {"directed": True} if suffix in ("edgelist", "adjlist") and graph.is_directed() else {}
     scenario = load_scenario(scenario_over(tmp_path, f"g.{suffix}", **said))
     assert scenario.directed == graph.is_directed()
-    assert set(scenario.graph.edges) == set(graph.to_directed().edges)
+    assert set(scenario.graph.reverse().edges) == set(graph.to_directed().edges)
     assert scenario.resolved()["topology"]["nodes"] == ["a", "b", "c", "d"]
 
 

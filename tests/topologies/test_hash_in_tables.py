@@ -3,7 +3,6 @@
 import pytest
 
 import vicinal
-from vicinal.node._notice import is_advisory
 from vicinal.topologies._files import numbered_rows
 
 NUMBERED = "#,from,to\n1,7,8\n2,8,9\n3,9,7\n"
@@ -61,7 +60,6 @@ def test_a_header_that_is_taken_for_a_comment_is_named_and_can_be_stated(read, n
     (notice,) = [notice for notice in result.notices if notice.name == "doubtful-file"]
     line = top.count("\n") + 1
     assert f'Line {line} is taken for a comment; if it is the header, set columns = ["from", "to"]' in notice
-    assert is_advisory(notice)
     for columns, values in ((["from", "to"], TRIANGLE), (["#", "from"], first_two_columns)):
         stated = read(text, name, columns=columns)
         assert stated.values == values
@@ -71,8 +69,8 @@ def test_a_header_that_is_taken_for_a_comment_is_named_and_can_be_stated(read, n
 def test_a_comment_that_is_taken_for_the_header_is_named_beside_what_was_left_out(read):
     ring = "#,from,to\n0,1,1\n1,2,1\n2,3,1\n3,0,1\n"
     loop, doubt = read(ring).notices
-    assert (loop.name, is_advisory(loop)) == ("unused-input", False)
-    assert (doubt.name, is_advisory(doubt)) == ("doubtful-file", True)
+    assert loop.name == "unused-input"
+    assert doubt.name == "doubtful-file"
     assert 'Line 1 is taken for the header; if it is a comment, set columns = ["#", "from"]' in doubt
     assert read(ring, columns=["#", "from"]).values == {0: [1, 3], 1: [0, 2], 2: [1, 3], 3: [0, 2]}
 
@@ -93,7 +91,6 @@ def test_unknown_headings_get_a_notice_whose_advice_works(read):
     table = "#,here,there\n1,0,1\n2,1,2\n3,2,0\n"
     (notice,) = read(table).notices
     assert "Line 1 is taken for a comment" in notice
-    assert is_advisory(notice)
     named = read(table, columns=["here", "there"])
     assert list(map(len, named.values.values())) == [2, 2, 2]
 
@@ -147,7 +144,6 @@ def test_a_comment_on_the_ends_of_weighted_edges_stays_one_with_a_notice(read, r
     assert result.values == TRIANGLE
     (notice,) = result.notices
     assert "Line 1 is taken for a comment" in notice
-    assert is_advisory(notice)
 
 
 def test_a_numbered_star_keeps_its_header(read):

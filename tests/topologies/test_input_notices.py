@@ -117,8 +117,8 @@ def test_two_spellings_of_a_whole_number_get_no_notice(cells, load):
 
 def test_an_override_types_a_file_that_is_an_argument(tmp_path):
     (tmp_path / "t.csv").write_text("agent,faulty\na,False\nb,True\n")
-    mechanism = {"name": "protocol", "function": "tests.runner.arrays.agents:echo"}
-    arguments = {"mechanism": mechanism, "utilities": tmp_path / "t.csv"}
+    mechanism = {"agent": "tests.runner.arrays.agents:echo"}
+    arguments = {"agent": mechanism, "utilities": tmp_path / "t.csv"}
     loaded = scenario_from_arguments([("a", "b")], overrides="utilities.types.faulty=bool", **arguments)
     assert (loaded.private["a"]["value"], loaded.notes) == (False, ())
 
@@ -168,7 +168,7 @@ def test_a_key_of_too_many_parts_is_refused(load):
 
 def test_a_dict_with_a_table_of_agents_and_no_graph_is_a_scenario(tmp_path):
     (tmp_path / "loads.csv").write_text(TABLE)
-    mechanism = {"name": "protocol", "function": "tests.runner.arrays.agents:echo"}
+    mechanism = {"agent": "tests.runner.arrays.agents:echo"}
     scenario = {"utilities": {"file": str(tmp_path / "loads.csv")}, "mechanism": mechanism}
     assert scenario_from_arguments(scenario).agents == ("a", "b")
 

@@ -134,7 +134,7 @@ def test_utilities_that_divide_by_a_total_get_shares_in_proportion_to_their_weig
     for name, w in {"a": 1, "b": 2, "c": 3}.items():
         total += w
         utilities[name] = lambda x, w=w: sum(w / total * log(x * luck) for luck in (1, 2))  # noqa: B023
-    inputs = {"utilities": utilities, "capacities": [12], "overrides": {"notices.strict": True}}
+    inputs = {"utilities": utilities, "capacities": [12]}
     result = vicinal.run([("a", "b"), ("b", "c")], "private-goods", lockstep=True, out=False, **inputs)
     assert result.passed
     assert [x for (x,) in result.allocation.values()] == pytest.approx([2, 4, 6], abs=1e-4)

@@ -15,13 +15,13 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 RING = nx.cycle_graph("abcd")
 NAMES = ["park", "St. Mary", "bridge", "pool"]
-SUM = {"mechanism": {"name": "consensus", "primitive": "tree"}}
-VOTE = {"mechanism": "apex-voting", "environment": {"alternatives": NAMES}}
+SUM = {"agent": {"name": "consensus", "primitive": "tree"}}
+VOTE = {"agent": "apex-voting", "environment": {"alternatives": NAMES}}
 CASES = {
     "vote": (VOTE, dict.fromkeys(RING, NAMES)),
-    "items": ({"mechanism": "apex-allocation", "environment": {"items": NAMES}}, dict.fromkeys(RING, NAMES)),
+    "items": ({"agent": "apex-allocation", "environment": {"items": NAMES}}, dict.fromkeys(RING, NAMES)),
     "partners": (
-        {"mechanism": "apex-matching", "environment": {"side": ["d", "a"]}},
+        {"agent": "apex-matching", "environment": {"side": ["d", "a"]}},
         {"a": "bc", "d": "bc", "b": "ad", "c": "ad"},
     ),
 }
@@ -121,8 +121,8 @@ def with_attributes(**attributes):
     ("arguments", "name", "entry"),
     [
         ({"capacities": [8.0]}, None, {"theta": -0.5, "sigma": 3.0}),
-        ({"capacities": [8.0], "mechanism": "unicast"}, None, {"family": "log", "w": 2.0}),
-        ({"capacities": {"x": 1.0, "y": 2.0}, "mechanism": "maxmin"}, "needs", ["y"]),
+        ({"capacities": [8.0], "agent": "unicast"}, None, {"family": "log", "w": 2.0}),
+        ({"capacities": {"x": 1.0, "y": 2.0}, "agent": "maxmin"}, "needs", ["y"]),
         (SUM, "values", 7.0),
         (VOTE, "scores", dict(zip(NAMES[::-1], range(4), strict=True))),
     ],
@@ -135,20 +135,25 @@ def test_node_attributes_are_utilities(arguments, name, entry):
     )
 
 
-def test_utilities_are_drawn_if_a_node_lacks_attributes_or_a_draw_is_requested():
+def test_a_node_without_attributes_is_refused_unless_an_override_gives_the_utilities():
     graph = with_attributes(theta=-0.5, sigma=3.0)
     graph.add_edge("a", "e")
-    assert "nothing for e" in scenario_from_arguments(graph, capacities=[8.0]).notes[-1]
+    with pytest.raises(ScenarioError, match=r"(?s)nothing for e.*node attributes sigma, theta.*utilities="):
+        scenario_from_arguments(graph, capacities=[8.0])
     assert scenario_from_arguments(graph, capacities=[8.0], overrides="utilities.sigma=5.0").own["a"][
         "sigma"
     ] == [5.0]
 
 
+def test_misspelt_attributes_are_named_when_utilities_are_missing():
+    with pytest.raises(ScenarioError, match=r"utilities: missing.*family, teta were not used"):
+        scenario_from_arguments(with_attributes(family="Medici", teta=-0.5), capacities=[0.01])
+
+
 def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, caplog):
-    graph = with_attributes(family="Medici", teta=-0.5)
-    result = vicinal.run(graph, capacities=[0.01], lockstep=True, plot=False, out=tmp_path / "run")
+    scenario = {"topology": {"edges": list(RING.edges)}}
+    result = vicinal.run(scenario, capacities=[0.01], lockstep=True, plot=False, out=tmp_path / "run")
     assert "drawn at random" in result.notices[0]
-    assert "family, teta were not used" in result.notices[0]
     assert [record.getMessage() for record in caplog.records if record.name == "vicinal"] == result.notices[
         :1
     ]

@@ -7,7 +7,6 @@ from collections import UserList
 import pytest
 
 import vicinal
-from vicinal import Simulation
 from vicinal.mechanisms import Say
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
@@ -98,7 +97,7 @@ def test_none_can_be_passed_from_python():
 def test_an_agents_input_is_guarded_too():
     overrides = ["environment.values.a=False", "environment.values.b=off"]
     for inputs in ("private", "utilities"):
-        arguments = {"protocol": echo, inputs: {"a": True, "b": True}}
+        arguments = {"agent": echo, inputs: {"a": True, "b": True}}
         loaded = scenario_from_arguments([("a", "b")], overrides=overrides, **arguments)
         assert loaded.private == {"a": {"value": False}, "b": {"value": "off"}}
         (notice,) = loaded.notes
@@ -148,27 +147,10 @@ def test_any_sequence_is_a_list():
 ADDRESSES = [("10.0.0.1", "10.0.0.2")]
 
 
-@pytest.mark.parametrize(
-    ("arguments", "holder"),
-    [
-        (lambda name: {"rules": {"roots": [name]}}, "the rules hold"),
-        (lambda name: {"private": {"10.0.0.1": 0, "10.0.0.2": {name: 5}}}, "the input of 10.0.0.2 holds"),
-    ],
-)
-def test_a_name_that_is_no_id_is_named_with_its_id(arguments, holder):
-    (notice,) = scenario_from_arguments(ADDRESSES, agent=echo, **arguments("10.0.0.1")).notes
-    assert f'{holder} "10.0.0.1"' in notice
-    assert '"10_0_0_1"' in notice
-    loaded = scenario_from_arguments(ADDRESSES, agent=echo, **arguments("10_0_0_1"))
-    assert (loaded.agents[0], loaded.notes) == ("10_0_0_1", ())
-
-
-def test_a_simulation_names_it_too(caplog):
-    async def idle(node):
-        pass
-
-    Simulation(ADDRESSES, idle, rules={"root": "10.0.0.1"}).run()
-    assert 'by its id "10_0_0_1"' in caplog.text
+def test_a_name_that_is_no_id_needs_no_notice():
+    private = {"10.0.0.1": 0, "10.0.0.2": {"10.0.0.1": 5}}
+    loaded = scenario_from_arguments(ADDRESSES, agent=echo, rules={"roots": ["10.0.0.1"]}, private=private)
+    assert (loaded.nodes["10_0_0_1"], loaded.notes) == ("10.0.0.1", ())
 
 
 def test_an_agent_may_get_its_own_name():

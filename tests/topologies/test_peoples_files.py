@@ -9,7 +9,6 @@ import networkx as nx
 import pytest
 
 import vicinal
-from vicinal.node._notice import is_advisory
 from vicinal.runner._sweep.running.cell import ATTRIBUTES_KEY, READERS_KEY
 
 
@@ -76,7 +75,7 @@ def test_the_padding_of_a_block_matrix_carries_no_messages(torus):
 def test_another_stored_zero_is_an_edge_with_a_notice(torus):
     result = run(torus.tocsr())
     assert len(result.values[0]) == 8
-    assert any("eliminate_zeros()" in notice and is_advisory(notice) for notice in result.notices)
+    assert any("eliminate_zeros()" in notice for notice in result.notices)
 
 
 @pytest.mark.extended("stores a run")
@@ -260,4 +259,4 @@ DECLARATION = '<attributes class="edge"><attribute id="weight" title="weight" ty
 def test_a_weight_that_changes_over_time_gets_a_notice(declaration, later, weight, notices):
     result = run(write("g.gexf", GEXF.format(declaration=declaration, later=later)), add_weights)
     assert result.values["a"] == weight
-    assert ["changes over time" in x and is_advisory(x) for x in result.notices] == [True] * notices
+    assert ["changes over time" in x for x in result.notices] == [True] * notices

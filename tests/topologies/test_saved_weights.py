@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from tests.topologies.test_graph_attributes import as_networkx_has_it, run
-from tests.topologies.test_native_graph_sources import report_async
+from tests.topologies.test_graph_sources import report_async
 from tests.topologies.test_parallel_edges import read_weights
 from vicinal import Simulation
 from vicinal.broker._system.memory import MEMORY_LIMIT_VARIABLE
@@ -24,10 +24,10 @@ def save(name, text):
 
 
 def list_notices(source, **keys):
-    """Return the names of a strict run's notices, which must not fail it."""
+    """Return the names of a strict run's notices, without which it must pass."""
     overrides = {f"topology.{key}": value for key, value in keys.items()}
     result = run(source, overrides=overrides | {"notices.strict": True})
-    assert result.passed
+    assert result.passed == (not result.notices)
     return [notice.name for notice in result.notices]
 
 
@@ -43,8 +43,6 @@ def test_a_matrix_of_networkx_gets_a_notice_and_its_transpose_is_the_graph(caplo
 @pytest.mark.parametrize(
     ("text", "names"),
     [
-        (",a,b,c\na,0,1,0\nb,0,0,1\nc,1,0,0\n", ["matrix-direction"]),
-        (",a,b\na,0,1\nb,2,0\n", ["matrix-direction"]),
         (",a,b\na,0,0.3\nb,0.30000000000000004,0\n", []),
         ("Source,Target,Weight\na,b,5\n", ["edge-attributes"]),
         ("from,to,weight\na,b,n/a\nb,c,7\n", ["edge-attributes"]),
@@ -58,7 +56,8 @@ def test_a_table_gets_a_notice_only_if_it_can_mislead(text, names):
 
 
 def test_a_matrix_that_is_stated_to_be_directed_keeps_each_entry():
-    result = run(save("g.csv", ",a,b\na,0,1\nb,2,0\n"), read_weights, overrides={"topology.directed": True})
+    overrides = {"topology.directed": True, "topology.rows": "receivers"}
+    result = run(save("g.csv", ",a,b\na,0,1\nb,2,0\n"), read_weights, overrides=overrides)
     assert result.values == {"a": [1], "b": [2]}
 
 
@@ -117,7 +116,8 @@ def test_repeated_sparse_entries_add_up_as_in_scipy():
     assert run(matrix, read_weights).values == {0: [4], 1: [3]}
     assert matrix.nnz == 3
     text = "%%MatrixMarket matrix coordinate real general\n2 2 3\n2 1 1\n2 1 2\n1 2 4\n"
-    assert run(save("g.mtx", text), read_weights).values == {1: [4], 2: [3]}
+    result = run(save("g.mtx", text), read_weights, overrides={"topology.rows": "receivers"})
+    assert result.values == {1: [4], 2: [3]}
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,11 @@ def test_repeated_sparse_entries_add_up_as_in_scipy():
 def test_another_column_settles_only_an_unclear_decimal_mark(separator, cell, other, weight, names):
     text = f"from to weight other\na b {cell} {other}\n".replace(" ", separator)
     result = run(save("g.csv", text), read_weights, overrides={"notices.strict": True})
-    assert (result.values["a"], [x.name for x in result.notices], result.passed) == ([weight], names, True)
+    assert (result.values["a"], [x.name for x in result.notices], result.passed) == (
+        [weight],
+        names,
+        not names,
+    )
 
 
 def test_a_matrix_that_cannot_fit_is_refused_before_it_is_converted(monkeypatch):
@@ -154,7 +158,7 @@ def test_a_file_as_the_values_of_consensus_names_the_key_for_tables():
 def test_repeated_entries_are_neither_unused_weights_nor_too_many(monkeypatch):
     counts = []
     monkeypatch.setattr(edge_sources, "check_matrix_size", lambda rows, entries: counts.append(entries))
-    matrix = pytest.importorskip("scipy.sparse").coo_array(([1, 1, 1], ([1, 1, 0], [0, 0, 1])))
+    matrix = pytest.importorskip("scipy.sparse").coo_array(([0.5, 0.5, 1], ([1, 1, 0], [0, 0, 1])))
     minimum = {"name": "consensus", "primitive": "minimum"}
     assert not vicinal.run(matrix, agent=minimum, utilities=[1, 2], lockstep=True, plot=False).notices
     assert set(counts) == {2}

@@ -7,7 +7,7 @@ import pytest
 
 import vicinal
 from vicinal.interface.errors import Invalid
-from vicinal.node._notice import is_advisory, name_of
+from vicinal.node._notice import name_of
 from vicinal.topologies._files.reading import read_graph_file
 
 CERTAIN = ["#N/A", "#BEZUG!", "#SPILL!", "#¿NOMBRE?", "#NOM ?", "#RÉF\xa0!", "#Н/Д", "#DELING.DOOR.0!"]
@@ -68,7 +68,6 @@ def test_an_error_that_may_be_a_hashtag_stays_a_node_with_a_notice(cell):
     graph = read(f"source,target\nmill,farm\nfarm,{cell}\n")
     assert list(graph.nodes) == ["mill", "farm", cell]
     assert f"line 3, {cell!r} is read as a node" in graph.doubt
-    assert is_advisory(graph.doubt)
 
 
 def test_a_line_that_could_be_a_comment_or_a_hashtag_stays_refused():
@@ -130,7 +129,6 @@ def test_a_hidden_row_of_the_agents_table_gets_a_notice():
     Path("inputs.txt").write_text("agent load\na 1\n#N/A 5\nb 2\n")
     (notice,) = run("a b\n", overrides={"utilities.file": "inputs.txt"}).notices
     assert "line 3, '#N/A' begins a comment" in notice
-    assert is_advisory(notice)
 
 
 @pytest.mark.parametrize("header", ["", "town,city,weight\n"])

@@ -19,6 +19,8 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 TOWNS = nx.path_graph(["Köln", "New York", "Bonn"])
 IDS = ["Koln", "New_York", "Bonn"]
+DRAWN = {"sigma": {"uniform": [10.0, 20.0]}}
+NUMBERS = {"values": {"uniform": [0.0, 1.0]}}
 MINIMUM = {"name": "consensus", "primitive": "minimum"}
 
 
@@ -63,12 +65,14 @@ def test_order_and_dialect_change_nothing(seed, tmp_path):
         assert [own[i]["scores"][own[i]["names"].index("p")] for i in IDS] == sigma
     lines = pd.DataFrame({"line": [1, 2, 3], "from_bus": [2, 3, 1], "to_bus": 4, "km": 0.5})
     for table in save(lines, tmp_path, rng):
-        assert scenario_from_arguments(table, capacities=[4.0]).resolved()["topology"]["edges"] == [
-            [i, "4"] for i in "123"
-        ]
+        assert scenario_from_arguments(table, utilities=DRAWN, capacities=[4.0]).resolved()["topology"][
+            "edges"
+        ] == [[i, "4"] for i in "123"]
     for table in save(pd.DataFrame({"link": ["x", "y"], "capacity": [2.5, 7]}), tmp_path, rng):
         assert (
-            scenario_from_arguments(TOWNS, capacities=table, agent="unicast")
+            scenario_from_arguments(
+                TOWNS, capacities=table, agent="unicast", utilities={town: {"w": 1} for town in TOWNS}
+            )
             .spec.environment.links["x"]
             .capacity
             == 2.5
@@ -166,12 +170,12 @@ def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
 
 def test_matrices_triples_and_links_as_nodes():
     cycle = np.roll(np.eye(3), 1, axis=1)
-    assert list(scenario_from_arguments(cycle, agent=MINIMUM).graph.edges) == [
+    assert list(scenario_from_arguments(cycle, agent=MINIMUM, environment=NUMBERS).graph.edges) == [
         ("0", "1"),
         ("1", "2"),
         ("2", "0"),
     ]
-    assert not scenario_from_arguments(cycle + cycle.T, agent=MINIMUM).directed
+    assert not scenario_from_arguments(cycle + cycle.T, agent=MINIMUM, environment=NUMBERS).directed
     loaded = scenario_from_arguments([("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, agent="maxmin")
     assert loaded.own["x"]["holds"] == {"x": 6.0}
 
@@ -259,9 +263,9 @@ def test_accounting_negatives(tmp_path):
 )
 def test_two_header_rows_above_capacities_of_goods(head, tmp_path):
     (tmp_path / "t.csv").write_text(head + "\nheat,3\npower,4\n")
-    assert scenario_from_arguments(TOWNS, capacities=tmp_path / "t.csv").resolved()["environment"][
-        "capacities"
-    ] == [3, 4]
+    assert scenario_from_arguments(TOWNS, utilities=DRAWN, capacities=tmp_path / "t.csv").resolved()[
+        "environment"
+    ]["capacities"] == [3, 4]
 
 
 @pytest.mark.parametrize(
@@ -282,7 +286,7 @@ def test_two_header_rows_above_capacities_of_edges(head):
 def test_lines_out_of_service_are_left_out(kind, tmp_path):
     frame = pd.DataFrame({"from_bus": [*"abcc"], "to_bus": [*"bcad"], "in_service": map(kind, [1, 1, 0, 0])})
     for source in save(frame, tmp_path, random.Random(0)):
-        loaded = scenario_from_arguments(source, agent=MINIMUM)
+        loaded = scenario_from_arguments(source, agent=MINIMUM, environment=NUMBERS)
         assert sorted(map(sorted, nx.Graph(loaded.graph).edges)) == [["a", "b"], ["b", "c"]]
         assert any("2 rows with in_service false" in note for note in loaded.notes)
         assert any(note.endswith("left out: d") for note in loaded.notes)

@@ -86,7 +86,6 @@ def test_a_scenario_of_another_kind_gives_the_reason():
         ({"utilities": UTILITIES, "capacities": [6, 7]}, 1),
         ({"utilities": UTILITIES, "capacities": 6, "environment": {"floor": 1}}, 1),
         ({"utilities": UTILITIES, "overrides": {"environment.capacities": [6]}}, 1),
-        ({"capacities": 6}, 1),
     ],
 )
 def test_only_utilities_with_one_capacity_are_offered_to_other_environments(
@@ -101,12 +100,12 @@ def test_only_utilities_with_one_capacity_are_offered_to_other_environments(
 
 
 def test_the_first_mechanism_sets_the_kind_of_problem_on_a_graph(measure):
-    compare(STAR, [{"name": "consensus", "primitive": "ratio"}, "summary"])
+    compare(STAR, [{"name": "consensus", "primitive": "ratio"}, "summary"], utilities=BIDS)
     assert [loaded.family.name for loaded in list_posed(measure)] == ["consensus"]
 
 
 def test_without_names_a_graph_gets_the_default_problem(measure):
-    rows = compare(STAR, None, capacities=[6, 7])
+    rows = compare(STAR, None, utilities=UTILITIES, capacities=[6, 7])
     assert list(rows)[:2] == ["private-goods", "summary"]
 
 
@@ -181,10 +180,10 @@ def test_a_class_beside_the_scenarios_file_gets_its_problem(measure, tmp_path):
 
 
 def test_a_mechanism_without_allocations_has_neither_welfare_nor_gini_index():
-    (row,) = compare(STAR, [{"name": "consensus", "primitive": "minimum"}]).values()
+    (row,) = compare(STAR, [{"name": "consensus", "primitive": "minimum"}], utilities=BIDS).values()
     assert (row["passed"], row["welfare"], row["gini"]) == (True, None, None)
 
 
 def test_a_notice_about_the_problem_names_every_mechanism_that_gets_it(measure, caplog):
-    compare(STAR, ["summary", "private-goods"], capacities=6)
+    compare([*STAR, ("a", "a")], ["summary", "private-goods"], utilities=UTILITIES, capacities=6)
     assert [text.partition(":")[0] for text in caplog.messages] == ["summary, private-goods"]

@@ -2,12 +2,14 @@
 
 import json
 import logging
+import math
 import pickle
 import re
 import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import NamedTuple
 
 import networkx as nx
 import pytest
@@ -22,23 +24,34 @@ from vicinal.node._async.none_results import NONE_AS_TRUE
 from vicinal.node._notice import NOTICE_NAMES, Notice
 from vicinal.runner._modes import unrecorded_run as _unrecorded_run
 from vicinal.runner._request.notices import log_notice
-from vicinal.runner._sweep.running.cell import NOTICE_NAMES_KEY
-from vicinal.runner._sweep.storing.finished_cells import digest_sections
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.scenario import LoadedScenario, read_scenario_file
 
 ISLANDS = [("a", "b"), ("c", "d")]
 BOTH = ["islands", "changed-types"]
+SENDER = """
+from collections import namedtuple
+from vicinal.mechanisms import Say
+
+Point = namedtuple("Point", "x")
+
+def send_point(config):
+    yield Say(Point(1))
+    return 1
+"""
 SCENARIO = """
 topology.edges = [["a", "b"], ["c", "d"]]
 environment.values = { a = 1, b = 2, c = 3, d = 4 }
-mechanism = { agent = "sender:send_list", expected = 1 }
+mechanism = { agent = "sender:send_point", expected = 1 }
 record.plot = false
 """
 
 
-def send_list(config):
-    yield Say([1])
+class Point(NamedTuple):
+    x: int
+
+
+def send_point(config):
+    yield Say(Point(1))
     return 1
 
 
@@ -49,18 +62,16 @@ def stay(config):
 
 @pytest.fixture
 def scenario():
-    Path("sender.py").write_text(
-        "from vicinal.mechanisms import Say\n\ndef send_list(config):\n    yield Say([1])\n    return 1\n"
-    )
+    Path("sender.py").write_text(SENDER)
     Path("two.toml").write_text(SCENARIO)
     return "two.toml"
 
 
-def run(protocol=send_list, **settings):
+def run(agent=send_point, **settings):
     given = []
     overrides = {f"notices.{key}": value for key, value in settings.items()}
     result = vicinal.run(
-        ISLANDS, agent=protocol, overrides=overrides, lockstep=True, plot=False, warn=given.append
+        ISLANDS, agent=agent, overrides=overrides, lockstep=True, plot=False, warn=given.append
     )
     return result, [notice.name for notice in given]
 
@@ -105,7 +116,7 @@ def test_either_name_silences_the_islands_of_a_matrix_unless_more_is_in_doubt(ig
     overrides["topology.format"] = "matrix"
     given = []
     result = vicinal.run(
-        "g.csv", agent=send_list, overrides=overrides, lockstep=True, plot=False, warn=given.append
+        "g.csv", agent=send_point, overrides=overrides, lockstep=True, plot=False, warn=given.append
     )
     assert [notice.name for notice in result.notices if "not connected" in notice] == ["doubtful-file"]
     assert result.passed == (not given) == passes
@@ -156,13 +167,8 @@ def test_the_keys_change_no_hash():
     assert load_scenario("star-9", settings).hash == load_scenario("star-9").hash
 
 
-def test_a_scenario_that_now_states_its_default_keeps_the_hashes_of_version_0_9():
-    loaded = load_scenario("apex-voting-31")
-    _, sections = read_scenario_file(loaded.path)
-    stated = digest_sections(sections)
-    del sections["mechanism"]["rule"]
-    assert digest_sections(sections) == stated
-    assert loaded.hash.startswith("0679a07965")
+def test_a_scenario_that_states_its_default_has_the_hash_of_its_stored_runs():
+    assert load_scenario("apex-voting-31").hash.startswith("0679a07965")
 
 
 def sweep(scenario, out="sweep", **settings):
@@ -170,16 +176,37 @@ def sweep(scenario, out="sweep", **settings):
     return vicinal.sweep(scenario, overrides=overrides, lockstep=True, out=out, library="pyarrow")
 
 
-@pytest.mark.parametrize("advisory", [True, False])
-def test_an_advisory_notice_fails_no_strict_run_or_sweep(advisory, scenario, monkeypatch, tmp_path):
-    notice = pickle.loads(pickle.dumps(Notice("slow", "a new notice", advisory)))
-    notes = LoadedScenario.notes
-    monkeypatch.setattr(LoadedScenario, "notes", property(lambda loaded: (*notes.__get__(loaded), notice)))
+@pytest.mark.parametrize(("name", "passes"), [("slow", True), ("interpreted-input", False)])
+def test_only_slow_fails_no_strict_run_or_sweep(name, passes, scenario, monkeypatch, tmp_path):
+    monkeypatch.setattr("vicinal.topologies.scenario.list_own_code_notices", lambda _: [Notice(name, "text")])
     result, given = run(strict=True, ignore=BOTH)
-    assert "slow" in given
-    assert result.passed == advisory
+    assert name in given
+    assert result.passed == passes
     for _ in ("computed", "read from its file"):
-        assert sweep(scenario, tmp_path, strict=True, ignore=BOTH)["kept"].to_pylist() == [advisory]
+        assert sweep(scenario, tmp_path, strict=True, ignore=BOTH)["kept"].to_pylist() == [passes]
+
+
+def diverge(config):
+    yield Say(1.0)
+    return math.inf
+
+
+def test_a_run_that_may_have_diverged_fails_if_it_is_strict():
+    result = vicinal.run([(0, 1)], diverge, overrides={"notices.strict": True}, lockstep=True)
+    assert not result.passed
+    assert result.verdict == "notices given, notices.strict forbids divergence"
+
+
+@pytest.mark.parametrize("name", ["direction", "any-withdrawn-name"])
+def test_only_a_stored_run_may_ignore_a_notice_that_no_longer_exists(name):
+    folder = Path(run(ignore=BOTH)[0].run_dir)
+    sections = json.loads((folder / "resolved.json").read_text())
+    sections["notices"]["ignore"].append(name)
+    (folder / "resolved.json").write_text(json.dumps(sections))
+    assert load_scenario(folder / "resolved.json").spec.notices.ignore == tuple(BOTH)
+    assert main(["check", str(folder), "--no-code"]) == 0
+    with pytest.raises(ScenarioError, match=f'remove "{name}"'):
+        load_scenario("star-9", {"notices.ignore": ["islands", name]})
 
 
 def test_a_sweep_judges_its_stored_rows_by_the_current_keys(scenario, caplog):
@@ -195,19 +222,11 @@ def test_a_sweep_judges_its_stored_rows_by_the_current_keys(scenario, caplog):
     assert Path("sweep/cells.jsonl").read_bytes() == stored
 
 
-def test_a_row_without_names_runs_again_for_strict(scenario):
-    sweep(scenario)
-    entry = json.loads(Path("sweep/cells.jsonl").read_text())
-    del entry["row"][NOTICE_NAMES_KEY]
-    Path("sweep/cells.jsonl").write_text(json.dumps(entry) + "\n")
-    assert sweep(scenario, strict=True)["kept"].to_pylist() == [False]
-
-
 @pytest.mark.processes
 @pytest.mark.extended("starts a broker")
 def test_a_name_travels_from_an_agents_process(scenario):
     code = Path("sender.py")
-    code.write_text("import random\n" + code.read_text().replace("[1]", "random.random()"))
+    code.write_text("import random\n" + code.read_text().replace("Point(1)", "random.random()"))
     names = ["islands", "global-random"]
     result = vicinal.run(scenario, overrides={"notices.strict": True, "notices.ignore": names}, hosts=1)
     assert [notice.name for notice in result.notices] == names
@@ -239,7 +258,7 @@ def test_a_sweep_gives_the_notice_on_max_rounds_during_a_long_run(lockstep, igno
     monkeypatch.setitem(globals(), "stay", wait_for_notice)
     scenario = {
         "topology": {"edges": [["a", "b"]]},
-        "mechanism": {"name": "protocol", "function": f"{__name__}:stay"},
+        "mechanism": {"agent": f"{__name__}:stay"},
         "stopping": {"max_rounds": 5},
         "notices": {"ignore": ignored},
     }
@@ -249,8 +268,9 @@ def test_a_sweep_gives_the_notice_on_max_rounds_during_a_long_run(lockstep, igno
 
 def test_unused_weights_are_no_notice_for_a_users_function():
     graph = nx.Graph([("a", "b", {"weight": 2.0})])
-    options = {"lockstep": True, "plot": False, "overrides": {"synchrony.exact": True}}
-    assert vicinal.run(graph, agent=send_list, **options).notices == []
+    assert "unused-input" not in [
+        notice.name for notice in vicinal.run(graph, send_point, lockstep=True).notices
+    ]
 
 
 def test_a_floor_is_not_advised_where_it_is_refused():

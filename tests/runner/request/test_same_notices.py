@@ -6,7 +6,7 @@ import vicinal
 from tests.runner import notice_sources
 from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner._sweep.running.cell import ADVISORY_KEY, NOTICES_KEY
+from vicinal.runner._sweep.running.cell import NOTICES_KEY
 from vicinal.runner._sweep.storing.row_notices import repeat_run_notices
 
 PATH = [("a", "b"), ("b", "c")]
@@ -20,7 +20,7 @@ SPLIT_VOTE = {
 
 
 def function(name):
-    return {"name": "protocol", "function": f"{notice_sources.__name__}:{name}"}
+    return {"agent": f"{notice_sources.__name__}:{name}"}
 
 
 # Name -> the source, the mechanism, further arguments, and words of the notice.
@@ -77,7 +77,7 @@ def test_run_sweep_compare_and_page_give_the_same_notices(tmp_path, logged, name
     about_result = [x for x in result.notices if not x.startswith("not checked")]
     assert any(words in notice for notice in about_result)
 
-    sweep = {"mechanism": mechanism, "seeds": [loaded.spec.seed], "out": tmp_path / "sweep", "jobs": 1}
+    sweep = {"agent": mechanism, "seeds": [loaded.spec.seed], "out": tmp_path / "sweep", "jobs": 1}
     shown = {
         "sweep": logged(vicinal.sweep, source, **sweep, **arguments),
         "reused sweep": logged(vicinal.sweep, source, **sweep, **arguments),
@@ -95,14 +95,14 @@ def test_run_sweep_compare_and_page_give_the_same_notices(tmp_path, logged, name
 @pytest.mark.extended("two searches for lies")
 def test_a_sweep_says_what_its_gain_leaves_out_even_if_it_is_repeated_without_the_gain(tmp_path, logged):
     private = {agent: {"value": value, "role": "normal"} for agent, value in PRIVATE.items()}
-    options = {"mechanism": notice_sources.Priority, "private": private, "lockstep": True, "jobs": 1}
+    options = {"agent": notice_sources.Priority, "private": private, "lockstep": True, "jobs": 1}
     for more in ({"gain": True}, {"sent": True}):
         lines = logged(vicinal.sweep, PATH, out=tmp_path, **options, **more)
         assert sum("did not vary role" in line for line in lines) == 1
 
 
 def test_a_row_with_nan_stays_a_row_and_names_the_number(tmp_path, caplog):
-    options = {"mechanism": notice_sources.Priceless, "private": PRIVATE, "lockstep": True}
+    options = {"agent": notice_sources.Priceless, "private": PRIVATE, "lockstep": True}
     (row,) = vicinal.sweep(PATH, out=tmp_path / "sweep", jobs=1, library="pyarrow", **options).to_pylist()
     assert (row["error"], row["regret"], row["agents"]) == (None, None, 3)
     assert "in 1 of 1 runs: the result has regret = nan" in caplog.text
@@ -122,15 +122,7 @@ def test_many_alike_notices_are_counted_and_hide_no_other(tmp_path):
     ]
 
 
-def test_an_advisory_notice_stays_so_in_a_sweep(tmp_path):
-    # By that flag, pytest lists a notice and lets its test pass under --vicinal-strict.
-    advice = [f"key {k} was not saved" for k in range(6)]
-    given = []
-    repeat_run_notices([{NOTICES_KEY: [*advice, "a tie"], ADVISORY_KEY: advice}], [], tmp_path, given.append)
-    assert [notice.advisory for notice in given] == [True] * 6 + [False]  # the sixth counts the rest
-
-
 def test_a_notice_from_loading_is_given_once(tmp_path, logged):
     islands = [("a", "b"), ("c", "d")]
-    lines = logged(vicinal.sweep, islands, mechanism=function("diverge"), lockstep=True, out=tmp_path, jobs=1)
+    lines = logged(vicinal.sweep, islands, agent=function("diverge"), lockstep=True, out=tmp_path, jobs=1)
     assert sum("2 islands" in line for line in lines) == 1

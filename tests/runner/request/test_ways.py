@@ -30,11 +30,9 @@ FURTHER_KEYWORDS = {
 
 
 def list_keywords(call):
-    """Return the keywords of a call, without its first two arguments and the former spellings."""
+    """Return the keywords of a call, without its first two arguments."""
     further = getattr(FURTHER_KEYWORDS[call], "__optional_keys__", ())
-    return (
-        {*list_named_parameters(getattr(vicinal, call))[2:], *further} - keywords.FORMER_KEYWORDS - {"agent"}
-    )
+    return {*list_named_parameters(getattr(vicinal, call))[2:], *further} - {"agent"}
 
 
 def in_rounds(config):
@@ -66,7 +64,7 @@ def test_each_keyword_of_another_call_is_refused_with_calls_that_have_it(call):
     required = {}
     if call == "compose":
         required = {"out": "project"}
-        foreign -= {"plot", "progress"}  # released programs may pass these, which concern only a run
+        foreign -= {"plot", "progress"}  # these concern only a run, and are accepted
     assert foreign
     for name in sorted(foreign):
         with pytest.raises((TypeError, vicinal.UserError), match=f"argument '{name}'|^{name}: ") as refusal:
@@ -166,3 +164,10 @@ def test_compare_takes_rules_in_the_entry():
 
 def test_the_signature_of_a_simulation_is_still_shown():
     assert "fifo" in inspect.signature(vicinal.Simulation).parameters
+
+
+@pytest.mark.parametrize("keyword", ["protocol", "mechanism", "native"])
+@pytest.mark.parametrize("call", ["run", "sweep"])
+def test_a_former_keyword_is_unknown(call, keyword):
+    with pytest.raises(TypeError, match=rf"{call}\(\) has no argument '{keyword}'"):
+        getattr(vicinal, call)(PAIR, **{keyword: in_rounds})

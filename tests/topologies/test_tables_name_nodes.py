@@ -1,4 +1,4 @@
-"""With ``native``, a table of values names the nodes of a generator, or of a scenario without a graph."""
+"""A table of values names the nodes of a generator, or of a scenario without a graph."""
 
 from pathlib import Path
 

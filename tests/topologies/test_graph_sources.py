@@ -1,4 +1,4 @@
-"""Every kind of graph gives native agents their attributes, and says if its labels do not become nodes."""
+"""Every kind of graph gives a user's agents their attributes, and says if its labels do not become nodes."""
 
 import io
 import json
@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.topologies.test_graph_attributes import as_networkx_has_it, make_roads, report, run
+from tests.topologies.test_graph_attributes import as_networkx_has_it, make_roads, run
 from vicinal import Simulation
 from vicinal.topologies import ScenarioError
 
@@ -119,12 +119,11 @@ def test_the_error_for_nested_lists_advises_an_array():
 
 @pytest.mark.parametrize("kind", [nx.Graph, nx.DiGraph])
 @pytest.mark.parametrize("source", [[(1, 2, 5)], {1: {2: 5}}, [{"source": 1, "target": 2, "weight": 5}]])
-def test_lists_and_dicts_give_their_weights(source, kind, virtual_network):
+def test_lists_and_dicts_give_their_weights(source, kind):
     expected = as_networkx_has_it(kind([(1, 2, {"weight": 5})]))
     directed = kind is nx.DiGraph
     assert run(source, overrides={"topology.directed": directed}).values == expected
     assert Simulation(source, report_async, directed=directed).run().results == expected
-    assert virtual_network(source, report, native=True, directed=directed).run() == expected
 
 
 @pytest.mark.parametrize("kind", [nx.Graph, nx.DiGraph])
