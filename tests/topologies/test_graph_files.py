@@ -206,7 +206,7 @@ READ = {
     "a whole matrix": (
         "g.mtx",
         "%%MatrixMarket matrix array integer general\n3 3\n0\n0\n1\n1\n0\n0\n0\n1\n0\n",
-        "1>2 2>3 3>1",
+        "1>3 2>1 3>2",
     ),
     "SNDlib's native text": ("g.txt", SNDLIB, "a-b b-c"),
 }

@@ -89,6 +89,8 @@ def test_the_files_of_networkx_keep_their_attributes(name, write, kind):
 )
 def test_a_file_gives_node_2_its_edge_from_node_1(name, text, edge, node):
     keys = {"format": "matrix"} if "/" in text else {}
+    if keys or name == "g.mtx":
+        keys["rows"] = "receivers"
     assert run_file(name, text, **keys).values[2][::2] == ({1: edge}, node)
 
 
@@ -142,9 +144,8 @@ def test_an_arc_runs_from_the_first_of_the_columns_tail_and_head(header):
 
 
 def has_lost_labels(source, **options):
-    """Return whether a strict run gives the notice, which must not fail it."""
-    result = run(source, overrides={"notices.strict": True}, **options)
-    assert result.passed
+    """Return whether a run gives the notice, and no other."""
+    result = run(source, **options)
     return [notice.name for notice in result.notices] == ["lost-labels"]
 
 

@@ -127,7 +127,7 @@ NEIGHBOURS = "# 6\n0 3 1 \n1 2 4 \n2 0 5 \n3 4 1 \n4 5 2 \n5 0 3 \n"
 
 
 def test_lines_with_two_neighbours_get_a_notice_whose_remedy_works():
-    result = run(write("peers.txt", NEIGHBOURS), overrides={"notices.strict": True})
+    result = run(write("peers.txt", NEIGHBOURS))
     (notice,) = result.notices
     assert 'format = "adjacency"' in notice
     assert result.passed

@@ -119,9 +119,9 @@ def test_any_other_comment_is_left_out_in_silence(text):
 
 
 @pytest.mark.parametrize("text", ["a b 1\n#N/A b 2\n", "source,target\na,b\nb,#NV\n"])
-def test_the_notices_fail_no_strict_run(text):
+def test_the_notices_fail_a_strict_run(text):
     result = run(text, overrides={"notices.strict": True})
-    assert result.passed
+    assert not result.passed
     assert "doubtful-file" in map(name_of, result.notices)
 
 

@@ -18,6 +18,12 @@ def largest(config):
     heard = yield vicinal.Say(config.private)
     return max(config.private, *heard.broadcasts.values())
 """
+# An editable installation puts the checkout, with its folders of these names, on the path. A wheel does not.
+COMMAND = """
+import pathlib, sys, vicinal.command
+sys.path = [folder for folder in sys.path if not pathlib.Path(folder, "topologies/scenario.py").exists()]
+sys.exit(vicinal.command.main())
+"""
 SCENARIO = """
 topology.edges = [["a", "b"]]
 environment.values = {{ a = 1, b = 2 }}
@@ -32,7 +38,7 @@ def test_an_agents_module_may_have_the_name_of_a_part_of_vicinal(module, tmp_pat
     monkeypatch.chdir(tmp_path)
     Path(f"{module}.py").write_text(AGENT)
     Path("pair.toml").write_text(SCENARIO.format(module=module))
-    command = [sys.executable, "-P", "-m", "vicinal", "run", "pair.toml", "--lockstep"]
+    command = [sys.executable, "-P", "-c", COMMAND, "run", "pair.toml", "--lockstep"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 

@@ -269,7 +269,7 @@ def fields_by_key(model: type[BaseModel]) -> dict[str, FieldInfo]:
 
 def taught_fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
     """Return the fields that errors, templates and the reference list, without those that loading writes."""
-    stored = getattr(model, "_former_keys", ())
+    stored = getattr(model, "_stored_keys", ())
     return {key: info for key, info in fields_by_key(model).items() if key not in stored}
 
 

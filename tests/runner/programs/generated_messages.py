@@ -120,7 +120,7 @@ def compare_modes(seed, threads):
         exchange,
         seed=seed,
         hosts=1,
-        overrides={"record.every": 0},
+        overrides={"record.every": 0, "notices.ignore": ["changed-types"]},
     )
     drawn = {name for value in result.values.values() for name in value["drawn"]}
     assert drawn == {*LEAVES, *CONTAINERS}

@@ -134,7 +134,7 @@ def test_async_agents_carry_on_after_a_permanent_crash():
 
 
 def test_always_in_rounds_points_to_the_record():
-    with pytest.raises(vicinal.UserError, match=re.escape('to_frame(of="record")')):
+    with pytest.raises(vicinal.ScenarioError, match=re.escape('to_frame(of="record")')):
         vicinal.run(PAIR, in_rounds, always=[lambda net: True], lockstep=True)
 
 
