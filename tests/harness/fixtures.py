@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 import pytest
@@ -29,7 +29,6 @@ def virtual_network() -> Callable[..., Network]:
         faults: Any = None,
         *,
         directed: bool = False,
-        contract: Mapping[str, Any] | None = None,
         private: Mapping[Any, Any] | None = None,
         synchrony: str = "rounds",
         tick: float | None = None,
@@ -41,7 +40,7 @@ def virtual_network() -> Callable[..., Network]:
         **options: Any,
     ) -> Network:
 
-        settings: dict[str, Any] = {"rules": rules, "contract": contract, "private": private}
+        settings: dict[str, Any] = {"rules": rules, "private": private}
         settings |= {"synchrony": synchrony, "on_down": on_down, "on_state_loss": on_state_loss}
         settings |= {key: value for key, value in (("tick", tick), ("grace", grace)) if value is not None}
         graph, ids = to_directed_graph(edges, directed)
@@ -68,23 +67,17 @@ def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
         protocol: str | Callable[..., Any],
         *,
         directed: bool = False,
-        contract: Mapping[str, Any] | None = None,
         private: Mapping[Any, Any] | None = None,
-        hosts: int | None = None,
-        overrides: Sequence[str] = (),
         faults: Any = None,
         during: Callable[[ProcessNetwork], Awaitable[None]] | None = None,
         **options: Any,
     ) -> dict[Any, dict[str, Any]]:
 
-        options |= {"contract": contract, "private": private}
         graph, ids = to_directed_graph(edges, directed)
-        configs = parts_of(graph, **options)
+        configs = parts_of(graph, private=private, **options)
         reports = await run_in_processes(
             configs,
             protocol,
-            hosts=hosts,
-            overrides=overrides,
             faults=faults,
             during=during,
             ids=ids,

@@ -68,7 +68,6 @@ def parts_of(
     edges: Any,
     *,
     directed: bool = False,
-    contract: Mapping[str, Any] | None = None,
     private: Mapping[Any, Any] | None = None,
     synchrony: str = "rounds",
     tick: float = TICK,
@@ -84,7 +83,6 @@ def parts_of(
         edges: a networkx graph, a dict of neighbours or a list of edges. Nodes are converted to agent ids as
             in ``vicinal.run``. A directed edge (i, j) means that i receives messages from j.
         directed: whether a list or dict describes directed edges. A networkx graph keeps its own type.
-        contract: another name for ``rules``.
         private: node or agent id -> the agent's private input.
         synchrony: ``rounds``, or ``free`` for asynchronous mode.
         tick: seconds between two ticks in asynchronous mode.
@@ -100,7 +98,7 @@ def parts_of(
     private_by_node = {} if private is None else private
     inputs = {i: private_by_node.get(node, private_by_node.get(i, {})) for node, i in ids.items()}
     private_inputs = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
-    game = Game(dict(rules or contract or {}), {i: {} for i in private_inputs}, nx.relabel_nodes(graph, ids))
+    game = Game(dict(rules or {}), {i: {} for i in private_inputs}, nx.relabel_nodes(graph, ids))
     ticks = tick if synchrony == "free" else None
     configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace, on_state_loss=on_state_loss)
     wire = _TYPED_FORMAT if typed_arrays else None
@@ -149,12 +147,11 @@ class Trace:
 
     Attributes:
         deliveries: the messages delivered to agents, including duplicates.
-        faults: (time, description) of every injected fault.
+        faults: (time, description) of every fault that the world has injected.
     """
 
     deliveries: list[Delivery] = field(default_factory=list)
     faults: list[tuple[float, str]] = field(default_factory=list)
-    _newest: dict[AgentId, int] = field(default_factory=dict)
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
         """Append a ``Delivery`` for each message in a payload that the agent ``dst`` received."""
@@ -165,8 +162,7 @@ class Trace:
             self.deliveries.append(Delivery(now, parsed_topic.src, dst, round_, kind))
 
     def stepped(self, now: float, agent: AgentDriver) -> None:
-        """Record the agent's current round."""
-        self._newest[agent.id] = agent.round
+        """Ignore an agent's step."""
 
     def happened(self, now: float, what: str) -> None:
         """Record the start or end of a fault."""
@@ -248,7 +244,7 @@ class Network(NetworkMembers):
         ids: graph node -> agent id. By default the nodes are the ids.
     Attributes:
         ids: graph node -> agent id. Results are keyed by node; ``agents``, ``parts`` and ``trace`` use ids.
-        trace: the deliveries and faults so far.
+        trace: the deliveries so far.
         world: the underlying simulation, for lower-level control.
     """
 
@@ -387,7 +383,6 @@ class Network(NetworkMembers):
         """
         side = self._number_groups(groups)
         self._outages.append(LinkOutage(self.now, math.inf, side=side))
-        self.trace.happened(self.now, f"partition {side}")
 
     def cut(self, first: Hashable, second: Hashable, *, one_way: bool = False) -> None:
         """Drop all messages between two neighbours until ``heal``, or with ``one_way`` only those from
@@ -398,12 +393,10 @@ class Network(NetworkMembers):
         """
         i, j = self._find_link(first, second)
         self._outages.append(LinkOutage(self.now, math.inf, {(i, j)} if one_way else {(i, j), (j, i)}))
-        self.trace.happened(self.now, f"cut {i} {j}")
 
     def heal(self) -> None:
         """Undo every ``partition`` and ``cut``. Faults from the ``faults`` table keep their schedule."""
         self._outages.clear()
-        self.trace.happened(self.now, "heal")
 
     def _delivery_delays(
         self, rng: random.Random, src: str, dst: str, topic: str, now: float

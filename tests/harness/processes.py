@@ -9,7 +9,7 @@ import math
 import re
 import sys
 import tempfile
-from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -22,15 +22,14 @@ from vicinal.interface._importable import assign_import_path, find_import_root
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.given_code import keep_given_code
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
+from vicinal.runner._launch.faults.link_cuts import read_cut_links, write_cut_links
 from vicinal.runner._scripts.copying import copy_script_code
 from vicinal.runner._virtual.graph_configs import RUN
 from vicinal.topologies._graphs.connectivity import is_strongly_connected
-from vicinal.topologies._sections.overrides import parse_toml_value
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId
-    from vicinal.runner._launch.faults.link_cuts import CutsWatcher
     from vicinal.topologies import LoadedScenario
 
 T = TypeVar("T")
@@ -45,16 +44,14 @@ class ProcessNetwork(NetworkMembers):
             under ``record``. Agents report about five times per second.
     """
 
-    def __init__(self, parts: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None) -> None:
+    def __init__(
+        self, parts: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None, directory: Path
+    ) -> None:
         super().__init__(parts, ids)
         self.progress: dict[Any, dict[str, Any]] = {}
         self._nodes = {i: node for node, i in self.ids.items()}
-        self._cuts: asyncio.Future[CutsWatcher] = asyncio.get_running_loop().create_future()
+        self._directory = directory
         self._reported = asyncio.Event()
-
-    def attach(self, cuts: CutsWatcher) -> None:
-        """Receive the object through which the launcher forwards cuts to the agents."""
-        self._cuts.set_result(cuts)
 
     def update_progress(self, agent: AgentId, report: dict[str, Any]) -> None:
         """Store an agent's progress report."""
@@ -116,19 +113,17 @@ class ProcessNetwork(NetworkMembers):
 
     def heal(self) -> None:
         """Undo every ``partition`` and ``cut``. Faults from the ``faults`` table keep their schedule."""
-        self._cuts.result().replace_cuts([])
+        write_cut_links(self._directory, [])
 
     def _add_cuts(self, links: Iterable[tuple[AgentId, AgentId]]) -> None:
-        cuts = self._cuts.result()
-        cuts.replace_cuts(sorted({*cuts.links, *((min(link), max(link)) for link in links)}))
+        added = ((min(link), max(link)) for link in links)
+        write_cut_links(self._directory, list({*read_cut_links(self._directory), *added}))
 
 
 async def run_in_processes(
     parts: Mapping[AgentId, AgentConfig],
     protocol: str | ProtocolOf,
     *,
-    hosts: int | None = None,
-    overrides: Sequence[str] = (),
     faults: FaultsSection | Mapping[str, Any] | None = None,
     during: Callable[[ProcessNetwork], Awaitable[None]] | None = None,
     ids: Mapping[Hashable, AgentId] | None = None,
@@ -139,8 +134,6 @@ async def run_in_processes(
     Args:
         parts: configurations from ``parts_of``; at least two agents.
         protocol: a function, or its name as ``module:function``. A closure or a script's function is copied.
-        hosts: the number of processes to spread the agents over; by default one per agent.
-        overrides: ``dotted.key=value`` settings for the sections ``broker`` and ``recovery``.
         faults: a ``FaultsSection`` table or the equivalent dict, which names agents by id.
         during: an ``async def`` function that is called with the ``ProcessNetwork`` once every agent has
             reported, to partition, cut and heal it. If it raises, the run ends with that exception.
@@ -164,29 +157,23 @@ async def run_in_processes(
         script = copy_script_code([target], logging.getLogger("vicinal").warning, [parts, private])
         root = None if isinstance(protocol, str) else find_import_root(target)
         folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
-        loaded = _load_placeholder(_describe_network(parts, target, faults) | parse_overrides(overrides))
-    network = ProcessNetwork(parts, ids)
+        loaded = _load_placeholder(_describe_network(parts, target, faults))
     with tempfile.TemporaryDirectory() as directory:
+        network = ProcessNetwork(parts, ids, Path(directory))
         settings = LaunchSettings(
-            hosts,
+            None,
             None,
             Path(directory),
             network.update_progress,
             lambda text: None,
             protocol=target,
             import_path=tuple(folders),
-            attach=network.attach,
             script=script,
         )
         unrecorded_configs = {name: replace(config, record_every=0) for name, config in parts.items()}
         running = run_processes(loaded, unrecorded_configs, RUN, settings)
         reports, _, _ = await (running if during is None else network.run_beside(running, during))
     return reports
-
-
-def parse_overrides(overrides: Sequence[str]) -> dict[str, object]:
-    """Return ``dotted.key=value`` strings as a dict."""
-    return {key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)}
 
 
 def _load_placeholder(overrides: Mapping[str, object]) -> LoadedScenario:

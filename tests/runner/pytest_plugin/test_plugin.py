@@ -17,7 +17,7 @@ from vicinal.interface.errors import ScenarioError
 
 RING = [("ann", "bob"), ("bob", "cyd"), ("cyd", "dan"), ("dan", "ann")]
 AGES = {"ann": {"age": 31}, "bob": {"age": 77}, "cyd": {"age": 5}, "dan": {"age": 77}}
-RULES = {"contract": {"rounds": 2}, "private": AGES}
+RULES = {"rules": {"rounds": 2}, "private": AGES}
 STORM = {"loss": 0.3, "duplicate": 0.2, "delay": [0.0, 0.2]}
 
 
@@ -38,7 +38,7 @@ def test_result_survives_random_faults(virtual_network, seed):
 
 
 def test_virtual_time_can_be_advanced(virtual_network):
-    net = virtual_network(RING, oldest, contract={"rounds": 1000}, private=AGES)
+    net = virtual_network(RING, oldest, rules={"rounds": 1000}, private=AGES)
     net.run_until(lambda: net.agents["ann"].round >= 10)
     net.pause("bob", 30.0)
     net.advance(20.0)
@@ -50,7 +50,7 @@ def test_virtual_time_can_be_advanced(virtual_network):
 
 
 def test_an_agent_that_lost_its_memory_makes_all_start_again(virtual_network):
-    net = virtual_network(RING, oldest, contract={"rounds": 50}, private=AGES)
+    net = virtual_network(RING, oldest, rules={"rounds": 50}, private=AGES)
     net.run_until(lambda: net.agents["ann"].round >= 10)
     net.kill("ann", down=1.0, forget=True)
     net.run()
@@ -59,7 +59,7 @@ def test_an_agent_that_lost_its_memory_makes_all_start_again(virtual_network):
 
 
 def test_a_stall_says_who_waits_for_whom(virtual_network):
-    net = virtual_network(RING, oldest, contract={"rounds": 50}, private=AGES)
+    net = virtual_network(RING, oldest, rules={"rounds": 50}, private=AGES)
     net.run_until(lambda: net.agents["ann"].round >= 10)
     net.pause("bob", 1e6)
     with pytest.raises(Stalled, match="agent ann waits for bob"):

@@ -70,11 +70,6 @@ class CutsWatcher:
         self._on_change = tell
         self._event_log = journal
 
-    def replace_cuts(self, links: Links) -> None:
-        """Cut exactly these links, without waiting for the next poll."""
-        write_cut_links(self._directory, links)
-        self.forward_changes()
-
     def forward_changes(self) -> None:
         """Read ``cuts.json``. If the list of cut links has changed, log each change and send the new
         list to the agents.
