@@ -57,8 +57,7 @@ def test_a_distant_excluded_alternative_changes_nothing(score_of_x):
 
 
 def test_an_excluded_alternative_that_still_shrinks_the_scores_gets_a_notice():
-    (notice,) = [text for text in vote_without_x(1000).notices if "outcomes that cannot occur" in text]
-    assert notice.advisory
+    assert sum("outcomes that cannot occur" in text for text in vote_without_x(1000).notices) == 1
 
 
 def test_check_replays_a_vote_in_which_excluded_scores_counted(monkeypatch, tmp_path):
@@ -87,7 +86,7 @@ def test_a_stored_vote_is_plotted_by_the_rule_that_made_it(monkeypatch, tmp_path
 @pytest.mark.parametrize(("low", "high", "count"), [(0, 0.4, 1), (0, 40, 0), (0.3, 0.1 + 0.2, 0)])
 def test_scores_that_become_ties_get_a_notice(low, high, count):
     result = decide(ALLOCATION, {"scores": {**SCORES, 0: [1e6, low, high]}})
-    assert ["count as ties" in notice and notice.advisory for notice in result.notices] == [True] * count
+    assert ["count as ties" in notice for notice in result.notices] == [True] * count
 
 
 @pytest.mark.parametrize(
@@ -155,4 +154,4 @@ def test_an_allocation_far_from_the_market_gets_advice_that_works(rule, count):
     ring = [(0, 1), (1, 2), (2, 3), (3, 0)]
     result = vicinal.run(ring, mechanism, environment={"scores": scores}, lockstep=True, out=False)
     assert result.passed
-    assert ['"hold" or "steady"' in notice and notice.advisory for notice in result.notices] == [True] * count
+    assert ['"hold" or "steady"' in notice for notice in result.notices] == [True] * count

@@ -73,10 +73,9 @@ def test_a_clear_lottery_may_pick_another_winner_than_the_total(decide):
     assert NOTICE not in notices
 
 
-def test_the_notice_fails_no_strict_run():
+def test_the_notice_counts_the_minority_and_fails_no_plain_run():
     result, (notice,) = vote_briefly([[1, 0]] * 9 + [[0, 1]])
     assert result.passed
-    assert notice.advisory
     assert "1 of 10 voters" in notice
 
 

@@ -302,7 +302,7 @@ class TestTheJudge:
         plant_prices(monkeypatch, wrong)
         notices = list_coarse_answers(run(problem, search))
         assert notices
-        assert all("price of the limit" in notice and notice.advisory for notice in notices)
+        assert all("price of the limit" in notice for notice in notices)
 
     @pytest.mark.parametrize("search", SEARCHES)
     def test_a_limit_with_room_may_have_no_price_even_if_no_other_has_one(self, monkeypatch, search):

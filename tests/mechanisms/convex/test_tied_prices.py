@@ -117,8 +117,8 @@ class TestTheJudge:
     def test_it_does_not_believe_that_the_agents_took_the_smallest_price(self, monkeypatch, search):
         skip_choice(monkeypatch, NEAREST_ZERO, 35)
         result = run(full_plant(), search)
-        choice, (notice,) = read_verdict(result)
-        assert (choice, notice.advisory) == (UNDECIDED, True)
+        choice, notices = read_verdict(result)
+        assert (choice, len(notices)) == (UNDECIDED, 1)
         assert [check.text for check in result.checks if check.name == "prices"] == [UNDECIDED]
 
     def test_the_notice_has_the_worst_price_for_a_unit_of_energy_and_its_time(self, monkeypatch):

@@ -40,9 +40,7 @@ def load(grid, overrides=()):
 
 
 def list_slow_notices(notices):
-    slow_ones = [notice for notice in notices if notice.name == "slow"]
-    assert all(notice.advisory for notice in slow_ones)
-    return slow_ones
+    return [notice for notice in notices if notice.name == "slow"]
 
 
 def assert_agrees_with_highs(grid, result):

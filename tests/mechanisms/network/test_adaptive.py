@@ -260,7 +260,7 @@ def test_a_run_that_reaches_its_limit_under_the_default_names_the_rule(prices, i
     result = run(TWO_UNITS, {"mechanism.prices": prices, "stopping.max_rounds": 3})
     assert not result.passed
     named = [notice for notice in result.notices if 'mechanism.prices = "adaptive"' in notice]
-    assert [(notice.name, notice.advisory) for notice in named] == [("round-limit", True)] * is_named
+    assert [notice.name for notice in named] == ["round-limit"] * is_named
 
 
 @pytest.mark.extended("takes over a quarter of a second")

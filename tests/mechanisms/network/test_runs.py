@@ -9,7 +9,6 @@ import re
 
 import pytest
 from rich.console import Console
-from vicinal._compat.results import NetworkResult
 
 from vicinal import run
 from vicinal.runner._show.result_table import print_result
@@ -23,7 +22,6 @@ def played(tmp_path, name, *overrides, **options):
 @pytest.mark.parametrize("name", ["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 def test_virtual_run_meets_its_guarantee_and_reports_errors_and_regrets(tmp_path, name):
     result = played(tmp_path, name, "mechanism.moves=1", virtual=True)
-    assert isinstance(result, NetworkResult)
     assert result.passed, result.verdict
     assert result.proved
     assert result.overshoot == 0.0

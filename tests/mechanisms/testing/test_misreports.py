@@ -128,7 +128,7 @@ def test_a_bundled_mechanism_is_tried_with_its_own_strategies():
 
 def test_every_false_size_counts_if_it_changes_the_payoff():
     loaded = scenario_from_arguments(build_scenario("proportional"))
-    strategies = loaded.family.plugin_hooks.deviations.strategies.values()
+    strategies = loaded.family.deviations.strategies.values()
     lies = sum(size != strategy.honest for strategy in strategies for size in strategy.sizes)
     assert f" {lies} " in check_no_lie_pays(loaded).reason
 

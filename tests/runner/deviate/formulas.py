@@ -67,10 +67,12 @@ class _Outcome:
     numbers: dict
     stopped_unsatisfied: bool = False
 
-    def has_passed(self):
+    @property
+    def passed(self):
         return True
 
-    def explain_stall(self):
+    @property
+    def stalled(self):
         return None
 
 

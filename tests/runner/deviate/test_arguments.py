@@ -1,12 +1,14 @@
 """A search for lies or equilibria takes the arguments of ``run``, with its arrows and nodes."""
 
 import json
+from pathlib import Path
 
 import networkx as nx
 import pytest
 
 import vicinal
 from tests.runner.small_problems import ARROWS, BIDS, PAIR, SHARING, Outbid, count, list_named
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
 @pytest.fixture(autouse=True)
@@ -16,7 +18,7 @@ def work_in_a_new_folder(tmp_path, monkeypatch):
 
 @pytest.mark.extended("a whole play of best replies")
 @pytest.mark.parametrize("mechanism", [Outbid, {"name": Outbid, "fee": 9.0}], ids=["class", "dict"])
-def test_equilibria_have_the_arrows_nodes_and_rules_of_a_run(mechanism, caplog):
+def test_equilibria_have_the_arrows_nodes_and_rules_of_a_run(mechanism):
     problem = {"private": BIDS, "rules": {"fee": 0.5}}
     result = vicinal.run(nx.DiGraph(ARROWS), mechanism, lockstep=True, out=False, **problem)
     found = vicinal.find_equilibria(nx.DiGraph(ARROWS), mechanism, **problem)
@@ -26,7 +28,6 @@ def test_equilibria_have_the_arrows_nodes_and_rules_of_a_run(mechanism, caplog):
     )
     assert equilibrium.reports == BIDS
     assert json.loads(json.dumps(found.as_dict()))["equilibria"] == [equilibrium.as_dict()]
-    assert not list_named(caplog, "direction")
 
 
 def test_the_search_for_lies_has_the_arrows_and_nodes_of_a_run():
@@ -37,24 +38,11 @@ def test_the_search_for_lies_has_the_arrows_and_nodes_of_a_run():
     assert finding.as_dict()["agent"] == "10"
 
 
-@pytest.mark.extended(only=["find_equilibria-graph", "find_equilibria-file"])
-@pytest.mark.parametrize("is_file", [False, True], ids=["graph", "file"])
-@pytest.mark.parametrize("search", [vicinal.search_false_inputs, vicinal.find_equilibria])
-def test_the_keyword_mechanism_keeps_its_direction_with_a_notice(search, is_file, caplog):
-    graph = nx.DiGraph(ARROWS)
-    if is_file:
-        nx.write_graphml(graph, graph := "ring.graphml")
-    found = search(graph, mechanism=Outbid, private=BIDS, agents=[10])
-    if search is vicinal.find_equilibria:
-        assert found[0].payment == {"10": 1.0, "2": 0.0, "3": 0.0}
-    else:
-        assert found[0].agent == "10"
-    (notice,) = list_named(caplog, "direction")
-    assert notice.advisory
-
-
 def test_a_search_says_that_it_has_drawn_the_utilities(caplog):
-    vicinal.search_false_inputs([("a", "b")], ["a"], 1, mechanism="summary", capacities=[4])
+    Path("drawn.toml").write_text(
+        'topology = { edges = [["a", "b"]] }\nenvironment = { capacities = [4] }\nmechanism = { name = "summary" }'
+    )
+    vicinal.search_false_inputs("drawn.toml", ["a"], 1)
     assert len(list_named(caplog, "random-inputs")) == 1
 
 
@@ -69,8 +57,8 @@ def test_a_misspelt_mechanism_gets_a_suggestion():
 
 
 def test_an_agent_with_the_name_of_a_mechanism_stays_an_agent():
-    bids = {"summary": 3.0, "b": 2.0}
-    (finding,) = vicinal.search_false_inputs([("summary", "b")], "summary", 1, mechanism=Outbid, private=bids)
+    loaded = scenario_from_arguments([("summary", "b")], Outbid, private={"summary": 3.0, "b": 2.0})
+    (finding,) = vicinal.search_false_inputs(loaded, "summary", 1)
     assert finding.agent == "summary"
 
 
@@ -79,7 +67,7 @@ def test_an_agent_with_the_name_of_a_mechanism_stays_an_agent():
     [
         (count, {}, "DirectMechanism"),
         (0, {}, "a list of agents"),
-        (Outbid, {"mechanism": Outbid}, "two mechanisms"),
+        (Outbid, {"mechanism": Outbid}, "mechanism"),
         ([0], {"agents": [1]}, "multiple values"),
     ],
 )

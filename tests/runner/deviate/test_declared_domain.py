@@ -207,7 +207,7 @@ def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
 def test_agents_with_only_declared_choices_displace_no_other(caplog):
     private = {f"a{k:02}": ["x"] for k in range(12)} | {"last": ["x", "y"]}
     star = [("last", i) for i in private if i != "last"]
-    findings = vicinal.search_false_inputs(star, runs=1, mechanism=declared.PrizeForY, private=private)
+    findings = vicinal.search_false_inputs(star, declared.PrizeForY, runs=1, private=private)
     assert (findings[0].agent, findings[0].gain) == ("last", 1)
     assert "not checked: the limit of runs left too few" in caplog.text
 

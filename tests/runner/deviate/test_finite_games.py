@@ -119,6 +119,6 @@ class Gift(DirectMechanism[float | None]):
 @pytest.mark.parametrize("refuses_none", [False, True])
 def test_a_declared_value_is_named_if_only_the_utility_raises_on_it(find, refuses_none, caplog):
     overrides = {"mechanism.refuses_none": refuses_none}
-    find([("a", "b")], mechanism=Gift, private={"a": 1.0, "b": 2.0}, overrides=overrides)
+    find([("a", "b")], Gift, private={"a": 1.0, "b": 2.0}, overrides=overrides)
     assert caplog.text.count("utility() raised TypeError for value = None") == (not refuses_none)
     assert "not checked" not in caplog.text
