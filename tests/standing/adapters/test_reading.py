@@ -98,11 +98,20 @@ def test_the_order_of_alternatives_is_in_the_digest():
         ("mechanism.solver=best-response", "price search"),
         ("synchrony.mode=free", "synchrony.mode"),
         ("topology.directed=true", "topology"),
+        ("defaults=1", "defaults: got 1.*expected 2"),
     ],
 )
 def test_a_bad_network_file_is_refused_in_one_line(path, override, message):
     with pytest.raises(ScenarioError, match=f"^{re.escape(str(path))}: .*{message}.*$"):
         load_network(path, override)
+
+
+@pytest.mark.parametrize("key", ["agent", "name"])
+def test_async_agents_are_refused_by_the_key_that_names_them(path, key):
+    value = {"agent": "asyncio:sleep", "name": "async"}[key]
+    path.write_text(GARAGE.replace('name = "summary"', f'{key} = "{value}"').replace("environment =", "#"))
+    with pytest.raises(ScenarioError, match=f'mechanism.{key}: got "{value}".*no repeated decision'):
+        load_network(path)
 
 
 @pytest.mark.parametrize(

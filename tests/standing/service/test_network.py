@@ -78,6 +78,16 @@ async def test_an_edited_copy_applies_unless_it_is_outdated(make_garage, capsys)
     assert "has revision 0" in capsys.readouterr().err
 
 
+async def test_a_folder_with_the_first_defaults_opens_and_can_be_updated(make_garage, capsys):
+    garage = make_garage()
+    stored = garage.file.read_text().replace("[mechanism]", '[mechanism]\nsolver = "auto"')
+    garage.file.write_text(f"defaults = 1\n{stored}")
+    assert await garage.change("update", garage.file) == 2
+    assert "defaults: got 1" in capsys.readouterr().err
+    assert await garage.change("update", garage.source) == 0
+    assert "defaults" not in tomllib.loads(garage.file.read_text())
+
+
 async def test_an_operator_can_bring_a_certificate(make_garage, capsys):
     garage, other = [make_garage(name, scheme="mqtts") for name in "12"]
     files = "ca.pem", "broker/certificate.pem", "broker/key.pem"

@@ -40,7 +40,9 @@ from vicinal.interface.errors import (
 from vicinal.interface.section import Section
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies import scenario
+from vicinal.topologies._loading.first_defaults import refuse_first_defaults
 from vicinal.topologies._sections.overrides import apply_overrides
+from vicinal.topologies._user_code.loading import name_mechanism_after_function
 from vicinal.topologies.model import Scenario, fill_default_plugins
 
 if TYPE_CHECKING:
@@ -192,16 +194,19 @@ def load_network(source: str | Path, overrides: Overrides = ()) -> NetworkFile:
     return parse_network(Path(source), data, overrides)
 
 
-def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides = ()) -> NetworkFile:
-    """Validate the parsed contents of a network file. Raises the same errors as ``load_network``."""
+def parse_network(
+    path: Path, tables: Mapping[str, object], overrides: Overrides = (), *, is_stored: bool = False
+) -> NetworkFile:
+    """Validate the parsed contents of a network file. Raises the same errors as ``load_network``.
+
+    The file in an operator's folder ``is_stored``. It may have ``defaults = 1``, so that it can be updated.
+    """
     data = copy.deepcopy(dict(tables))
     origins = apply_overrides(data, overrides)
     with scenario.as_scenario_errors(path, data, origins):
-        if isinstance(mechanism_table := data.get("mechanism"), dict) and plugins.names_async_agents(
-            mechanism_table.get("name")
-        ):
-            expected = "a mechanism, because async agents make no repeated decision; use vicinal compose"
-            raise invalid("mechanism.name", 'got "async"', expected)
+        if not is_stored:
+            refuse_first_defaults(data.get("defaults"))
+        _refuse_async_agents(data, path.parent)
         for key, expected in _REFUSED_KEYS.items():
             if key in data:
                 raise invalid(key, "given", expected)
@@ -251,6 +256,18 @@ def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides
     except ValueError as error:
         raise ScenarioError(f"{path}: {error}") from None
     return NetworkFile(path, apply_series(config, series), revision, adapter)
+
+
+def _refuse_async_agents(tables: Mapping[str, object], folder: Path) -> None:
+    section = tables.get("mechanism")
+    if not isinstance(section, dict):
+        return
+    completed = {**tables, "mechanism": dict(section), "synchrony": {}}
+    name_mechanism_after_function(completed, folder)
+    if plugins.names_async_agents(completed["mechanism"].get("name")):
+        key = "name" if "name" in section else "agent"
+        expected = "a mechanism, because async agents make no repeated decision; use vicinal compose"
+        raise invalid(f"mechanism.{key}", format_got(section.get(key)), expected)
 
 
 def _read_decisions(table: object) -> _DecisionsSection:

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal._standing.files.network import load_network, parse_network
+from vicinal._standing.files.network import parse_network
 from vicinal._standing.service.addresses import network_broker_address
 from vicinal._standing.service.credentials import BrokerLogin
 from vicinal._standing.service.state_folder import file_version, lock_folder
@@ -83,7 +83,8 @@ class NetworkFolder:
             known = dict(state["passwords"])
             last_held = dict(state["last_held"])
             admitted = dict(state["admitted"])
-            network = load_network(path / NETWORK_FILE)
+            _, tables = read_scenario_file(path / NETWORK_FILE)
+            network = parse_network(path / NETWORK_FILE, tables, is_stored=True)
         except ScenarioError as error:
             raise UserError(str(error)) from None
         except OSError as error:
@@ -204,16 +205,18 @@ def lock_network_folder(path: Path) -> Iterator[NetworkFolder]:
         yield NetworkFolder.open(path)
 
 
-def read_editable_network(path: Path) -> tuple[NetworkFile, dict[str, Any]]:
+def read_editable_network(path: Path, *, is_stored: bool = False) -> tuple[NetworkFile, dict[str, Any]]:
     """Return a network file both parsed and as TOML data that can be edited and stored in another folder.
 
-    The data spells out the name, members and edges, wherever they came from.
+    The data spells out the name, members and edges, wherever they came from. ``is_stored`` is as for
+    ``parse_network``.
 
     Raises:
         UserError: if the file is invalid.
     """
     with as_user_error(ScenarioError):
-        network, (_, data) = load_network(path), read_scenario_file(path)
+        _, data = read_scenario_file(path)
+        network = parse_network(path, data, is_stored=is_stored)
     config = network.config
     data = {"name": config.name, "revision": network.revision, **data}
     if "topology" in data:
