@@ -101,7 +101,7 @@ NEED_ALL_REPORTS = {
     "clarke": {"efficiency", "feasibility"},
     "maxmin": {"best-deviation", "feasibility"},
     "trading-post": {"efficiency", "best-deviation", "feasibility"},
-    "proportional-gossip": {"feasibility", "taxes", "welfare ratio", "welfare-guarantee"},
+    "proportional-gossip": {"feasibility", "taxes", "welfare-guarantee"},
     "proportional-network": {"feasibility", "taxes"},
 }
 

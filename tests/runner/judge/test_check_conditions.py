@@ -124,7 +124,7 @@ CONDITIONS = {
         ({"allocation_error": 0.1, "gain": 0.1, "price_taking": True}, "efficiency"),
         ({"buyers": ["a1"]}, "feasibility"),
         ({"ratio": 0.6, "least_ratio": 0.6},),
-        ({"ratio": 0.59, "least_ratio": 0.6}, "welfare ratio", "welfare-guarantee"),
+        ({"ratio": 0.59, "least_ratio": 0.6}, "welfare-guarantee"),
     ],
     "proportional-network": MARKET,
     "trading-post": [

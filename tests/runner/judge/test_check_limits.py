@@ -12,9 +12,7 @@ FAIR_LIMITS = {"prescribed-shares": 1e-9, "best-deviation": 1e-9}
 GOODS_LIMITS = {"efficiency": 1e-6, "taxes": 1e-6, "contraction": 1.0}
 NETWORK_LIMITS = {"efficiency": 1e-6, "taxes": 1e-9, "individual-rationality": 1e-9, "best-deviation": 1e-9}
 MARKET_LIMITS = dict.fromkeys(("best-deviation", "individual-rationality"), 1e-6)
-SINGLE_MARKET_LIMITS = MARKET_LIMITS | dict.fromkeys(
-    ("nash-message", "welfare ratio", "welfare-guarantee"), 1e-6
-)
+SINGLE_MARKET_LIMITS = MARKET_LIMITS | dict.fromkeys(("nash-message", "welfare-guarantee"), 1e-6)
 # The limit of every check that has a positive one, in the scenarios of ``build_scenario``.
 LIMITS = {
     **dict.fromkeys(("apex-voting", "apex-allocation", "apex-matching"), APEX_LIMITS),
