@@ -42,7 +42,6 @@ class Footprint:
     Attributes:
         agent: the mean memory of one agent.
         lockstep_agent: the same in lockstep, if it differs because agents share data.
-        advisory_agent: further memory of one agent, which may cause a notice but never a refusal.
         process: the memory that each process needs once, such as a cached table.
         judge: the memory for evaluating the finished run.
         message: a lower bound on the size of the largest message, or 0 if it is not known.
@@ -60,4 +59,3 @@ class Footprint:
     first_message: int = 0
     columns: int = 0
     advice: str = "use fewer agents"
-    advisory_agent: int = 0

@@ -212,10 +212,8 @@ def test_what_cannot_use_it_refuses_it(overrides, reason):
         load(DAY, ASKED | overrides)
 
 
-@slow
-def test_the_memory_for_limits_gives_a_notice_but_no_refusal(monkeypatch):
-    # These agents need 2 MB without their limits, and 20 MB with them.
+def test_a_run_is_refused_if_the_memory_for_its_limits_is_lacking(monkeypatch):
+    # These agents need 2 MB without their limits, and 30 MB with them.
     monkeypatch.setenv("VICINAL_MEMORY", "8M")
-    result = run(generate_grid(18, seed=0, periods=24), {"notices.strict": True})
-    (notice,) = list_slow_notices(result.notices)
-    assert (result.passed, "out of memory" in notice) == (True, True)
+    with pytest.raises(vicinal.UserError, match="fewer agents or limits"):
+        run(generate_grid(18, seed=0, periods=24), {})

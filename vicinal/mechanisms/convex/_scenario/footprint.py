@@ -29,8 +29,7 @@ def estimate_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     if private and all(own["rule"] == "newton" and "working_set" not in own for own in private.values()):
         for_limits += estimate_newton_memory(private, periods)
     return Footprint(
-        agent=30_000 + 150 * periods**2,
-        advisory_agent=for_limits,
+        agent=30_000 + 150 * periods**2 + for_limits,
         process=200 * periods**2,
         message=8 * periods,
         advice="use fewer agents or limits, or split environment.periods among several runs",
