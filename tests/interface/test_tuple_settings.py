@@ -50,15 +50,15 @@ def run_with(**settings):
         ("pair", ["x", [1]], ("x", [1])),
         ("steps", {"x": [[1, [2, 3]]]}, {"x": [(1, (2, 3))]}),
         ("either", [1], [1]),
-        ("point", [1, 2], [1, 2]),  # as in version 0.7
+        ("point", [1, 2], (1, 2)),
     ],
 )
 def test_an_array_arrives_as_annotated(key, given, arrives):
     assert list(run_with(key=key, shown=repr(arrives), **{key: given}).allocation["a"]) == [1.0]
 
 
-def test_a_default_arrives_as_in_version_0_7_and_its_run_can_be_checked():
-    result = run_with(key="prices", shown="[0.0]")
+def test_a_default_arrives_as_annotated_and_its_run_can_be_checked():
+    result = run_with(key="prices", shown="(0.0,)")
     assert list(result.allocation["a"]) == [1.0]
     assert main(["check", str(result.run_dir)]) == 0
 

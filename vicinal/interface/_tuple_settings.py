@@ -31,25 +31,19 @@ def read_arrays_as_tuples(value: Any, kind: Any) -> Any:
     return value
 
 
-def find_tuples(value: object) -> Iterator[list[Any]]:
-    """Yield the keys and indices that lead to each tuple in nested data, inner tuples first."""
-    if isinstance(value, dict | list | tuple):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from ([key, *place] for place in find_tuples(item))
-    if type(value) is tuple:  # released programs get a list for a NamedTuple
-        yield []
+def find_tuples(value: object, dumped: object) -> Iterator[list[Any]]:
+    """Yield the keys and indices that lead to each tuple in nested data, inner tuples first.
 
-
-def find_stated_tuples(settings: dict[str, Any], defaults: object) -> list[list[Any]]:
-    """Do as ``find_tuples``, but skip each setting that equals the attribute of ``defaults`` of its name."""
-
-    def is_default(name: str) -> bool:
-        try:
-            return bool(settings[name] == getattr(defaults, name, None))
-        except ValueError:  # the default holds an array, which is no tuple
-            return False
-
-    return [place for place in find_tuples(settings) if not is_default(place[0])]
+    ``dumped`` is the data as JSON. What a model's own serializer has left out or reshaped is skipped.
+    """
+    if isinstance(value, dict) and isinstance(dumped, dict):
+        for key in filter(dumped.__contains__, value):
+            yield from ([key, *place] for place in find_tuples(value[key], dumped[key]))
+    elif isinstance(value, list | tuple) and isinstance(dumped, list) and len(value) == len(dumped):
+        for index, item in enumerate(value):
+            yield from ([index, *place] for place in find_tuples(item, dumped[index]))
+        if isinstance(value, tuple):
+            yield []
 
 
 def with_tuple_at(value: Any, place: list[Any]) -> Any:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, TypeVarTuple,
 from vicinal.interface._input_changes import collect_numbers
 from vicinal.interface._message_copies import copy_if_mutable, copy_received
 from vicinal.interface._stored_protocols import current_protocol_path, stored_protocol_name
-from vicinal.interface._tuple_settings import find_stated_tuples, with_tuple_at
+from vicinal.interface._tuple_settings import find_tuples, with_tuple_at
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
@@ -188,8 +188,7 @@ class DirectMechanism(Mechanism, Generic[T]):
             or stored_protocol_name(f"{type(self).__module__}:{type(self).__name__}"),
             "parameters": spec.mechanism.model_dump(mode="json", exclude={"name"}),
         }
-        # Released programs get lists for defaults, and for the fields of a model of their own.
-        if not hasattr(type(self), "section") and (places := find_stated_tuples(dict(spec.mechanism), self)):
+        if places := list(find_tuples(dict(spec.mechanism), rules["parameters"])):
             rules["_tuples"] = places
         return rules
 
