@@ -91,7 +91,7 @@ def format_timestamp(time: float) -> str:
     return datetime.fromtimestamp(math.floor(time), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def build_profile(periods: Periods, wiring: Wiring, *, in_watts: bool, number: int = 0) -> dict[str, object]:
+def build_profile(periods: Periods, wiring: Wiring, *, in_watts: bool, number: int) -> dict[str, object]:
     """Return the profile for ``SetChargingProfile``. It has no end, and replaces the previous one with
     this ``number``. It uses stack level 0, because some chargers have no other.
     """

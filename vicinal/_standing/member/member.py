@@ -257,10 +257,10 @@ class Member:
         self,
         number: int,
         energy: float,
-        on_stored: WriteCallback | None = None,
+        on_stored: WriteCallback | None,
         *,
-        excess: str | None = None,
-        doubt: str | None = None,
+        excess: str | None,
+        doubt: str | None,
     ) -> None:
         """Add what a meter showed in interval ``number`` to the ledger; see ``Ledger.add_energy``.
         ``on_stored`` is called with None once that is on disk, or with the error.

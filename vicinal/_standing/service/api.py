@@ -45,14 +45,14 @@ class StandingAgent:
     """
 
     def __init__(
-        self, _network: NetworkFile, _settings: OwnerSettings, _pool: MemberMechanism, _ledger: Ledger
+        self, network: NetworkFile, settings: OwnerSettings, pool: MemberMechanism, ledger: Ledger
     ) -> None:
-        self.name = _settings.member
+        self.name = settings.member
         self._unread: deque[Decision] = deque(maxlen=_MAX_UNREAD_DECISIONS)
         self._dropped = 0
         self._code = GivenCode(GIVEN_CODE.get())
         self._changed = asyncio.Event()
-        self._service = AgentService(_network, _settings, _pool, _ledger, self._queue_decision)
+        self._service = AgentService(network, settings, pool, ledger, self._queue_decision)
         self._service.stopped.add_done_callback(lambda _: self._changed.set())
 
     @property

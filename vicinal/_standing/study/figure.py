@@ -31,7 +31,7 @@ _OTHER_MEMBERS_COLOUR = "#b0b0b0"
 _MAX_PANELS = 4
 
 
-def draw_study(study: StudyResult, history: StudyHistory, path: Path, failed: Sequence[str] = ()) -> None:
+def draw_study(study: StudyResult, history: StudyHistory, path: Path, failed: Sequence[str]) -> None:
     """Save the figure of a study. If it has ``failed`` checks, the title says so.
 
     Raises:

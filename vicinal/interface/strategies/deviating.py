@@ -45,7 +45,7 @@ def protocol_of(part: AgentConfig, resume: object = None) -> Protocol:
 
 
 def start_deviating_protocol(
-    part: AgentConfig, strategy: Strategy, resume: object = None, *, life: str | None = None
+    part: AgentConfig, strategy: Strategy, resume: object, *, life: str | None
 ) -> Protocol:
     """Start the protocol of a deviating agent.
 

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 # Limits for the equilibrium search, which has three phases: a warm-up of best responses, Newton's method, and
 # final rounds of best responses. Newton's method needs a Jacobian, which is computed only if the messages
 # hold few enough numbers in total.
+_ACCURACY = 1e-12
 _WARM_UP_ROUNDS = 50
 _MAX_FINAL_ROUNDS = 5_000
 _MAX_JACOBIAN_SIZE = 1500
@@ -30,10 +31,10 @@ def measure_nash_residual(instance: Instance, profile: Profile) -> float:
     return float(np.abs(gap).max()) / max(1.0, max_abs_entry(profile))
 
 
-def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | None, str]:
+def find_nash(instance: Instance) -> tuple[Profile | None, str]:
     """Find a Nash equilibrium, as one message per agent.
 
-    Each message matches the agent's best response to within the relative error ``accuracy``, or 1e-9 if
+    Each message matches the agent's best response to within the relative error 1e-12, or 1e-9 if
     rounding prevents that.
 
     This iterates best responses, and switches to Newton's method if they do not converge quickly.
@@ -42,13 +43,13 @@ def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | No
         The profile and the method that found it, or None and a description of the failure.
     """
     profile: Profile = instance.opening()
-    profile, residual, rounds = _iterate_best_responses(instance, profile, _WARM_UP_ROUNDS, accuracy)
-    if residual <= accuracy:
+    profile, residual, rounds = _iterate_best_responses(instance, profile, _WARM_UP_ROUNDS)
+    if residual <= _ACCURACY:
         return profile, f"{rounds} rounds of best response"
-    solved, residual = _refine_by_newton(instance, profile, accuracy)
+    solved, residual = _refine_by_newton(instance, profile)
     if residual <= 1e-9:
         return solved, "Newton's method"
-    profile, residual, rounds = _iterate_best_responses(instance, profile, _MAX_FINAL_ROUNDS, accuracy)
+    profile, residual, rounds = _iterate_best_responses(instance, profile, _MAX_FINAL_ROUNDS)
     if residual <= 1e-9:
         return profile, f"{_WARM_UP_ROUNDS + rounds} rounds of best response"
     return (
@@ -75,9 +76,7 @@ def best_response_jacobian(instance: Instance, profile: Profile) -> Matrix | Non
     return columns
 
 
-def _iterate_best_responses(
-    instance: Instance, profile: Profile, rounds: int, accuracy: float
-) -> tuple[Profile, float, int]:
+def _iterate_best_responses(instance: Instance, profile: Profile, rounds: int) -> tuple[Profile, float, int]:
     residual = float("inf")
     for k in range(rounds):
         replies = instance.replies(profile)
@@ -85,18 +84,18 @@ def _iterate_best_responses(
             1.0, max_abs_entry(profile)
         )
         # Stop on convergence or divergence. Writing "not <" makes NaN count as divergence.
-        if residual <= accuracy or not residual < 1e12:
+        if residual <= _ACCURACY or not residual < 1e12:
             return profile, residual, k
         profile = replies
     return profile, residual, rounds
 
 
-def _refine_by_newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Profile, float]:
+def _refine_by_newton(instance: Instance, profile: Profile) -> tuple[Profile, float]:
     residual = measure_nash_residual(instance, profile)
     if not residual < 1.0:  # best responses diverged, so restart from the opening messages
         profile = instance.opening()
         residual = measure_nash_residual(instance, profile)
-    while residual > accuracy:
+    while residual > _ACCURACY:
         slope = best_response_jacobian(instance, profile)
         if slope is None or not np.isfinite(slope).all():
             break

@@ -83,7 +83,7 @@ class ApexSteps(Protocol[Known]):
 
 
 def run_apex_agent(
-    decision: ApexSteps[Known], resume: ApexSnapshot[Known] | None = None
+    decision: ApexSteps[Known], resume: ApexSnapshot[Known] | None
 ) -> Generator[Say, Heard, ApexResult]:
     """Run one agent's APEX protocol: build a spanning tree, then let ``decision`` set up, bid and compute the
     result.

@@ -336,11 +336,11 @@ def _utilities_for_present_partners(
 def get_cached_market(
     wishes: tuple[AgentPreferences, ...],
     sides: tuple[tuple[str, ...], ...] | None,
-    capacities: tuple[int, ...] | None = None,
-    symmetric: bool = False,
-    forbidden: tuple[tuple[str, int], ...] = (),
-    complete: bool = False,
-    square: bool = False,
+    capacities: tuple[int, ...] | None,
+    symmetric: bool,
+    forbidden: tuple[tuple[str, int], ...],
+    complete: bool,
+    square: bool,
 ) -> AssignmentMarket:
     """Return a cached market, shared by all agents in the process that have the same preference data."""
     return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete, square)

@@ -167,7 +167,7 @@ def aggregate_rounds(
     alarm: Alarm | None = None,
     kind: str = "apex",
     *,
-    _packed: bool = False,
+    is_packed: bool = False,
 ) -> Generator[Say, Heard, WaveTotals]:
     """Aggregate all contributions in every round, and check that all agents receive the same total.
 
@@ -185,14 +185,14 @@ def aggregate_rounds(
         facts: measurements to record with the first step.
         alarm: an alarm carried over from an earlier aggregation.
         kind: the message kind.
-        _packed: whether to store totals compactly. They must consist of non-negative 64-bit integers.
+        is_packed: whether to store totals compactly. They must consist of non-negative 64-bit integers.
     """
     # The steps after the start of a wave in which this agent sends its sum up, and passes the total down.
     up = schedule.depth - tree.hops
     down = schedule.depth + tree.hops
     first_step = 0
     child_aggregates = ()
-    totals = PackedRows() if _packed else list[Any]()
+    totals = PackedRows() if is_packed else list[Any]()
     measurements = facts
     if resume is not None:
         first_step, child_aggregates, earlier_totals, alarm = resume
@@ -243,7 +243,7 @@ def aggregate_rounds(
             if total is not None:
                 totals.append(total)
         audit.check_broadcasts(step, heard.messages, totals)
-    return WaveTotals(totals if _packed else tuple(totals), audit.running_hash, audit.alarm)
+    return WaveTotals(totals if is_packed else tuple(totals), audit.running_hash, audit.alarm)
 
 
 def _copy_totals(totals: PackedRows | list[Any]) -> tuple[Any, ...]:

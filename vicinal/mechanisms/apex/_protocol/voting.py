@@ -220,7 +220,7 @@ class VotingSteps:
         timetable = BiddingTimetable(parameters.rounds, parameters.lag, tree.depth, parameters.warm_up_rounds)
         public_parameters = json.dumps(rescale_token_amounts(rules), sort_keys=True)
         return aggregate_rounds(
-            self.part.agent, tree, timetable, public_parameters, voter, constants, resume, _packed=True
+            self.part.agent, tree, timetable, public_parameters, voter, constants, resume, is_packed=True
         )
 
     def build_result(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
@@ -266,7 +266,7 @@ def make_result_builder(
     rules: ApexRules,
     tree: ConvergecastResult,
     wave_totals: WaveTotals,
-    excluded: Sequence[int] = (),
+    excluded: Sequence[int],
     voter: str | None = None,
 ) -> Callable[[Sequence[int], float, float, voting_lottery.GainCertificate], ApexResult]:
     """Compute the outcome that all voters share. Return a function that builds one voter's result from its

@@ -56,7 +56,7 @@ class GrantedLimits:
     average_fallback: float = 0.0
     unequal: bool = False
 
-    def drawn_power(self, number: int, power: float, min_power: float = 0.0) -> float:
+    def drawn_power(self, number: int, power: float, min_power: float) -> float:
         """Return the most that a device can draw in an interval. It pauses below ``min_power``."""
         limit = min(self.limit_of(number), power)
         return limit if reaches_min_power(limit, min_power) else 0.0

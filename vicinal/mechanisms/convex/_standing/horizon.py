@@ -51,9 +51,7 @@ def parse_unix_time(key: str, value: Any) -> float:
     return time.timestamp()
 
 
-def parse_time_series(
-    key: str, value: Any, interval: float, *, anchored: bool, zone: str | None = None
-) -> Any:
+def parse_time_series(key: str, value: Any, interval: float, *, anchored: bool, zone: str | None) -> Any:
     """Validate a time series given as a table with ``start`` and ``values``, or as one of time = value, and
     return it as JSON data. Return other values unchanged. This function reads no files.
 

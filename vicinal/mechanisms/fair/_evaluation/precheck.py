@@ -55,7 +55,7 @@ def require_dominant_taxes(game: Game) -> Precheck:
     return Precheck("how fair the shares can be", facts)
 
 
-def require_bayesian_taxes(game: Game, *, thorough: bool = False) -> Precheck:
+def require_bayesian_taxes(game: Game, *, thorough: bool) -> Precheck:
     """Refuse the run unless taxes can make truthful reporting optimal in expectation.
 
     Report the smallest expected loss from a misreport. If ``thorough`` is true, also evaluate the sufficient

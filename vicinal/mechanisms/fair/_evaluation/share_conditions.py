@@ -39,7 +39,7 @@ def describe_unfair_shares(
     counts: ArrayLike,
     marginal: Callable[[Matrix, Matrix], Matrix],
     supply: Supply,
-    rounding: float = 0.0,
+    rounding: float,
 ) -> str | None:
     """Describe the first allocation that is over a thousandth of its largest share away from the conditions.
     Return None if there is none.

@@ -61,7 +61,7 @@ class LinkNetwork:
 
 
 def resolve_link_network(
-    environment: LinkEnvironmentSection, mechanism: LinkMechanismSection, folder: Path, corners: bool = False
+    environment: LinkEnvironmentSection, mechanism: LinkMechanismSection, folder: Path, corners: bool
 ) -> LinkNetwork:
     """Build the network from the scenario's explicit links and from its flows over a backbone.
 

@@ -63,7 +63,7 @@ def why_guarantee_does_not_apply(game: Game, players: MarketPlayers) -> str | No
     return None
 
 
-def find_marginal_cost_violation(cost: ValueCurve, capacity: float = 1.0) -> str | None:
+def find_marginal_cost_violation(cost: ValueCurve, capacity: float) -> str | None:
     """Check that a supplier's marginal cost starts at 0 and is convex, as the welfare guarantee requires.
     Return a description of the violation, or None.
     """

@@ -234,7 +234,7 @@ def build_opening_reply(introductions: Iterable[tuple[str, float]]) -> MarketRep
     return reply._replace(capacity=math.fsum(capacities), smallest=min(capacities))
 
 
-def check_enough_players(answer: MarketReply, fewest: int = 2) -> None:
+def check_enough_players(answer: MarketReply, fewest: int) -> None:
     """Raise ``ComponentTooSmall`` if the market has too few players to trade. Every agent detects this in the
     same round.
     """

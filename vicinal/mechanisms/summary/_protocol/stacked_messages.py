@@ -150,7 +150,7 @@ class StackedMessageIndex:
             total[self._order[:members]] += targets[first[:members] + offset]
         return total
 
-    def relay_penalties(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
+    def relay_penalties(self, said: Matrix, targets: Matrix, penalty: Vector | float) -> Vector:
         """Return each agent's tax penalty for relaying demands inaccurately. ``targets`` holds the sums and
         copies of demands that it should have sent.
         """

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
     SupportMask = NDArray[np.bool_]
 
+# The largest error in any condition of an equilibrium.
+_MAX_RESIDUAL = 1e-8
 # A run's probabilities are used to guess which items each agent gets in equilibrium. These are the thresholds
 # to try for that guess. A probability below the threshold counts as 0, since it may stem from early rounds
 # before the bids converged.
@@ -67,9 +69,7 @@ def equilibrium_residuals(utilities: Matrix, found: Theorem5Equilibrium) -> dict
     }
 
 
-def refine_to_equilibrium(
-    utilities: Matrix, bids: Vector, chances: Matrix, tolerance: float = 1e-8
-) -> Theorem5Equilibrium | None:
+def refine_to_equilibrium(utilities: Matrix, bids: Vector, chances: Matrix) -> Theorem5Equilibrium | None:
     """Refine a run's outcome to an exact equilibrium by Newton's method. Try several guesses of which (agent,
     item) pairs have positive probability, and return None if all fail.
 
@@ -81,7 +81,7 @@ def refine_to_equilibrium(
         equilibrium = _solve_by_newton(utilities, bids, chances, prices, chances > threshold)
         if (
             equilibrium is not None
-            and max(equilibrium_residuals(utilities, equilibrium).values()) <= tolerance
+            and max(equilibrium_residuals(utilities, equilibrium).values()) <= _MAX_RESIDUAL
         ):
             return equilibrium
     return None

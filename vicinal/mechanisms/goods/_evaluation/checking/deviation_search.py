@@ -114,7 +114,7 @@ class DeviationSearch:
                 step[self.rng.random(len(step)) < 0.5] = 0.0
             yield "all numbers moved at random", message + step
 
-    def improve_by_line_searches(self, message: Matrix, sweeps: int = CLIMB_SWEEPS) -> tuple[float, Matrix]:
+    def improve_by_line_searches(self, message: Matrix) -> tuple[float, Matrix]:
         """Improve a message's payoff by line searches along each coordinate, the gradient and random
         directions.
 
@@ -122,7 +122,7 @@ class DeviationSearch:
         exact if the payoff is quadratic in the message, as for most mechanisms with quadratic utilities.
         """
         best, current = self.payoff(message), message
-        for _ in range(sweeps):
+        for _ in range(CLIMB_SWEEPS):
             before, slope = best, np.zeros(message.shape)
             for cell in self._entries_to_vary(message):
                 direction = np.zeros(message.shape)

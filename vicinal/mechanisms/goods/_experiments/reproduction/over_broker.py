@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
-from vicinal.broker.transport import parse_url
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
 from vicinal.mechanisms.goods._experiments.reproduction.curve import ConvergenceCurve
@@ -61,19 +60,15 @@ def repeat_over_broker(
     lockstep: ConvergenceCurve,
     directory: Path,
     *,
-    broker: str | None = None,
     hosts: int | None = None,
-    watch: Callable[[str, dict[str, object]], None] = lambda agent, info: None,
     warn: Callable[[str], None] = lambda text: None,
 ) -> ConvergenceCurve:
-    """Repeat an in-process (lockstep) run over an MQTT broker, for the same number of rounds.
+    """Repeat an in-process (lockstep) run over the embedded broker, for the same number of rounds.
 
     Args:
         lockstep: the run to repeat.
         directory: an existing directory for the record.
-        broker: the broker's URL, or None to start the embedded broker.
         hosts: the number of agent processes, or None for one per agent.
-        watch: called with (agent, progress).
         warn: called with each warning for the user.
 
     Raises:
@@ -83,8 +78,7 @@ def repeat_over_broker(
     # Allow two extra rounds: one to deliver the last round's measurements, and one for the agents to stop.
     loaded = lockstep.case.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
     run = f"reproduce-{lockstep.case.name}"
-    address = None if broker is None else parse_url(broker)
-    settings = LaunchSettings(hosts, address, directory, watch, warn, protocol=PROTOCOL)
+    settings = LaunchSettings(hosts, None, directory, lambda agent, info: None, warn, protocol=PROTOCOL)
     run_blocking(run_processes(loaded, loaded.parts(run), run, settings))
     record.merge_chunks(directory)
     return curve_from_recorded_messages(record.read_record(directory), lockstep.case, loaded)

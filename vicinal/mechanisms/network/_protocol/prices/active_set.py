@@ -19,7 +19,7 @@ def minimise_quadratic_dual(
     hessian: Sequence[Sequence[float]],
     excess: Sequence[float],
     start: Sequence[float],
-    signed: Sequence[bool] | None = None,
+    signed: Sequence[bool] | None,
 ) -> tuple[list[float], float]:
     """Return the prices that minimise a quadratic model of the dual function, and the model's decrease.
 

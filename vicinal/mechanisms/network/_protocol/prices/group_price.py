@@ -129,7 +129,7 @@ class OffsetPrices:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
             drifting = self._dynamics.corners and moves_in_same_direction(self._before, self._offsets, new)
             stalled = self._safeguard.detect_stall(
-                residual, EXCESS_DEMAND_NOISE * max(map(abs, demands.values())), _drifting=drifting
+                residual, EXCESS_DEMAND_NOISE * max(map(abs, demands.values())), drifting=drifting
             )
             if turned < 0.0 or stalled:
                 self._counter = 1.0

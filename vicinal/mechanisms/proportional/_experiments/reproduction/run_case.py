@@ -56,7 +56,7 @@ class MarketRun:
     reached: int | None
 
 
-def run_market_case(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
+def run_market_case(case: MarketCase) -> MarketRun:
     """Run a market with all agents in lockstep in this process, and return a summary. Every other run mode
     gives bit-identical results.
     """
@@ -68,7 +68,7 @@ def run_market_case(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
         "power": case.power,
         "resource": RESOURCE_AGENT_ID,
         "safeguarded": True,
-        "stopping": {"tolerance": tolerance},
+        "stopping": {"tolerance": 1e-9},
     }
     graph: nx.DiGraph = nx.DiGraph()
     for i in case.own:
