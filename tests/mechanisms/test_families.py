@@ -173,12 +173,12 @@ def installed(monkeypatch):
         asked = lambda group: entries if group == "vicinal.mechanisms" else ()  # noqa: E731
         monkeypatch.setattr(plugins, "_entry_points", lambda: SimpleNamespace(select=asked))
         plugins._plugin_locations.cache_clear()
-        plugins.load_mechanism.cache_clear()
+        plugins.forget_instances()
 
     yield install
     monkeypatch.undo()
     plugins._plugin_locations.cache_clear()
-    plugins.load_mechanism.cache_clear()
+    plugins.forget_instances()
 
 
 def test_a_name_that_is_taken_is_refused_with_both_packages(installed):

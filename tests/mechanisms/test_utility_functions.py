@@ -32,9 +32,9 @@ utilities = { function = "power_tastes:power", p = 0.5, agents = { a.w = 1, b.w 
 """
 
 
-def run(functions, capacity=None, mechanism="private-goods", **more):
+def run(functions, capacity=None, agent="private-goods", **more):
     arguments = {"capacities": capacity and [capacity], "lockstep": True, "plot": False} | more
-    return vicinal.run(TRIANGLE, utilities=dict(enumerate(functions)), agent=mechanism, **arguments)
+    return vicinal.run(TRIANGLE, utilities=dict(enumerate(functions)), agent=agent, **arguments)
 
 
 def assert_amounts(result, expected):

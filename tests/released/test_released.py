@@ -50,6 +50,14 @@ def test_a_result_reads_back_with_its_stored_numbers_and_verdict(run):
     assert opened.result.passed == (run in RUNS and "forbidden_notices" not in stored)
 
 
+def test_a_run_of_version_0_1_is_repeated_only_with_today_s_defaults(tmp_path, capsys):
+    resolved = str(HERE / "1993e9b/runs/proportional/resolved.json")
+    command = ["run", resolved, "--lockstep", "--out", str(tmp_path / "run")]
+    assert main(command) == 2
+    assert "defaults: got 1" in capsys.readouterr().err
+    assert main([*command, "--set", "defaults=2"]) == 0
+
+
 def test_a_failed_run_keeps_its_diagram(tmp_path):
     run = copy_stored("134be277/failed/async", tmp_path / "run")
     assert main(["page", str(run), "--save", str(tmp_path / "page.html")]) == 0

@@ -475,7 +475,7 @@ def test_a_link_by_hand_with_one_user_that_cannot_bind_is_left_out(tmp_path, tex
         )
     )
     with pytest.raises(ScenarioError, match=r"link wide .* is used by a alone"):
-        load_scenario(path, "defaults=1")
+        load_scenario(path, "mechanism.prices=strategic")
     assert "wide" in load_scenario(path).resolved()["environment"]["links"]
 
 
@@ -499,7 +499,7 @@ def test_two_unusual_networks_are_accepted():
     }
 
 
-# These cases of MISTAKES are errors only with `defaults = 1`, which selects the defaults of version 0.1.
+# These cases of MISTAKES are errors only for strategic agents, who play the published contracts.
 CORNERS = {
     "a link with one user",
     "a link with one user whose other links let it bind",
@@ -521,7 +521,7 @@ def test_a_mistake_is_named_with_what_it_concerns(tmp_path, mistake):
     if mistake in CORNERS:
         assert load_scenario(path).agents
     with pytest.raises(ScenarioError, match=re.escape(said)) as caught:
-        load_scenario(path, ["defaults=1"] if mistake in CORNERS else [])
+        load_scenario(path, ["mechanism.prices=strategic"] if mistake in CORNERS else [])
     assert str(caught.value).startswith(str(path))
 
 
@@ -550,14 +550,14 @@ def test_more_of_newtons_prices_than_an_agent_can_solve_for_are_refused(tmp_path
     assert load_scenario(path).agents == ("a", "b", "c")
 
 
-def test_one_group_on_a_link_is_refused_under_the_first_defaults(tmp_path):
+def test_one_group_on_a_link_is_refused_for_strategic_agents(tmp_path):
     path = tmp_path / "net.toml"
     text = SMALL.replace('name = "unicast"', 'name = "multicast"')
     path.write_text(
         text.replace("[environment.links.one]", 'groups = { g = ["b", "c"] }\n[environment.links.one]')
     )
     with pytest.raises(ScenarioError, match="link two: used by group g alone; expected at least 2 groups"):
-        load_scenario(path, "defaults=1")
+        load_scenario(path, "mechanism.prices=strategic")
 
 
 def test_four_agents_a_row_cannot_balance_everywhere(tmp_path):

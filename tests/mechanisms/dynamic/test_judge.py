@@ -33,10 +33,9 @@ def test_two_agents_play_on_default_settings():
     assert result.gain <= 1e-9
 
 
-@pytest.mark.parametrize(("defaults", "rule"), [(1, "keep"), (2, "intuitive2")])
-def test_the_default_for_unexpected_actions_is_stored(defaults, rule):
-    loaded = load_scenario("contribution-ring-5", PAIR | {"defaults": defaults})
-    assert loaded.rules["unexpected"] == loaded.resolved()["mechanism"]["unexpected"] == rule
+def test_the_default_for_unexpected_actions_is_stored():
+    loaded = load_scenario("contribution-ring-5", PAIR)
+    assert loaded.rules["unexpected"] == loaded.resolved()["mechanism"]["unexpected"] == "intuitive2"
 
 
 def in_unit(unit, endless):

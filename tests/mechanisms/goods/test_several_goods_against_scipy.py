@@ -51,7 +51,7 @@ def test_private_goods_are_divided_as_scipy_divides_them(seed, shape):
     low, high = (0.6, 1.3) if seed % 3 == 2 else (1e-12, agents)
     bounds = {"floor": list(low * units), "ceiling": list(high * units)} if seed % 3 == 2 else {}
     mechanism = "summary" if seed % 2 else "private-goods"
-    problem = {"capacities": list(agents * units), "environment": bounds, "mechanism": mechanism}
+    problem = {"capacities": list(agents * units), "environment": bounds, "agent": mechanism}
     shares = run(SHAPES[shape], weights, units, money, **problem)
 
     def welfare(z):

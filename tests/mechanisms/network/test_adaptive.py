@@ -120,7 +120,6 @@ def test_a_group_with_a_negative_coefficient_reaches_its_optimum():
 @pytest.mark.parametrize(
     "settings",
     [
-        {"defaults": 1, "mechanism.eta": 1e-15},  # unscaled taxes need a weight that suits the kbit/s
         {"mechanism.exchange": "convergecast"},
         {"mechanism.payments": "vcg"},
     ],

@@ -57,7 +57,6 @@ def without_skipping(protocol):
         (33, {}, True),
         (32, {}, False),
         (33, {"mechanism.exchange": "flood"}, False),
-        (33, {"defaults": 1}, False),
     ],
 )
 def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums):

@@ -155,7 +155,7 @@ def test_remaining_agents_match_the_reduced_scenario_with_convergecast(name, gon
     ],
 )
 def test_unsolvable_remainder_stops_all_in_one_round_naming_agent_and_link(name, gone, said):
-    assert said in reason(without(loaded(name, "defaults=1").parts("test"), gone))
+    assert said in reason(without(loaded(name, "mechanism.prices=strategic").parts("test"), gone))
 
 
 def test_the_last_user_of_a_link_gets_all_of_it_for_free():
@@ -295,7 +295,7 @@ def test_agent_that_keeps_a_stale_allocation_is_detected():
 
 
 def test_agent_in_a_too_small_component_stops_using_capacity():
-    scenario = loaded("network-corn-5", "defaults=1")
+    scenario = loaded("network-corn-5", "mechanism.prices=strategic")
     parts, made = scenario.parts("test"), []
     contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
     ledger = CapacityMonitor(contracts, lambda: made[0].agents if made else {})
@@ -306,7 +306,7 @@ def test_agent_in_a_too_small_component_stops_using_capacity():
         ledger.release_share(i)
         net.leave(i)
     net.run()
-    assert "used by a5 alone" in net.agents["a5"].conversation.stranded
+    assert "used by a5 alone" in net.agents["a5"].protocol_instance.stranded
     assert ledger.amounts == dict.fromkeys(parts, 0.0)
 
 

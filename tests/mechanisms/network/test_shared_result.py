@@ -119,7 +119,7 @@ def draw_problem(mechanism, seed):
     groups = {"g": ["a", "b"], "h": ["c", "e"], "k": ["d"]} if mechanism == "multicast" else {}
     return {
         "source": {"topology": {"links": "hub"}},
-        "mechanism": mechanism,
+        "agent": mechanism,
         "utilities": {i: {"family": "log", "w": 10 ** rng.uniform(-0.5, 0.5)} for i in "abcde"},
         "environment": {"links": links, "groups": groups},
         "plot": False,

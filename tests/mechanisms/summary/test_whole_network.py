@@ -40,7 +40,7 @@ def draw_scenario(seed):
         overrides += [
             "environment.eta=30.0",
             "stopping.scale=2.0",
-            rng.choice(["defaults=1", "mechanism.parameters=eta"]),
+            "mechanism.parameters=eta",
         ]
     return from_python.scenario_from_arguments(
         graph, utilities=utilities, environment=environment, agent="summary", overrides=overrides

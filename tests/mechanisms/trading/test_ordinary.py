@@ -116,11 +116,6 @@ def test_a_vanishing_amount_is_accepted_and_an_underflowing_one_refused(tmp_path
         solve(tmp_path / "refused", *problem, rho=0.995)
 
 
-def test_old_defaults_keep_the_price_response():
-    rules = load_scenario("trading-links-10", ["defaults=1"]).contract()
-    assert (rules["response"], "detect_stall" in rules) == ("price", False)
-
-
 @pytest.mark.parametrize("name", ["trading-post", "maxmin"])
 def test_check_detects_every_altered_field(tmp_path, name):
     solve(tmp_path / "run", *JOBS, name)

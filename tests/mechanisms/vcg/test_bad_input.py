@@ -74,7 +74,6 @@ def refuse(capsys, scenario, *arguments, command="run"):
         (problems.two_links(name="multicast"), SUPPORTED),
         (problems.two_links(name="linear"), SUPPORTED),
         ({"topology": GOODS["topology"], "mechanism": {"name": "consensus", "payments": "vcg"}}, SUPPORTED),
-        (LINKS | {"defaults": 1}, "defaults: got 1; expected no such key: VCG"),
         (problems.two_links(prices="strategic"), "VCG payments need equilibrium prices"),
         (
             problems.flows({"l": (1.0, "ab")}, {i: {"family": "log", "w": 1.0, "s": 0.0} for i in "ab"}),

@@ -65,9 +65,8 @@ def test_the_relative_tolerance_suffices_at_the_round_limit(tmp_path, rule):
     assert solve(tmp_path / "large", [1e6 * x for x in RATES], "ratio", overrides).passed
 
 
-@pytest.mark.parametrize("setting", ["stopping.tolerance=1e-6", "defaults=1"])
-def test_a_given_or_old_tolerance_stays_absolute(tmp_path, setting):
-    result = solve(tmp_path / "run", [1e3 * x for x in RATES], "flow", [setting])
+def test_a_given_tolerance_stays_absolute(tmp_path):
+    result = solve(tmp_path / "run", [1e3 * x for x in RATES], "flow", ["stopping.tolerance=1e-6"])
     assert result.error <= result.tolerance == 1e-6
     assert "relative" not in load_scenario(tmp_path / "run" / "resolved.json").contract()["stopping"]
 

@@ -4,6 +4,7 @@ An agent that claims the value r gets the amount r and pays 0.4 r^2. So with the
 pays v^2 (s - 0.4 s^2), which is largest at s = 1.25.
 """
 
+from pathlib import Path
 from typing import ClassVar
 
 from vicinal.interface.deviations import DeviationModel
@@ -12,7 +13,8 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms import Allocation, Say, Strategy
 from vicinal.node.protocol.errors import Diverged
-from vicinal.topologies._python_api.from_python import scenario_from_arguments
+from vicinal.topologies._sections.overrides import apply_overrides
+from vicinal.topologies.scenario import resolve_scenario
 
 VALUES = {"a": 2.0, "b": -3.0, "c": 0.0}
 
@@ -110,9 +112,10 @@ class Shop(Mechanism):
 
 
 def load_shop(kind="Customers", overrides=None, **environment):
-    return scenario_from_arguments(
-        [("a", "b"), ("b", "c")],
-        agent=Shop,
-        environment={"kind": f"{__name__}:{kind}", **environment},
-        overrides=overrides or {},
-    )
+    sections = {
+        "topology": {"edges": [["a", "b"], ["b", "c"]]},
+        "mechanism": {"name": f"{__name__}:Shop"},
+        "environment": {"kind": f"{__name__}:{kind}", **environment},
+    }
+    origins = apply_overrides(sections, overrides or {})
+    return resolve_scenario(Path("shop.toml"), "", sections, origins)

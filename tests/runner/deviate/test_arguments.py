@@ -40,7 +40,7 @@ def test_the_search_for_lies_has_the_arrows_and_nodes_of_a_run():
 
 def test_a_search_says_that_it_has_drawn_the_utilities(caplog):
     Path("drawn.toml").write_text(
-        'topology = { edges = [["a", "b"]] }\nenvironment = { capacities = [4] }\nmechanism = { name = "summary" }'
+        'topology.edges = [["a", "b"]]\nenvironment.capacities = [4]\nmechanism.name = "summary"'
     )
     vicinal.search_false_inputs("drawn.toml", ["a"], 1)
     assert len(list_named(caplog, "random-inputs")) == 1

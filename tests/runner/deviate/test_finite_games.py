@@ -66,7 +66,7 @@ def test_random_games_agree_with_brute_force():
 
 def test_all_profiles_are_tried_only_within_the_runs(caplog):
     (equilibrium,) = search(HIDE_AND_SEEK, runs=9)
-    assert equilibrium.reports == {"0": "z", "1": "z"}
+    assert equilibrium.reports == {0: "z", 1: "z"}
     found = search(HIDE_AND_SEEK, runs=8)
     assert (found, found.exact, found.profiles) == ([], False, 0)
     assert "has 9 profiles, and all are tried only up to 8" in caplog.text

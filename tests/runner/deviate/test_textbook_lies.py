@@ -63,6 +63,6 @@ def test_the_search_finds_nine_tenths_of_the_best_gain_and_none_if_truth_is_domi
 def test_the_middle_agent_moves_a_facility_to_itself_with_a_report_of_the_other_sign(rule, places):
     low, own, high = places
     cost = abs(own - {"mean": sum(places) / 3, "midrange": (low + high) / 2, "median": own}[rule])
-    problem = {"mechanism": {"name": textbook.Facility, "rule": rule}, "private": dict(enumerate(places))}
-    (found,) = vicinal.search_false_inputs(nx.path_graph(3), [1], **problem)
+    problem = {"rules": {"rule": rule}, "private": dict(enumerate(places))}
+    (found,) = vicinal.search_false_inputs(nx.path_graph(3), textbook.Facility, agents=[1], **problem)
     assert 0.9 * cost <= found.gain <= cost + 1e-9

@@ -37,7 +37,7 @@ def list_contradictions(
     """Yield a sentence for each way in which the results of one component contradict the stated problem.
 
     Args:
-        skips_absent: whether results count only the partners in the component, as under ``defaults = 1``.
+        skips_absent: whether results count only the partners in the component, as in runs of version 0.1.
     """
     drawn = {}
     for agent in replay.agents:

@@ -1,7 +1,8 @@
 """Rescale amounts of tokens, so that APEX gives the same outcome for any size of the budget.
 
 Under revision 2 of the rules, agents compute in multiples of the budget per round and convert to tokens only
-to report. Rules without a revision are those of version 0.1, which computes in tokens.
+to report. Rules without a revision are those of version 0.1, which computes in tokens. Its stored runs are
+checked by them, and ``vicinal reproduce apex`` plays them.
 """
 
 from __future__ import annotations

@@ -116,8 +116,8 @@ def _read_forbidden_pairs(
     scenario: Scenario, graph: nx.DiGraph, targets: Mapping[str, str], kind: str
 ) -> Iterator[tuple[str, str]]:
     setting, agents = scenario.environment.forbidden or {}, _index_agent_names(graph)
-    if setting and (scenario.defaults == 1 or getattr(scenario.mechanism, "regulariser", None)):
-        raise invalid(_FORBIDDEN_KEY, "given with mechanism.regulariser or defaults = 1", "neither of them")
+    if setting and getattr(scenario.mechanism, "regulariser", None):
+        raise invalid(_FORBIDDEN_KEY, "given with mechanism.regulariser", "only one of the two")
     for agent, names in setting.items():
         for name in names:
             yield _look_up_name(agent, agents, "agent"), _look_up_name(name, targets, kind)

@@ -130,7 +130,7 @@ def _recompute_result_fields(
     yield "allocation", result["allocation"], allocation, 0.0
     yield "factor", result["factor"], factor, 0.0
     if not isinstance(contract, MulticastContract) or contract.corners or rule == "strategic":
-        # In other multicast runs, which use the unscaled taxes (defaults = 1), the reported price is from an
+        # In other multicast runs, which use the unscaled taxes of version 0.1, the reported price is from an
         # earlier iteration than the agent's final messages.
         yield "price", result["price"], price, price_scale
     for name, quote in contract.settled(quotes, allocation, factor).items():

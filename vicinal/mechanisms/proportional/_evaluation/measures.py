@@ -118,7 +118,7 @@ def summarise_balance(markets: Sequence[SettledMarket]) -> dict[str, object]:
 def find_suppliers_at_default_capacity(game: Game, amounts: Mapping[str, float]) -> list[str]:
     """Return the suppliers that have no stated capacity, and supply all of the default.
 
-    With ``defaults = 1`` there are none, because a scenario cannot state a capacity then.
+    Runs of version 0.1 have none, because they could not state a capacity.
     """
     rules = market_rules(game)
     if not rules.get("safeguarded"):

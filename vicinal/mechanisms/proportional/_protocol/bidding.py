@@ -127,9 +127,7 @@ def minimum_suppliers(rules: MarketRules) -> int:
     This is 1 if the rules allow a price-taking monopolist. Otherwise it is 2, because a strategic monopolist
     has no best bid.
     """
-    return (
-        1 if rules.get("safeguarded") and rules["answers"] == "price-taking" and rules["power"] == 1.0 else 2
-    )
+    return 1 if rules["answers"] == "price-taking" and rules["power"] == 1.0 else 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,14 +139,12 @@ class MarketBidder:
         side: the player's true model as a consumer or supplier.
         conduct: the responses that it actually uses.
         taking: whether it takes prices as given.
-        safeguarded: false under the rules of version 0.1.
     """
 
     me: AgentId
     side: MarketPlayer
     conduct: PlayerResponses
     taking: bool
-    safeguarded: bool = False
 
     def desired_amount(self, price: float) -> float:
         """Return the amount that the player wants at this price."""
@@ -170,7 +166,7 @@ class MarketBidder:
         wants to trade.
         """
         player = self.side
-        if self.safeguarded and not isinstance(self, SequentialBidder):
+        if not isinstance(self, SequentialBidder):
             desired = player.amount(bid, player.market.total_bid_at(posted))
         else:
             desired = self.desired_amount(player.market.price(total))
@@ -191,7 +187,7 @@ class SequentialBidder(MarketBidder):
             if isinstance(player, Consumer):
                 return half / answer.consumers
             return half * player.capacity / player.market.supply
-        return bid if converged and self.safeguarded else self.updated_bid(bid, answer)
+        return bid if converged else self.updated_bid(bid, answer)
 
     def updated_bid(self, bid: float, answer: MarketReply) -> float:
         """Return the best-response bid if it is this player's turn, and otherwise the unchanged bid."""
@@ -201,12 +197,12 @@ class SequentialBidder(MarketBidder):
         """Return the best response to the other players' bids.
 
         None exists if no other player bids. The player then halves its bid, or returns to its opening bid if
-        its bid is 0. Under the rules of version 0.1 it keeps its bid instead.
+        its bid is 0.
         """
         best = self.conduct.best_bid(max(0.0, answer.total - bid))
         if best is not None:
             return best
-        return (0.5 * bid or self.next_bid(bid, answer, first=True)) if self.safeguarded else bid
+        return 0.5 * bid or self.next_bid(bid, answer, first=True)
 
 
 class DampedBidder(SequentialBidder):
@@ -231,6 +227,4 @@ def build_bidder(
 ) -> MarketBidder:
     """Build the bidder for the dynamics that the rules select."""
     responses = side if behave is None else behave(side)
-    return BIDDER_CLASSES[rules["dynamics"]](
-        me, side, responses, rules["answers"] == "price-taking", rules.get("safeguarded", False)
-    )
+    return BIDDER_CLASSES[rules["dynamics"]](me, side, responses, rules["answers"] == "price-taking")

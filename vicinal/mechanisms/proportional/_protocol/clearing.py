@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._protocol.bidding import MAX_SCALE_PER_TRADE, PRICE_ROUNDING
-from vicinal.mechanisms.proportional._protocol.price_posting import FalsePositionSearch
 from vicinal.mechanisms.proportional._protocol.price_search import ClearingPriceSearch, PeakErrorStallDetector
 
 if TYPE_CHECKING:
@@ -52,16 +51,10 @@ class ClearingState:
         self._highest = opening.price
         self._may_search_again = rules.get("own_scales", False)
         self._limit = rules["stopping"].get("max_rounds") or math.inf
-        self.search: FalsePositionSearch | ClearingPriceSearch | None = None
-        self._progress = (
-            PeakErrorStallDetector(len(players), _STALL_TURNS) if rules.get("safeguarded") else None
-        )
+        self.search: ClearingPriceSearch | None = None
+        self._progress = PeakErrorStallDetector(len(players), _STALL_TURNS)
         if rules["dynamics"] == "posting" and opening.price > 0.0:
-            self.search = (
-                self._create_search(opening, noise)
-                if rules.get("safeguarded")
-                else FalsePositionSearch(opening.price)
-            )
+            self.search = self._create_search(opening, noise)
             opening = opening._replace(price=self.search.price)
         self.answer, self.converged = opening, False
         self.excess = 0.0
@@ -97,7 +90,7 @@ class ClearingState:
         self._rounds += 1
         if search is None:
             self.converged = True
-            if self._progress is not None and self._progress.detect_stall(abs(total - previous_reply.total)):
+            if self._progress.detect_stall(abs(total - previous_reply.total)):
                 reason = f"best bids made no progress in {self._progress.patience} rounds"
                 reply = reply._replace(stalled=f'{reason}; use mechanism.dynamics = "posting"')
         else:
@@ -105,8 +98,8 @@ class ClearingState:
             # the posted price.
             self.excess = self.market.supply * (total / self.market.total_bid_at(previous_reply.price) - 1.0)
             search.update_price(self.excess)
-            reply, self.converged = reply._replace(price=search.price), search.step <= self._tolerance
-            if isinstance(search, ClearingPriceSearch):
-                reply = reply._replace(lower=search.lower, weight=search.weight, stalled=search.stalled)
-                self.converged = search.converged
+            reply = reply._replace(
+                price=search.price, lower=search.lower, weight=search.weight, stalled=search.stalled
+            )
+            self.converged = search.converged
         self.answer = reply

@@ -74,7 +74,7 @@ def run_gossip_player(
     while True:
         posted = price_estimate = clearing.answer.price
         bid = bidder.next_bid(bid, clearing.answer, first=not rounds, converged=has_converged)
-        if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
+        if clearing.search is None and rules["sums"] == "gossip":
             # Gossip needs an estimate of the price to decide how accurately to sum the bids. Best-response
             # dynamics post no price, so estimate the price from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
@@ -88,7 +88,7 @@ def run_gossip_player(
         # Normally a player counts as converged only if it trades nearly the amount that it wants. Skip that
         # test when ``ClearingPriceSearch`` sets the price. The search converges only when excess demand is
         # small, and then every player already trades nearly what it wants.
-        bounded = bidder.safeguarded and clearing.search is not None
+        bounded = clearing.search is not None
         has_converged = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
         tax = player.tax(amount, price)
         measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual, "bid": bid}
@@ -122,15 +122,15 @@ def run_gossip_player(
 
 def _agree_on_market(config: AgentConfig, routes: Routes) -> Generator[Say, Heard, MarketReply]:
     """Agree on the number of suppliers, their capacities and the largest marginal value."""
-    private_input, safeguarded = market_input(config), market_rules(config).get("safeguarded", False)
+    private_input = market_input(config)
     sells = private_input["role"] == SUPPLIER
     value = 0.0 if sells else build_curve(private_input["valuation"]).slope(0.0)
-    capacity, width = private_input.get("capacity", 1.0) if sells else 0.0, 2 if safeguarded else 1
-    extremes = yield from maximum((value, -(capacity or MAX_MONEY))[:width], routes.diameter)
-    sums = (yield from tree_sum(config.agent, (float(sells), capacity)[:width])).total
+    capacity = private_input.get("capacity", 1.0) if sells else 0.0
+    extremes = yield from maximum((value, -(capacity or MAX_MONEY)), routes.diameter)
+    sums = (yield from tree_sum(config.agent, (float(sells), capacity))).total
     suppliers = round(sums[0])
     reply = MarketReply(0.0, len(routes.agents) - suppliers, suppliers, extremes[0], "")
-    return reply._replace(capacity=sums[1], smallest=-extremes[1]) if safeguarded else reply
+    return reply._replace(capacity=sums[1], smallest=-extremes[1])
 
 
 class _BidAggregator:

@@ -6,7 +6,6 @@ Excess demand decreases with the price for all valid curves, so the root stays b
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass, field
 
 # The first price tried, as a fraction of the consumers' largest marginal value. The search keeps multiplying
@@ -30,12 +29,10 @@ class FalsePositionSearch:
     Attributes:
         highest: a positive price at which demand does not exceed supply.
         price: the currently posted price.
-        step: the latest relative change of the price; infinite until the root is bracketed.
     """
 
     highest: float
     price: float = field(init=False)
-    step: float = field(init=False, default=math.inf)
     _low: tuple[float, float] | None = field(init=False, default=None)
     _high: tuple[float, float] | None = field(init=False, default=None)
     _moved: int = field(init=False, default=0)
@@ -47,7 +44,6 @@ class FalsePositionSearch:
         """Choose the next price from the excess demand (demand minus supply) at the posted price."""
         previous_price = self.price
         if excess == 0.0:
-            self.step = 0.0
             return
         self._store_bound(previous_price, excess)
         if self._low is None:
@@ -59,7 +55,6 @@ class FalsePositionSearch:
             (low, excess_at_low), (high, excess_at_high) = self._low, self._high
             between = (high * excess_at_low - low * excess_at_high) / (excess_at_low - excess_at_high)
             self.price = min(max(between, low), high)  # keep the price in the bracket despite rounding
-            self.step = abs(self.price / previous_price - 1.0)
 
     def _store_bound(self, price: float, excess: float) -> None:
         """Store ``price`` as the lower bound on the clearing price if excess demand is positive, and

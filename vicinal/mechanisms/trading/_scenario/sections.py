@@ -52,11 +52,11 @@ class TradingPostSection(Section):
             )
         return self
 
-    def selected_price_rule(self, defaults: int) -> str:
+    def selected_price_rule(self) -> str:
         """Return the name of the price update rule that the scenario selects, or else the default.
 
-        The default is "price" when ``defaults`` is 1 or a relaxation factor is set, and "auto" otherwise.
+        The default is "price" when a relaxation factor is set, and "auto" otherwise.
         """
-        if "response" not in self.model_fields_set and (defaults == 1 or self.relaxation != 1.0):
+        if "response" not in self.model_fields_set and self.relaxation != 1.0:
             return "price"
         return self.response
