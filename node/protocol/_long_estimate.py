@@ -21,7 +21,7 @@ FIRST_ESTIMATE = "first_estimate"
 # The recorder stores the error of a long estimate under its name with this suffix.
 ERROR_SUFFIX = " error"
 ESTIMATE_ERROR = ESTIMATE + ERROR_SUFFIX
-HOW_TO_RECORD = "its error is recorded with `expected` under vicinal.run(graph, agent) or mechanism.agent"
+HOW_TO_RECORD = "its error is recorded if you give `expected`"
 # Upper bounds on the encoded size of a batch's header, and of a measurement apart from its name.
 _HEADER_BYTES = 256
 _MEASUREMENT_BYTES = 11

@@ -94,6 +94,8 @@ def parts_of(
         typed_arrays: whether messages may hold float32 and integer arrays. Those of a protocol function may,
             and those of a mechanism may not.
     """
+    if synchrony not in ("rounds", "free"):  # a misspelt mode would silently test rounds
+        raise ValueError(f"synchrony {synchrony!r}: expected 'rounds' or 'free'")
     graph, ids = to_directed_graph(edges, directed)
     private_by_node = {} if private is None else private
     inputs = {i: private_by_node.get(node, private_by_node.get(i, {})) for node, i in ids.items()}

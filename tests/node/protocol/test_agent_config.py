@@ -26,7 +26,7 @@ def test_a_configuration_survives_json():
     assert (copy, wire_format_of(copy)) == (config, wire)
 
 
-def test_keys_that_earlier_versions_refuse_are_left_out_unless_they_are_set():
+def test_optional_keys_are_left_out_unless_they_are_set():
     assert set(CONFIG.as_dict()) == {
         *REQUIRED,
         "record_every",

@@ -53,7 +53,7 @@ def test_spans_are_sliced_as_their_bytes_are(small_pieces):
         assert spans[start:stop] == data[start:stop]
 
 
-def test_a_report_holds_the_columns_of_all_spans_as_in_earlier_versions(small_pieces):
+def test_a_report_holds_the_columns_of_all_spans(small_pieces):
     log = create_log([k, k % 2, 10 + k] for k in range(2, 11))
     # The first column has the differences of the spans' first rounds, and a last span marks the end.
     columns = [[2, *[1] * 9], [*(k % 2 for k in range(2, 11)), 0], [*range(12, 21), 0]]

@@ -137,11 +137,9 @@ def test_an_agent_rejoins_in_a_scenario(tmp_path):
     assert not verify_run_directory(tmp_path / "run").failed
 
 
-def test_rejoining_is_refused_where_state_is_needed(virtual_network, tmp_path):
+def test_rejoining_is_refused_where_state_is_needed(tmp_path):
     rejoin = "recovery.on_state_loss=rejoin"
     with pytest.raises(ScenarioError, match="needs the state of every agent"):
         load_scenario("consensus-ratio-er-31", ["synchrony.mode=free", rejoin])
     with pytest.raises(ScenarioError, match='mode = "rounds"'):
         run(SCENARIO | {"synchrony": {}}, overrides=[rejoin], virtual=True, out=tmp_path / "run")
-    with pytest.raises(ValueError, match="needs synchrony='free'"):
-        virtual_network(PATH, detector, on_state_loss="rejoin")

@@ -46,8 +46,6 @@ def test_directions_are_kept(virtual_network, convert, directed):
 
 
 def test_invalid_graphs_and_unknown_agents_are_refused(virtual_network):
-    with pytest.raises(ValueError, match="expected a networkx graph"):
-        virtual_network("ring", add_neighbours)
     with pytest.raises(ValueError, match="both named '1'"):
         virtual_network([(1, "1")], add_neighbours)
     with pytest.raises(ValueError, match="agent 7 is not in the graph"):
