@@ -156,8 +156,7 @@ def test_zero_a_stated_tolerance_and_z_scores_stay_quiet(inputs, overrides):
 @pytest.mark.parametrize("wrap", [int, np.int64, lambda x: [1, x], lambda x: np.array([[x, 1], [2, 3]])])
 def test_an_integer_that_a_float_cannot_hold_gets_a_notice(wrap):
     def find_maximum(large):
-        strict = {"notices.strict": True}
-        return average([wrap(1), wrap(large)], nx.path_graph(2), {"primitive": "maximum"}, strict)
+        return average([wrap(1), wrap(large)], nx.path_graph(2), {"primitive": "maximum"})
 
     result = find_maximum(2**53 + 1)
     assert result.passed

@@ -23,8 +23,7 @@ def run(utilities, **arguments):
 @pytest.mark.parametrize("rule", ["fast", "newton", "proved"])
 def test_a_tax_that_rests_on_another_price_than_the_planners_gets_a_notice(rule):
     mechanism = {"name": "unicast", "balance": "weak", "prices": rule}
-    strict = {"notices.strict": True}
-    result = run([{"w": 10}, {"w": 1}], capacities=[3], agent=mechanism, overrides=strict)
+    result = run([{"w": 10}, {"w": 1}], capacities=[3], agent=mechanism)
     (notice,) = result.notices
     assert result.passed
     assert "2.5" in notice  # the slope of 10 log(1 + x) at 3

@@ -87,7 +87,7 @@ def test_a_run_of_an_earlier_version_has_its_bids(mechanism):
 
 def test_a_default_capacity_is_named_only_if_it_binds():
     players = {"b1": buyer(10.0, 1.0), "b2": buyer(6.0, 1.0), "s1": seller(1.0), "s2": seller(2.0)}
-    result = run_market(players, notices={"strict": True})
+    result = run_market(players)
     assert result.allocation["s1"] == [1.0] > result.allocation["s2"]
     (notice,) = result.notices
     assert notice.startswith("the default capacity of 1 limits the supply of s1, and")

@@ -37,7 +37,7 @@ def limits(monkeypatch):
 
 
 def checks_of(result):
-    return {check.name: check for check in result.laws}
+    return {check.name: check for check in result.checks}
 
 
 def test_the_example_of_the_thesis_has_its_closed_form():

@@ -58,7 +58,7 @@ def test_the_reputation_game_has_its_closed_form(delta):
 def test_the_reputation_game_fails_on_the_grid_alone():
     loaded = load_pair(REPUTATION, refine=0)
     result = play_and_judge(loaded)
-    assert [law.name for law in result.laws if law.verdict == "fail"] == ["best-deviation"]
+    assert [law.name for law in result.checks if law.verdict == "fail"] == ["best-deviation"]
     assert result.gain == pytest.approx(largest_gain(policy_of(loaded)))
 
 

@@ -55,7 +55,7 @@ def test_the_unit_of_rewards_changes_nothing(unit, endless):
     assert scaled.passed
     assert (scaled.actions_of, scaled.rounds) == (usual.actions_of, usual.rounds)
     assert scaled.welfare / unit == pytest.approx(usual.welfare)
-    assert [law.verdict for law in scaled.laws] == [law.verdict for law in usual.laws]
+    assert [law.verdict for law in scaled.checks] == [law.verdict for law in usual.checks]
 
 
 @pytest.mark.extended(
@@ -93,4 +93,4 @@ def test_an_altered_field_is_named(field, value):
 def test_every_check_can_fail(number, law):
     result = judged()
     altered = replace(result, numbers=result.numbers | {number: 1e-5})
-    assert [each.name for each in altered.laws if each.verdict == "fail"] == [law]
+    assert [each.name for each in altered.checks if each.verdict == "fail"] == [law]

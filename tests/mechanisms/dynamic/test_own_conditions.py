@@ -36,7 +36,7 @@ def revealing_rewards(stake):
 
 
 def list_flaws(result):
-    return {check.name: check.flaw for check in result.laws if check.verdict == "fail"}
+    return {check.name: check.flaw for check in result.checks if check.verdict == "fail"}
 
 
 def plant(monkeypatch, owner, name, change):

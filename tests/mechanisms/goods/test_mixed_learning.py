@@ -198,7 +198,7 @@ def test_a_mechanism_cannot_ignore_the_rules_of_single_agents():
 )
 def test_a_stated_rule_that_the_price_search_replaces_gets_a_notice(overrides, utilities, remedy):
     assert not run(overrides, utilities=utilities).notices
-    result = run({**overrides, "learning.dynamics": "cournot", "notices.strict": True}, utilities=utilities)
+    result = run({**overrides, "learning.dynamics": "cournot"}, utilities=utilities)
     (notice,) = result.notices
     assert remedy in notice
     assert result.passed

@@ -188,4 +188,4 @@ def test_a_fault_in_the_markets_without_an_agent_fails(scenario, owner, name, ch
     original = type(function)(function.__code__, function.__globals__)
     monkeypatch.setitem(function.__globals__, "planted", lambda *arguments: change(original(*arguments)))
     monkeypatch.setattr(function, "__code__", (lambda *arguments: planted(*arguments)).__code__)  # noqa: F821
-    assert [check.name for check in run(scenario).laws if check.verdict == "fail"] == ["vcg-payoffs"]
+    assert [check.name for check in run(scenario).checks if check.verdict == "fail"] == ["vcg-payoffs"]
