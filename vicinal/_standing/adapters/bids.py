@@ -87,7 +87,7 @@ class RepeatedMechanismRun(MechanismRun):
             return hashlib.sha256(f"{purpose}/{context.number}/".encode() + context.secret).hexdigest()
 
         self.rules, self.private = rules, {**private_input, **dict.fromkeys(secrets, derive("secret"))}
-        self._outcome = mechanism._declared_outcome
+        self._outcome = mechanism.outcome
         self._number = context.number
         self._lottery_rule = lottery_rule
         self._names = {"allocation_names": list(names)} if names else {}
