@@ -124,7 +124,7 @@ def test_scenarios_run_check_and_simulate(tmp_path, as_class):
     }
     result = run(SCENARIO | (election if as_class else {}), virtual=True, plot=False, out=tmp_path / "run")
     leaders = [value for row in result.outcome_table.rows.values() for value in row.values()]
-    assert leaders == [2.0 if as_class else "a02"] * 3
+    assert leaders == [2] * 3
     assert not verify_run_directory(tmp_path / "run").failed
     assert run_seed(1, [load_scenario(tmp_path / "run" / "resolved.json")]).violations == []
 

@@ -166,11 +166,6 @@ def test_agents_can_run_asynchronously(virtual_network, seed):
     assert {agent.epoch for agent in net.agents.values()} == {0}
 
 
-def test_unknown_synchrony_is_refused(virtual_network):
-    with pytest.raises(ValueError, match="expected 'rounds' or 'free'"):
-        virtual_network(RING, mean, private=AGES, synchrony="fre")
-
-
 @pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes

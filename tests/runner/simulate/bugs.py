@@ -32,7 +32,7 @@ class OneRound(AgentDriver):
     class Keeper(WrappedRetransmissions):
         def retransmit(self, send, neighbour):
             protocol_instance = self.agent.protocol_instance
-            protocol_instance.kept = protocol_instance.kept[-1:]
+            protocol_instance.recent_messages = protocol_instance.recent_messages[-1:]
             send()
 
     def create_synchroniser(self):
@@ -49,14 +49,14 @@ class AcknowledgesReceipt(AgentDriver):
     class Keeper(WrappedRetransmissions):
         def retransmit(self, send, neighbour):
             agent = self.agent
-            kept, newest = agent.protocol_instance.kept, agent.round
-            agent.protocol_instance.kept = [
+            kept, newest = agent.protocol_instance.recent_messages, agent.round
+            agent.protocol_instance.recent_messages = [
                 outgoing
                 for round_, outgoing in zip(range(newest - len(kept) + 1, newest + 1), kept, strict=True)
                 if (agent.id, neighbour, agent.epoch, round_) not in agent.delivered
             ]
             send()
-            agent.protocol_instance.kept = kept
+            agent.protocol_instance.recent_messages = kept
 
     def create_synchroniser(self):
         return self.Keeper(self)
