@@ -40,7 +40,7 @@ _PAGES = {
         "Contracts and plugins",
         "Lower-level parts of the interface that [`vicinal.mechanisms`](mechanisms.md) does not export.",
         """
-        interface.contract interface.game interface.legend interface.checks interface.reproduction
+        interface.contract interface.game interface.reproduction
         interface.plugins mechanisms.game.play mechanisms.apex.generic.problem mechanisms.apex.bidding.*
         """,
     ),
@@ -81,7 +81,7 @@ _PAGES = {
         "Testing",
         "See [Mechanisms](../guides/adding-a-mechanism.md) and [Protocols](../guides/protocol.md#test-it).",
         """
-        mechanisms.testing.* mechanisms.testing.problems mechanisms.testing.report mechanisms.testing.samples
+        mechanisms.testing.* mechanisms.testing.problems mechanisms.testing.samples
         runner.testing.assert_same_in_all_modes runner.pytest_plugin.embedded_broker
         """,
     ),
@@ -90,22 +90,21 @@ _PAGES = {
 # Module or class -> its members that the reference leaves out, although other modules of vicinal use them.
 _INTERNAL = {
     "Result": "made of_play",
-    "interface.checks": "CheckDisplay",
-    "interface.legend": "link_endpoints to_title",
     "interface.plugins": """
         find_registered_base find_slow_import forget_instances load_decision_builder names_async_agents
         reproduction reproductions section_models
         """,
-    "mechanisms.testing.report": "WorstCase finding_name_from_label",
     "node.consensus.counters": "is_counter_message",
     "node.consensus.flow": "is_flow_message",
     "node.consensus.metropolis": "is_degree next_chebyshev_weight squared_eigenvalue_bound",
     "node.consensus.ratio": "is_running_sums_message",
     "node.consensus.sealed": "derive_secret",
     "node.consensus.spanning_tree": "SubtreeSummary add_exactly partial_sums_shape require_parent_listens",
+    "node.consensus.spanning_tree.ConvergecastResult": "pack unpack",
     "node.consensus.trimmed": "drop_extreme_values verify_minimum_degree",
     "node.consensus.windows": "is_range_message widen",
     "node.protocol.lockstep": "Heard Say",
+    "topologies.LoadedScenario": "explicit_sections own",
 }
 
 
@@ -143,7 +142,8 @@ def _directive(path: str, exported: dict[int, str]) -> str:
     first = exported.get(id(target), path)
     if first != path:
         return f"## `{path}`\n\nSee [`{first}`][{first}]."
-    internal = _INTERNAL.get(path.removeprefix("vicinal."), "").split()
+    inside = [names for owner, names in _INTERNAL.items() if f"vicinal.{owner}.".startswith(f"{path}.")]
+    internal = " ".join(inside).split()
     filters = ["!^_[^_]", *(f"!^{name}$" for name in internal)]
     if not inspect.ismodule(target) or id(target) in exported:
         return _format_directive(path, filters=filters, show_if_no_docstring=not inspect.isclass(target))
