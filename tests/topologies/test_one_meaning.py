@@ -279,6 +279,12 @@ def test_lists_that_have_two_orders_are_refused_and_tables_by_partner_give_the_p
     assert read_partners(vicinal.run(with_scores(BY_PARTNER), **QUICK)) == read_partners(call) == PAIRS
 
 
+def test_scores_by_partner_on_a_graph_file_can_be_loaded_again():
+    nx.write_edgelist(nx.path_graph(12), "path.edgelist", data=False)
+    loaded = load_scenario(with_scores(BY_PARTNER), {"topology": {"file": "path.edgelist"}})
+    assert read_partners(vicinal.run(loaded, seed=1, **QUICK)) == PAIRS
+
+
 def test_a_table_by_partner_must_name_the_whole_other_side():
     with pytest.raises(ScenarioError, match=r"environment\.scores\.0: got scores for 6, 1; .*each of 10, 11"):
         load_scenario(with_scores(BY_PARTNER | {0: {6: 1, 1: 2}}))
