@@ -262,7 +262,7 @@ def _refuse_async_agents(tables: Mapping[str, object], folder: Path) -> None:
     section = tables.get("mechanism")
     if not isinstance(section, dict):
         return
-    completed = {**tables, "mechanism": dict(section), "synchrony": {}}
+    completed: dict[str, Any] = {**tables, "mechanism": dict(section), "synchrony": {}}
     name_mechanism_after_function(completed, folder)
     if plugins.names_async_agents(completed["mechanism"].get("name")):
         key = "name" if "name" in section else "agent"

@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from vicinal.broker._errors import VicinalError
 from vicinal.node.protocol._evidence import NOT_CHECKED
 
-# Maps a check's name to a more descriptive label for printing. The names themselves cannot change, because
-# users' programs read them from ``Finding.law``.
+# Maps a check's name in ``Finding.law`` to a more descriptive label for printing.
 _PRINTED_LABELS = {
     "refuses other bodies": "rejects invalid messages",
     "within what was heard": "beliefs in convex hull",
