@@ -116,7 +116,10 @@ def test_random_runs_agree_with_the_oracle_and_prove_no_more_than_is_true(seed, 
     # A float takes 9 bytes, and crosses each edge in both directions.
     assert result.bytes_to_tolerance == rounds * 18 * graph.subgraph(epochs).number_of_edges()
     line = trace_error_line(open_runs([tmp_path / "run"])[0])
-    assert dict(zip(line.x, line.y, strict=True)) == {r: x for r, x in held.items() if isfinite(x)}
+    drawn = dict(zip(line.x, line.y, strict=True))
+    if all(private[i][2] == 0 for i in epochs):  # each first message has an estimate, so the start is known
+        assert drawn.pop(-1) == 1.0
+    assert drawn == {r: x for r, x in held.items() if isfinite(x)}
 
 
 @pytest.mark.parametrize(("thinned_from", "rounds"), [(None, 1006), (256, 1021)])
