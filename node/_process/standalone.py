@@ -311,7 +311,8 @@ class StandaloneHost:
             if self._alive is not None:
                 _touch(self._alive)
             if report["replayed"] and not self._quiet:
-                print_once(f"agent {report['agent']}: replaying {report['logged']:,} rounds from its store")
+                rounds = "1 round" if report["logged"] == 1 else f"{report['logged']:,} rounds"
+                print_once(f"agent {report['agent']}: replaying {rounds} from its store")
             if report["notice"] is not None:
                 print_once(f"warning: {report['notice']}")
             publisher.submit(report)

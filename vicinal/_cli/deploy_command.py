@@ -97,7 +97,7 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
             arguments.days,
             arguments.broker_image,
             arguments.nats,
-            getattr(arguments, "memory", ()),
+            arguments.memory,
         ),
         print_warning,
     )
@@ -136,7 +136,7 @@ def write_machine_folders(loaded: LoadedScenario, arguments: argparse.Namespace)
     """Write a folder for each machine, and print how to start them."""
     from vicinal.runner._deploy.machines.project import MachinesOptions, write_folders
 
-    keep_secrets = getattr(arguments, "keep_secrets", False)
+    keep_secrets = arguments.keep_secrets
     options = MachinesOptions(arguments.out, arguments.at, arguments.hosts, arguments.days, keep_secrets)
     series = _load_series(arguments)
     warn_once = functools.cache(print_warning)
@@ -152,7 +152,7 @@ def write_machine_folders(loaded: LoadedScenario, arguments: argparse.Namespace)
 
 def _load_series(arguments: argparse.Namespace) -> list[LoadedScenario]:
     """Return the scenario with each seed of ``--seeds``, or nothing without that option."""
-    if getattr(arguments, "seeds", None) is None:
+    if arguments.seeds is None:
         return []
     if arguments.seed is not None:
         raise UserError("--seed and --seeds exclude each other; omit one")

@@ -124,7 +124,7 @@ def main(arguments: argparse.Namespace) -> int:
             arguments.font_size,
             headline=not arguments.no_title,
             option="--",
-            scale=getattr(arguments, "scale", "auto"),
+            scale=arguments.scale,
         )
         if stored:
             _plot_deviation(stored, arguments, out, style)
@@ -142,7 +142,7 @@ def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> 
     from vicinal.runner._show.figures.series import apply_combination
 
     panel_names, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
-    runs = apply_combination(open_runs(arguments.runs), getattr(arguments, "combine", None), "--")
+    runs = apply_combination(open_runs(arguments.runs), arguments.combine, "--")
     series = {read_meta_entry(run.directory, "series") for run in runs}
     if len(runs) > 1 and len(series) == 1 and None not in series:
         if len(runs) > figure.MAX_RUNS:
@@ -222,7 +222,7 @@ def read_axes_option(arguments: argparse.Namespace) -> tuple[str, ...]:
     """
     from vicinal.runner._show.figures.horizontal_axis import parse_axes
 
-    return parse_axes(split_comma_options(getattr(arguments, "x", None)), "--")
+    return parse_axes(split_comma_options(arguments.x), "--")
 
 
 def split_comma_options(options: list[str] | None) -> list[str]:

@@ -107,7 +107,7 @@ def _format_seed(result: SeedResult, arguments: argparse.Namespace) -> str:
     return text
 
 
-def replay_command(seed: int, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
+def replay_command(seed: int, sources: Sequence[str], overrides: Sequence[str]) -> str:
     """Return the shell command that replays one seed."""
     options = "".join(f" --set '{override}'" for override in overrides)
     return " ".join(["vicinal simulate", *sources, f"--seeds {seed} --trace"]) + options

@@ -52,7 +52,7 @@ def test_the_context_holds_this_build_and_nothing_of_the_project(generate, tmp_p
         sources = [path for path in paths if path.is_file() and path.suffix not in (".pyc", ".md")]
         assert sources
         assert {path.relative_to(ROOT).as_posix() for path in sources} <= names
-    assert "node/__init__.py" in names
+    assert {name.split("/")[0] for name in names if ".dist-info/" not in name} == {"vicinal"}
 
 
 def test_other_requirements_give_another_tag_and_no_option_gives_the_plain_project(generate, tmp_path):

@@ -16,7 +16,6 @@ from vicinal.broker.cluster import ClusterServer, TlsCredentials
 from vicinal.broker.embedded import START_TIMEOUT, EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError
-from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 from vicinal.runner._deploy.dask import worker_tasks
 from vicinal.runner._deploy.dask.worker_tasks import CA_FILE
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from distributed import Future
 
     from vicinal.broker.embedded import Server
+    from vicinal.broker.workload import Workload
     from vicinal.runner._deploy.dask.scheduler import DaskScheduler
 
 # The value of --listen that starts a broker server on each worker machine.
@@ -89,7 +89,7 @@ async def start_local_broker(
     listen: str,
     server: Server,
     port: int,
-    workload: Workload = DEFAULT_WORKLOAD,
+    workload: Workload,
 ) -> BrokerEndpoints:
     """Start a broker on this machine. It uses TLS unless it listens on loopback.
 
@@ -122,7 +122,7 @@ async def start_broker_cluster(
     scheduler: DaskScheduler,
     *,
     restart: bool,
-    workload: Workload = DEFAULT_WORKLOAD,
+    workload: Workload,
 ) -> BrokerEndpoints:
     """Start a broker cluster with one server on each worker machine.
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from vicinal.broker.access import nats_limits
 from vicinal.broker.cluster import HANDSHAKE_TIMEOUT, REQUEST_RETRY_SECONDS
-from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.runner._deploy.compose.plan import BROKER, CLUSTER_SERVERS, NATS_USERS_FILE, PORT
 from vicinal.runner._deploy.kubernetes.pods import (
     CONTAINER_SECURITY,
@@ -13,12 +14,15 @@ from vicinal.runner._deploy.kubernetes.pods import (
     ephemeral_volume,
 )
 
+if TYPE_CHECKING:
+    from vicinal.broker.workload import Workload
+
 VALUES_FILE = "nats-values.yaml"
 COMPONENT = "nats"  # the component label that the Helm chart gives the NATS pods
 ROUTE_PORT = 6222  # the port on which the servers connect to each other
 
 
-def helm_chart_values(image: str | None, workload: Workload = DEFAULT_WORKLOAD) -> KubernetesObject:
+def helm_chart_values(image: str | None, workload: Workload) -> KubernetesObject:
     """Return the Helm chart values for a cluster of three NATS servers. Clients connect with MQTT over TLS,
     and the servers authenticate each other with certificates.
 

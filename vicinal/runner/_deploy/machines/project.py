@@ -93,7 +93,7 @@ def write_folders(
     loaded: LoadedScenario,
     options: MachinesOptions,
     warn: Callable[[str], None],
-    series: Sequence[LoadedScenario] = (),
+    series: Sequence[LoadedScenario],
 ) -> MachinesDeployment:
     """Write the folders, or regenerate them. Recorded runs stay.
 

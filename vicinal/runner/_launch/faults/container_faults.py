@@ -71,8 +71,8 @@ async def start_agents_and_inject_faults(
     warn: Callable[[str], None],
     listening: Callable[[], None],
     moved: Callable[[], None],
-    joined: dict[str, float] | None = None,
-    start: asyncio.Event | None = None,
+    joined: dict[str, float],
+    start: asyncio.Event | None,
 ) -> None:
     """Wait until every agent process has connected, and start the agents. Then inject the scenario's faults
     until this task is cancelled.
@@ -97,8 +97,7 @@ async def start_agents_and_inject_faults(
     )
 
     def start_late_host(host: int) -> None:
-        if joined is not None:
-            joined.update(dict.fromkeys(endpoints.shares[host], round(injector.elapsed_seconds(), 3)))
+        joined.update(dict.fromkeys(endpoints.shares[host], round(injector.elapsed_seconds(), 3)))
         hosts.start(host)
 
     async with AsyncExitStack() as stack:

@@ -45,7 +45,7 @@ class HostSupervisor:
         self._restarts: Counter[int] = Counter()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def schedule_restart(self, host: int, code: int, back: Callable[[], None] = lambda: None) -> bool:
+    def schedule_restart(self, host: int, code: int, back: Callable[[], None]) -> bool:
         """Schedule a restart of the agent process ``host`` if a signal killed it. Return whether a restart
         was scheduled.
 

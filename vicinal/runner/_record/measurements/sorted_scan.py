@@ -43,7 +43,7 @@ def count_rows(files: Sequence[Path], held: HeldFiles | None = None) -> int:
     return rows
 
 
-def read_all_rows(files: Sequence[Path], unreadable: list[str], held: HeldFiles | None = None) -> Record:
+def read_all_rows(files: Sequence[Path], unreadable: list[str], held: HeldFiles | None) -> Record:
     """Read all rows in file order. Skip invalid files and append their paths to ``unreadable``."""
     groups: list[Record] = []
     for path in files:

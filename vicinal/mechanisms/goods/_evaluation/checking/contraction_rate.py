@@ -13,6 +13,7 @@ from vicinal.interface.checks import CONTRACTION, Check, inapplicable, measured,
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import message_rounding_error
 from vicinal.mechanisms.goods._evaluation.checking.reported_outcomes import describe_wrong_field
+from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -63,7 +64,8 @@ def check_contraction_rate(
     rounds, values = evidence.complete("residual")
     if rounds.size < 2:
         return unchecked(
-            CONTRACTION, f"{rounds.size} rounds in which all residuals were recorded; two are needed"
+            CONTRACTION,
+            f"all residuals are known in {format_count(rounds.size, 'round')}; two are needed",
         )
     residuals = values.max(axis=(1, 2))
     # Rounding errors grow with the size of the messages. Messages start at zero and approach their final
