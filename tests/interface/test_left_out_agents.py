@@ -89,7 +89,7 @@ def test_async_agents_that_never_return_are_judged_by_their_last_estimate(run_as
 
 def test_async_agents_fail_without_a_record_too(run_async):
     result = run_async("halve_forever", [1.0, 8.0, 2.0], 0.0, duration=1.0, **{"record.every": 0})
-    assert result.verdict == "expected 4.0e+00, tolerance 0.3"
+    assert result.verdict.endswith("; the error is 4.0e+00, above the tolerance 0.3")
     assert main(["check", result.run_dir]) == 1
 
 
