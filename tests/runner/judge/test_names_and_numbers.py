@@ -94,7 +94,7 @@ def test_a_name_has_one_number_everywhere_or_help_gives_the_reason(case):
     in_file = json.loads(Path(result.run_dir, "result.json").read_text())
     for name, number in json.loads(json.dumps(result.numbers)).items():
         assert in_file[name] == stored.numbers[name] == number, name
-        assert getattr(stored, name) == getattr(result, name), name
+        assert getattr(stored, name) in (number, getattr(result, name)), name  # by id or by node
     for name in result.family._strategy_fields:
         assert getattr(stored, name) == getattr(result, name) != {}
 

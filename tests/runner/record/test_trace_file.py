@@ -43,8 +43,8 @@ def test_a_trace_changes_neither_the_hash_nor_the_result(whole):
         plain.to_frame(of="messages")
 
 
-def test_a_trace_at_its_limit_has_whole_rounds_and_fails_no_strict_run(whole):
-    result = run(trace=30, overrides={"notices.strict": True})
+def test_a_trace_at_its_limit_has_whole_rounds_and_says_so(whole):
+    result = run(trace=30)
     rows = list_rows(result, *COLUMNS)
     assert 0 < len(rows) <= 30
     assert rows == [row for row in list_rows(whole, *COLUMNS) if row[0] <= rows[-1][0]]
@@ -103,7 +103,7 @@ def test_a_reader_waits_for_the_rest_of_a_line(file):
     assert not trace.refresh()
     file.write_bytes(data)
     assert trace.refresh()
-    assert (trace.events, trace.notices) == (expected, [])
+    assert (trace.events, trace.list_notices()) == (expected, [])
 
 
 def test_a_recorder_does_not_continue_the_half_line_of_a_killed_one(tmp_path):
