@@ -10,6 +10,7 @@ import vicinal
 from tests.costs import read_costs
 from tests.runner import group_protocols
 from vicinal._cli.entry_point import main
+from vicinal.interface.errors import ScenarioError
 from vicinal.runner._launch.stall_timer import StallTimer
 from vicinal.runner.testing import assert_same_in_all_modes
 
@@ -106,5 +107,5 @@ def test_link_faults_on_shared_connections_and_unknown_values_are_refused():
     shared = {"broker.connections": "host"}
     with pytest.raises(vicinal.UserError, match="a shared connection hides individual links"):
         vicinal.run([("a", "b")], greet, hosts=1, overrides=shared, faults={"event": [cut]})
-    with pytest.raises(vicinal.UserError, match=r"connections: got .process."):
+    with pytest.raises(ScenarioError, match='connections: got "process"'):
         vicinal.run([("a", "b")], greet, overrides={"broker.connections": "process"})
