@@ -70,7 +70,7 @@ def test_the_gossip_template_gives_each_agent_a_number(validator):
     assert main(["new", "gossip.toml", "--mechanism", "consensus"]) == 0
     validator.validate(tomllib.loads(Path("gossip.toml").read_text("utf-8")))
     result = vicinal.run("gossip.toml", lockstep=True, plot=False)
-    assert (result.passed, list(result.expected)) == (True, [20.0])
+    assert (result.passed, result.expected) == (True, 20.0)
 
 
 @pytest.mark.extended("takes over a quarter of a second")
@@ -99,7 +99,9 @@ def test_a_scenario_lists_the_graphs_that_python_does(topology, graph, validator
     text = f"[topology]\n{topology}\n[environment]\ncapacities = [10]\n"
     Path("own.toml").write_text(text, "utf-8")
     validator.validate(tomllib.loads(text))
-    mine, theirs = load_scenario("own.toml"), scenario_from_arguments(graph, capacities=[10])
+    mine = load_scenario("own.toml")
+    utilities = {node: {"theta": -1.0, "sigma": 5.0} for node in mine.nodes.values()}
+    theirs = scenario_from_arguments(graph, capacities=[10], utilities=utilities)
     assert mine.resolved()["topology"] == theirs.resolved()["topology"]
     assert any("1 self-loop dropped" in note for note in mine.notes) == ("[2, 2]" in topology)
 

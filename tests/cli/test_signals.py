@@ -19,7 +19,7 @@ import multiprocessing, sys
 from vicinal.runner._threads import pool_worker as workers
 
 def work(queue):
-    workers.begin()
+    workers.initialise_pool_worker()
     queue.put(True)
     while True:
         pass

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from vicinal.node._async.port import Traffic
+from vicinal.node._driver.traffic import MessageCounters
 from vicinal.node._process.async_agents.reports import build_async_counters
 from vicinal.runner._launch.async_timing import AsyncRunTimer
 from vicinal.runner._launch.launch_state import LaunchState
@@ -28,7 +28,7 @@ def test_a_process_that_exits_in_order_as_the_duration_ends_has_not_died(code, d
 
 
 def test_a_restart_after_the_outcome_costs_no_final_report():
-    counters = build_async_counters(0, Traffic(), Counter())
+    counters = build_async_counters(0, MessageCounters(), Counter())
     progress = {"state": "playing", "round": 0, "free": False, "not_durable": None, "epoch": 1, **counters}
 
     def result(agent, epoch):
