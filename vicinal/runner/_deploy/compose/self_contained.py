@@ -95,7 +95,7 @@ def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: in
     }
     setup = _setup_service(services[RECORDER], volumes)
     if plan.arrays:  # loading the scenario copies them there
-        setup["tmpfs"] = [f"/tmp:mode=1777,size={plan.limits.recorder}m"]
+        setup["tmpfs"] = [f"/tmp:mode=1777,size={plan._limits.recorder}m"]
     return {
         "name": document["name"],
         "x-process": process,

@@ -181,7 +181,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
         "subPathExpr": "$(SEAT).json",
         "readOnly": True,
     }
-    resources = resource_limits("1" if max_agents > 1 else "500m", plan.limits.agent)
+    resources = resource_limits("1" if max_agents > 1 else "500m", plan._limits.agent)
     container = {
         "name": "agent",
         **image_settings(image),
@@ -259,7 +259,7 @@ def _broker_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject]:
         "readinessProbe": command_health_check(
             ["sh", "-c", f"{probe_command} >/dev/null 2>&1; test $? -eq 5"], 5
         ),
-        **resource_limits("1", plan.limits.broker),
+        **resource_limits("1", plan._limits.broker),
     }
     volumes = [
         {"name": "config", "configMap": {"name": BROKER}},
@@ -293,7 +293,7 @@ def _recorder_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject
             {"name": "tmp", "mountPath": "/tmp"},
         ],
         "readinessProbe": command_health_check(["test", "-f", READY_FILE], 2),
-        **resource_limits("1", plan.limits.recorder),
+        **resource_limits("1", plan._limits.recorder),
     }
     volumes = [
         {"name": "public", "secret": {"secretName": "public"}},
