@@ -250,7 +250,7 @@ def test_hosts_with_one_connection_have_one_user_each(compose):
 
 
 OWN = """
-from vicinal.mechanisms.learning import Cournot
+from vicinal.interface.learning.dynamics import Cournot
 
 class Mine(Cournot):
     pass

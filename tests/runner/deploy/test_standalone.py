@@ -163,16 +163,16 @@ before = set(sys.modules)
 import vicinal.node._process.standalone, vicinal.node.__main__
 import vicinal.broker.gmqtt_client, vicinal.broker.aiomqtt_client
 for name in ("node.protocol", "node.consensus", "node.utilities", "mechanisms", "mechanisms.game",
-"mechanisms.learning"):
+"interface.learning"):
     package = importlib.import_module(f"vicinal.{name}")
     for module in pkgutil.iter_modules(package.__path__, f"{package.__name__}."):
         importlib.import_module(module.name)
 import json
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.agent_config import Part
+from vicinal.node.protocol.agent_config import AgentConfig
 for told in json.load(sys.stdin):
-    parts = {i: Part.from_dict(one) for i, one in told.items()}
+    parts = {i: AgentConfig.from_dict(one) for i, one in told.items()}
     lockstep.run({i: protocol_of(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()})
 print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.stdlib_module_names))
 """

@@ -259,7 +259,7 @@ CASES = [
 
 WITHOUT_VERDICT = {
     *("join", "message", "mqtt_broker", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
-    "run_program",
+    *("compose", "run_program"),
     *(f"vicinal {name}" for name in ("agent", "completion", "compose", "cut", "deploy", "export", "heal")),
     *(f"vicinal {name}" for name in ("network", "new", "plot", "scenarios", "schema")),
 }
@@ -267,7 +267,7 @@ WITHOUT_VERDICT = {
 LIKE_RUN = {"run_async", "vicinal decide", "vicinal page", "vicinal record", "vicinal start"}
 # They bring their own cases, or require an exact outcome, so no argument leaves them nothing to examine.
 NEVER_EMPTY = {
-    *("check_case", "check_family", "check_learning", "check_mechanism", "check_utility"),
+    *("check_case", "check_learning", "check_mechanism", "check_utility"),
     *("undetected_alterations", "Trace.assert_kinds", "vicinal doctor", "vicinal reproduce"),
 }
 # It prints the number of decisions that it has compared.
