@@ -87,7 +87,7 @@ def mix(config):
     heard = yield Say(config.private)
     return STEP * sum(heard.messages.values())
 STEP = 0.25
-problem = {"protocol": mix, "private": {"a": 0, "b": 8}}
+problem = {"agent": mix, "private": {"a": 0, "b": 8}}
 print(vicinal.run([("a", "b")], plot=False, **problem).values["a"])
 print(*vicinal.sweep([("a", "b")], seeds=2, jobs=2, lockstep=True, library="pyarrow", **problem)["mean"])
 """

@@ -311,6 +311,7 @@ def test_other_mechanisms_refuse_drift_and_explore(command):
 
 
 def test_standing_networks_refuse_async_agents(command, scenario):
+    shutil.copy(scenario.with_name("async_examples.py"), ".")
     Path("network.toml").write_text(f"decisions = {{ interval = 5 }}\n{SCENARIO}")
     printed = command("network", "init", "network.toml", "--out", "folder", code=2)
     assert "async agents make no repeated decision" in printed
