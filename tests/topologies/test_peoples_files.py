@@ -1,7 +1,6 @@
 """Graphs and tables as other programs write them give the right values, or a message that names the cause."""
 
 import csv
-import json
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -9,7 +8,6 @@ import networkx as nx
 import pytest
 
 import vicinal
-from vicinal.runner._sweep.running.cell import ATTRIBUTES_KEY, READERS_KEY
 
 
 @pytest.fixture(autouse=True)
@@ -210,37 +208,6 @@ def test_a_comment_that_names_an_error_stays_a_comment(text):
 def test_a_spreadsheets_error_is_no_node(text):
     with pytest.raises(vicinal.ScenarioError, match="line 2: '#REF!' is a spreadsheet's error"):
         run(write("edges.txt", text))
-
-
-@pytest.mark.extended("several sweeps")
-def test_a_sweep_of_version_0_13_repeats_the_runs_that_read_other_weights():
-    def sweep():
-        return vicinal.sweep("g.txt", agent=add_weights, seeds=1, lockstep=True, library="pyarrow", out="out")
-
-    write("g.txt", "a b 2\n")
-    sweep()
-    entry = json.loads(Path("out/cells.jsonl").read_text())
-    entry["row"] |= {ATTRIBUTES_KEY: "another", READERS_KEY: "0.13", "mean": 0.0}
-    write("out/cells.jsonl", json.dumps(entry) + "\n")
-    assert sweep()["mean"].to_pylist() == [2]
-
-
-@pytest.mark.extended("several sweeps")
-@pytest.mark.parametrize("agent", [add_weights, count_senders])
-def test_a_sweep_of_version_0_13_over_a_padded_matrix_resumes(torus, agent):
-    def sweep(matrix):
-        return vicinal.sweep(matrix, agent, seeds=1, lockstep=True, library="pyarrow", out="out")
-
-    sweep(torus.tocoo())  # as that version read it
-    with pytest.raises(vicinal.UserError, match="choose another out"):
-        sweep(torus)
-    entry = json.loads(Path("out/cells.jsonl").read_text())
-    entry["row"] |= {READERS_KEY: "0.13", "mean": 0.0}
-    write("out/cells.jsonl", json.dumps(entry) + "\n")
-    manifest = json.loads(Path("out/sweep.json").read_text())
-    write("out/sweep.json", json.dumps(manifest | {"version": "0.13.0"}))
-    for _ in range(2):
-        assert sweep(torus)["mean"].to_pylist() == [4]
 
 
 GEXF = """<gexf xmlns="http://www.gexf.net/1.2draft"><graph mode="dynamic">{declaration}

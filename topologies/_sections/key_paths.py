@@ -46,14 +46,6 @@ def split_key(dotted: str) -> list[str]:
     return segments
 
 
-def has_index_or_quotes(override: str) -> bool:
-    """Return whether the key of ``key=value`` has brackets or quotes.
-
-    Up to version 0.8, they were part of a name.
-    """
-    return any(mark in override.partition("=")[0] for mark in "[\"'")
-
-
 def find_place(data: dict[str, Any], segments: list[str], description: str) -> Place:
     """Return the place that a split key names, and create the tables on the way to it.
 

@@ -82,7 +82,7 @@ def test_a_worker_names_a_changed_variable_in_each_of_its_runs(user_module):
 
 def test_a_workers_copy_of_a_script_has_the_conditions_too(script):
     script(MIX)
-    mechanism = {"name": "async", "function": "__main__:wait", "always": ["__main__:holds"]}
+    mechanism = {"name": "async", "agent": "__main__:wait", "always": ["__main__:holds"]}
     code = WorkerCode.from_scenarios([scenario_from_arguments(PAIR, agent=mechanism)], copies_script=True)
     assert set(code.script.load()) == {"__main__:wait", "__main__:holds"}
 

@@ -13,7 +13,6 @@ import pytest
 
 import vicinal
 from vicinal import Simulation
-from vicinal.agents import launch
 from vicinal.node._user_code.script_objects import script_objects
 from vicinal.runner._explore.interception.stand_ins import EPOCH
 from vicinal.runner._scripts.copying import copy_script_code
@@ -181,19 +180,17 @@ def test_what_cannot_be_copied_is_refused_by_name_before_the_start(script, tmp_p
     assert not (tmp_path / "runs").exists()
 
 
-async def test_every_way_to_processes_refuses_code_that_reaches_all_inputs(script, process_network):
+def test_every_way_to_processes_refuses_code_that_reaches_all_inputs(script):
     main = script("BIDS = {'a': 1, 'b': 2}\nasync def agent(node): return BIDS" + MIX.format("len(BIDS)"))
     loaded = scenario_from_arguments(PAIR, agent=main.mix, private=main.BIDS)
     for start in (
         partial(vicinal.run, loaded),
         partial(vicinal.run, loaded, seed=1),
         partial(assert_same_in_all_modes, PAIR, main.mix, private=main.BIDS),
-        partial(launch, PAIR, main.agent, private=main.BIDS),
+        partial(vicinal.run, PAIR, main.agent, private=main.BIDS),
     ):
         with pytest.raises(vicinal.UserError, match="BIDS cannot be copied"):
             start()
-    with pytest.raises(vicinal.UserError, match="BIDS cannot be copied"):
-        await process_network(PAIR, main.mix, private=main.BIDS)
     assert vicinal.run(loaded, lockstep=True, plot=False).values["a"] == 2
 
 

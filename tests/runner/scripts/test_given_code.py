@@ -22,9 +22,8 @@ import pytest
 import vicinal
 from vicinal.node._user_code import classes
 from vicinal.node.protocol.imports import _refreshing_lock
-from vicinal.runner import testing
-from vicinal.runner._async_runs import launching
 from vicinal.runner._scripts.code_digest import digest_value
+from vicinal.runner._user_code import user_state
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import _ScenarioBuilder
 
@@ -311,41 +310,11 @@ def before_copying(monkeypatch):
 
 @pytest.mark.extended("starts processes")
 @pytest.mark.processes
-def test_launch_keeps_its_agent(visit, before_copying):
+@pytest.mark.parametrize("name", ["greet", "echo"])
+def test_a_run_in_processes_keeps_its_agent(visit, before_copying, name):
     main = visit(1)
-    before_copying(launching, lambda: in_another_thread(visit, 2))
-    assert launching.launch(PAIR, main.greet, native=True).results == {0: main.Ping(1), 1: main.Ping(1)}
-
-
-@pytest.mark.extended("starts processes")
-@pytest.mark.processes
-@pytest.mark.parametrize("native", [True, False])
-async def test_a_network_of_processes_keeps_its_protocol(
-    first, visit, before_copying, process_network, native
-):
-    before_copying(testing, lambda: in_another_thread(visit, 2))
-    reports = await process_network(PAIR, first.echo if native else first.constant, native=native)
-    assert reports[0]["result"] == (first.Ping(1) if native else 1)
-
-
-def test_a_virtual_network_keeps_its_protocol_and_classes_between_its_steps(first, visit, virtual_network):
-    network = virtual_network(PAIR, first.echo, faults={"latency": 1.0}, native=True)
-    network.advance(2.5)
-    visit(3)
-    network.kill(0)
-    assert network.run() == network.lockstep().results == {0: first.Ping(1), 1: first.Ping(1)}
-
-
-def test_an_agent_of_a_virtual_network_restarts_with_the_class_that_has_replaced_its_own(
-    visit, virtual_network
-):
-    main = visit(1)
-    network = virtual_network(PAIR, main.remember, faults={"latency": 1.0}, native=True, snapshot_every=1)
-    network.advance(4.5)
-    network.kill(0)
-    network.kill(1)  # or it would be the first to use the new class
-    visit(2, main)
-    assert type(network.run()[0]) is main.Ping
+    before_copying(user_state, lambda: in_another_thread(visit, 2))
+    assert vicinal.run(PAIR, getattr(main, name), plot=False).values == {0: main.Ping(1), 1: main.Ping(1)}
 
 
 @pytest.mark.extended("imports the project in two processes")

@@ -45,11 +45,11 @@ def test_a_sweep_labels_partials_by_their_arguments(script, jobs):
     main = script(MIX + "with open('starts', 'a') as file: file.write('once')")
     main.SCALE = 2
     arguments = [{"step": 0.25}, {"step": 0.5, "weights": [1]}, {"step": 0.5, "weights": [2]}]
-    grid = {"mechanism.function": (partial(main.mix, **keywords) for keywords in arguments)}
+    grid = {"mechanism.agent": (partial(main.mix, **keywords) for keywords in arguments)}
     table = vicinal.sweep(
         PAIR, main.mix, grid, expected=lambda x: {"a": x["b"], "b": x["a"]}, jobs=jobs, **PROBLEM
     )
-    assert table["mechanism.function"].to_pylist() == [
+    assert table["mechanism.agent"].to_pylist() == [
         "__main__:mix(step=0.25)",
         "__main__:mix(step=0.5, weights=...)",
         "__main__:mix(step=0.5, weights=...)__2",
@@ -125,7 +125,7 @@ def test_a_scripts_function_that_is_named_as_text_resumes_with_a_notice(script, 
     script(MIX)
     protocol = user_module(MIX).mix
     for notices in (0, 1):
-        vicinal.sweep(PAIR, protocol, {"mechanism.function": ["__main__:mix"]}, **PROBLEM)
+        vicinal.sweep(PAIR, protocol, {"mechanism.agent": ["__main__:mix"]}, **PROBLEM)
         assert caplog.text.count("edits to the script are not detected") == notices
 
 
@@ -146,7 +146,7 @@ def test_a_sweep_names_a_changed_variable_of_any_function_once(user_module, capl
     first = user_module(MIX)
     second = user_module(MIX)
     second.SCALE = 2
-    grid = {"mechanism.function": [first.mix, second.mix]}
+    grid = {"mechanism.agent": [first.mix, second.mix]}
     vicinal.sweep(PAIR, first.mix, grid, seeds=2, jobs=2, **PROBLEM)
     [notice] = [text for text in caplog.messages if "SCALE" in text]
     assert notice.startswith(f"{second.__name__}.SCALE has another value")

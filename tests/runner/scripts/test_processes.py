@@ -14,7 +14,6 @@ import pytest
 import vicinal
 from tests.runner.user_module import user_module as user_module
 from vicinal._cli.entry_point import main as command
-from vicinal.agents import launch
 from vicinal.mechanisms import Allocation, DirectMechanism, Say
 from vicinal.node._user_code.script_copy import ScriptCopy
 from vicinal.runner._launch.broker_run import _Launch
@@ -45,7 +44,7 @@ def test_a_script_runs_once_and_its_agent_restarts_with_the_copy(run_script, mon
         print("start")
         STEP = 0.25
         keys = {"recovery.restart": True, "recovery.durable": "snapshot", "record.every": 0}
-        result = vicinal.run([("a", "b")], protocol=mix, private={"a": 0, "b": 8}, overrides=keys, plot=False)
+        result = vicinal.run([("a", "b")], mix, private={"a": 0, "b": 8}, overrides=keys, plot=False)
         print(result.values["a"], result.restarts)
     """)
     assert done.stdout == "start\n2.0 1\n"
@@ -122,7 +121,7 @@ async def tap(address, traffic):
         yield replace(address, port=server.sockets[0].getsockname()[1])
 
 
-def test_launch_names_a_changed_variable_and_a_module_needs_no_cloudpickle(user_module, caplog):
+def test_a_run_names_a_changed_variable_and_a_module_needs_no_cloudpickle(user_module):
     module = user_module("""
         import sys
         from random import gauss
@@ -134,8 +133,9 @@ def test_launch_names_a_changed_variable_and_a_module_needs_no_cloudpickle(user_
             return STEP, "cloudpickle" in sys.modules
     """)
     module.STEP = 2
-    assert launch(PAIR, module.agent).results == {"a": [1, False], "b": [1, False]}
-    [notice] = caplog.messages
+    result = vicinal.run(PAIR, module.agent, **UNRECORDED)
+    assert result.values == {"a": (1, False), "b": (1, False)}
+    [notice] = [text for text in result.notices if text.name == "shared-state"]
     assert notice.startswith(f"{module.__name__}.STEP has another value here")
     assert "not checked" not in notice  # which --vicinal-strict looks for
 
@@ -151,9 +151,9 @@ async def use_rewritten_helper(node):
 
 
 @pytest.mark.extended("the core compares the variables of a plain module")
-def test_a_module_that_pytest_has_rewritten_gets_no_notice(caplog):
-    launch(PAIR, use_rewritten_helper)
-    assert caplog.messages == []
+def test_a_module_that_pytest_has_rewritten_gets_no_notice():
+    notices = vicinal.run(PAIR, use_rewritten_helper, **UNRECORDED).notices
+    assert "shared-state" not in [notice.name for notice in notices]
 
 
 @pytest.mark.extended("the core copies a notebook's class")

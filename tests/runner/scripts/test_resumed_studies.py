@@ -3,15 +3,11 @@
 import json
 import re
 import sys
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 
 import vicinal
-from vicinal.runner._scripts.code_digest import DigestRules
-from vicinal.runner._sweep.problems import row_digests
-from vicinal.runner._sweep.storing import finished_cells, stored_digests
 
 STUDY = """
 import dataclasses, enum, importlib, os, pathlib, random, runpy, types
@@ -170,20 +166,6 @@ def test_every_edit_is_refused_and_leaves_the_folder_as_it_is(start, is_drawn, c
     assert "1 of 2 runs are already done" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("is_drawn", [True, False], ids=["drawn", "fixed"])
-@pytest.mark.extended("repeats a large study four times")
-def test_a_later_version_goes_on_and_names_the_earlier_one(start, is_drawn, caplog, monkeypatch):
-    start(is_drawn=is_drawn)
-    for module in (finished_cells, row_digests):
-        monkeypatch.setattr(module, "version", lambda package: "9.0.0")
-    for _ in range(2):
-        caplog.clear()
-        start(is_drawn=is_drawn, seeds=2)
-        assert f"reuses 1 run of vicinal {version('vicinal')};" in caplog.text
-    with pytest.raises(vicinal.UserError, match="differs in its code"):
-        start(*EDITS["constant"], is_drawn=is_drawn)
-
-
 LATE_IMPORTS = """
 def agent(config):
     if config.rules.get("debug"):
@@ -244,44 +226,15 @@ def test_a_sweep_goes_on_if_the_script_only_assigns_to_a_name_that_a_module_has(
 
 @pytest.mark.processes
 @pytest.mark.extended("starts Python")
-def test_changes_behind_a_module_that_only_agents_import_are_noticed(late, caplog):
+def test_changes_behind_a_module_that_only_agents_import_are_noticed(late):
     late().study(1)
     with pytest.raises(vicinal.UserError, match="differs in its code"):
         late("import study_late as helper; helper.K = 5").study(1)
-    late("from study_late import read").study(1)
-    assert "had not imported study_late" in caplog.text
+    with pytest.raises(vicinal.UserError, match="now differs in mean"):
+        late("from study_late import read; read.__globals__.update(K=5)").study(1)
     Path("w.txt").write_text("4")
     with pytest.raises(vicinal.UserError, match=r"differs in its code.*w\.txt"):
         late().study(1)
-
-
-def test_rows_of_version_0_15_are_not_compared_by_importing_a_module(late, monkeypatch):
-    with monkeypatch.context() as patch:
-        for module in (finished_cells, row_digests):
-            patch.setattr(module, "version", lambda package: "0.15.0")
-        late().study(1)
-    main = late()
-    stored = Path("study/cells.jsonl")
-    # That version had imported the modules, so its digest of the code is another.
-    stored.write_text(re.sub(r"(0\.15\.0 - )\w+", r"\g<1>0123", stored.read_text()))
-    with pytest.raises(vicinal.UserError, match=r"first calls importlib\.import_module\('study_late'\)"):
-        main.study(2)
-
-
-def test_rows_of_version_0_15_go_on_if_the_import_is_sure(late, script, monkeypatch, caplog):
-    source = LATE_IMPORTS.replace('    if config.rules.get("debug"):\n        import study_named\n', "")
-    with monkeypatch.context() as patch:  # store the digests of that version, which imported every module
-        for module in (finished_cells, row_digests):
-            patch.setattr(module, "version", lambda package: "0.15.0")
-        patch.setattr(stored_digests, "DigestRules", lambda **_: DigestRules(True, {"study_late": True}))
-        script(source).study(1)
-    manifest = json.loads(Path("study/sweep.json").read_text())
-    del manifest["late_imports"]
-    Path("study/sweep.json").write_text(json.dumps(manifest))
-    for seeds in (2, 3):
-        del sys.modules["study_late"]
-        assert script(source).study(seeds) == [6] * seeds
-    assert "reuses 1 run of vicinal 0.15.0;" in caplog.text
 
 
 SPARSE = """
@@ -324,14 +277,6 @@ def test_a_linear_operator_counts_by_its_function(start, script, capsys):
         script(OPERATOR.replace("2 * v", "3 * v")).study()
 
 
-def test_a_folder_of_version_0_14_is_refused(start):
-    start()
-    manifest = Path("study/sweep.json")
-    manifest.write_text(json.dumps(json.loads(manifest.read_text()) | {"modules": {"__main__": "1f" * 32}}))
-    with pytest.raises(vicinal.UserError, match=r"version 0\.14 or earlier"):
-        start()
-
-
 def test_code_that_cannot_be_compared_never_resumes(start):
     edit = ("Gain(factor=2.5)", "Gain(factor=2.5); import threading; GAIN.lock = threading.Lock()")
     start(*edit)
@@ -356,27 +301,28 @@ def test_an_edit_is_refused_also_with_new_seeds_alone(start):
         start(*EDITS["constant"], seeds=[5])
 
 
-MODULE_AGENT = """import time, vicinal
-K, START, MEMO = 1, time.time(), {}
+MODULE_AGENT = """import vicinal
+K, MEMO = 1, {}
 def agent(config):
     yield vicinal.Say(1)
-    MEMO[len(MEMO)] = START
+    MEMO[len(MEMO)] = 0
     return K
 """
 
 
-def test_rows_are_computed_again_only_after_a_script_has_set_a_variable_of_their_module(start, script):
+def test_a_variable_that_the_script_sets_counts_but_not_what_the_runs_leave_in_a_cache(start, script):
     Path("study_late.py").write_text(MODULE_AGENT)
-    seconds = []
-    for k, seeds in ((1, 2), (2, 1), (2, 2), (2, 2), (1, 2)):
-        sys.modules.pop("study_late", None)  # its clock then differs, as in a new process
+
+    def sweep_twice(k):
+        sys.modules.pop("study_late", None)
         agent = script(f"import study_late\nstudy_late.K = {k}").study_late.agent
-        for _ in range(2):  # and so does its memo
-            table = vicinal.sweep([(0, 1)], agent, seeds=seeds, lockstep=True, out="study", library="pyarrow")
-            assert table["mean"].to_pylist() == [k] * seeds
-            seconds.append(table["cpu_seconds"].to_pylist())
-    assert seconds[::2] == seconds[1::2]  # equal times show reused rows
-    assert seconds[4] == seconds[6]
+        options = {"lockstep": True, "out": "study", "library": "pyarrow"}
+        return [vicinal.sweep([(0, 1)], agent, **options).to_pylist() for _ in range(2)]
+
+    first, second = sweep_twice(1)
+    with pytest.raises(vicinal.UserError, match=r"differs in its variables \(study_late\.K\)"):
+        sweep_twice(2)
+    assert sweep_twice(1) == [first, first] == [second, second]  # equal times show reused rows
 
 
 @pytest.mark.processes

@@ -57,7 +57,7 @@ def test_each_row_matches_the_result_of_vicinal_run(tmp_path, capsys):
     code, said, _ = run_command(capsys, *SMALL, *GRID, "--out", out)
     assert code == 0
     table = pq.read_table(out / "sweep.parquet")
-    assert table.column_names == ["cell", "environment.eta", "seed", *METRICS, *STATUS_COLUMNS, "play.method"]
+    assert table.column_names == ["cell", "environment.eta", "seed", *METRICS, "play.method", *STATUS_COLUMNS]
     rows = table.to_pylist()
     assert [(r["environment.eta"], r["seed"]) for r in rows] == [
         (e, s) for e in (26.0, 40.0) for s in range(3)
@@ -85,11 +85,11 @@ def test_finished_runs_are_not_repeated_and_more_can_be_added(tmp_path, capsys, 
     assert len(played) == 6
     first = pq.read_table(out / "sweep.parquet")
     code, said, _ = run_command(capsys, *SMALL, *GRID, "--out", out, "--json")
-    assert (code, len(played)) == (0, 6)
+    assert (code, len(played)) == (0, 6 + 1)  # the spot check
     assert pq.read_table(out / "sweep.parquet").equals(first)
     assert json.loads(said)["runs"] == 6
     run_command(capsys, *SMALL, "--grid", "environment.eta=26.0", "--seeds", "0-4", "--out", out)
-    assert [seed for _, seed in played[6:]] == [3, 4]
+    assert [seed for _, seed in played[7 + 1 :]] == [3, 4]
     assert len(pq.read_table(out / "sweep.parquet")) == 5
 
 
@@ -99,11 +99,11 @@ def test_the_same_command_finds_its_directory_again(tmp_path, capsys, monkeypatc
     for _ in range(2):
         run_command(capsys, *SMALL, "--seeds", "0-1")
     run_command(capsys, *SMALL, "--seeds", "0-2")
-    assert len(played) == 5
+    assert len(played) == 2 + 1 + 3  # the second command repeats a run as its spot check
     assert len(list((tmp_path / "runs").iterdir())) == 2
 
 
-def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monkeypatch, played):
+def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monkeypatch):
     monkeypatch.chdir(tmp_path)
     file, body = (
         Path("mine.toml"),
@@ -114,41 +114,19 @@ def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monk
         file.write_text(head + body)
         assert run_command(capsys, *command)[0] == 0
     (out,) = Path("runs").iterdir()
-    assert len(played) == 1
-    assert json.loads((out / "sweep.json").read_text())["defaults"] == 2
+    assert (out / "cells.jsonl").read_text().count("\n") == 1
     file.write_text(body.replace("9.0", "8.0"))
     code, _, errors = run_command(capsys, *command, "--out", out)
     assert code == 2
     assert "differs in its scenario" in errors
 
 
-def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
+def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys):
     grid = ("--grid", "topology.agents=4,6", "--grid", 'topology={generator="star",agents=5}')
     command = (*SMALL, *grid, "--seeds", "0", "--lockstep", "--out", tmp_path)
     _, _, errors = run_command(capsys, *command)
     assert pq.read_table(tmp_path / "sweep.parquet")["agents"].to_pylist() == [4, 6]
     assert "--set topology.agents=7 has no effect" in errors
-    # In sweeps stored in the old file format 1, the grid key `topology` overwrote `topology.agents`, so the
-    # stored results may be wrong. The first resumption of such a sweep must therefore repeat its runs, and
-    # later resumptions must not.
-    cells = tmp_path / "cells.jsonl"
-    cells.write_text(cells.read_text().replace('"format": 2, ', ""))
-    for _ in range(2):
-        run_command(capsys, *command)
-        assert len(played) == 4
-
-
-def test_a_network_sweep_of_format_1_keeps_counting_steps(tmp_path, capsys):
-    command = ("sweep", "network-corn-5", "--lockstep", "--out", tmp_path)
-    run_command(capsys, *command, "--seeds", "0")
-    (new,) = pq.read_table(tmp_path / "sweep.parquet").to_pylist()
-    assert new["play_rounds"] > new["steps"]
-    manifest = json.loads((tmp_path / "sweep.json").read_text())
-    (tmp_path / "sweep.json").write_text(json.dumps({**manifest, "format": 1, "scenario": manifest["text"]}))
-    _, _, errors = run_command(capsys, *command, "--seeds", "1")
-    (old,) = pq.read_table(tmp_path / "sweep.parquet").to_pylist()
-    assert old["play_rounds"] == old["steps"]
-    assert "play_rounds counts steps" in errors
 
 
 def test_a_damaged_line_is_named_and_left(tmp_path, capsys, played):
@@ -169,7 +147,7 @@ def test_run_with_a_truncated_line_is_repeated(tmp_path, capsys, played):
     lines = (out / "cells.jsonl").read_bytes()
     (out / "cells.jsonl").write_bytes(lines[:-40])
     code, _, _ = run_command(capsys, *SMALL, *GRID, "--out", out)
-    assert (code, len(played)) == (0, 7)
+    assert (code, len(played)) == (0, 6 + 1 + 1)  # with the spot check
     assert played[-1] == played[5]
     assert (out / "cells.jsonl").read_bytes().count(b"\n") == 6
     assert len(pq.read_table(out / "sweep.parquet")) == 6
@@ -189,12 +167,12 @@ def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, pla
     rows = pq.read_table(tmp_path / "two" / "sweep.parquet").to_pylist()
     assert [r["error"] is None for r in rows] == [True, True, False, False]
     assert "no network in lockstep" in rows[2]["error"]
-    assert (rows[2]["rounds"], rows[2]["kept"]) == (None, None)
+    assert (rows[2]["rounds"], rows[2]["kept"]) == (None, False)
     count = len(played)
     run_command(capsys, *one)
-    assert len(played) == count
+    assert len(played) == count + 1  # the spot check
     run_command(capsys, *one, "--again")
-    assert len(played) == count + 2
+    assert len(played) == count + 1 + 1 + 2
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from tests.interface import gossiping
 from tests.runner.records import build_record
 from vicinal.runner._record.measurements.arrow import write_pieces
 from vicinal.runner._record.recording.temporary_record import TemporaryRecord
@@ -17,7 +18,7 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
 def load(**arguments):
-    return scenario_from_arguments([("a", "b")], agent="tests.interface.gossiping:halve", **arguments)
+    return scenario_from_arguments([("a", "b")], agent=gossiping.halve, **arguments)
 
 
 def extract(folder, record, loaded):

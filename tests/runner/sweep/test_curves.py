@@ -20,7 +20,7 @@ from vicinal.runner.errors import UserError
 
 ROUNDS = 30
 PROBLEM = {
-    "protocol": gossiping.exact,
+    "agent": gossiping.exact,
     "private": INPUTS,
     "rules": {"step": 0.25, "rounds": ROUNDS},
     "expected": gossiping.mean,
@@ -54,7 +54,7 @@ COMMAND = [
     "--quiet",
     "--set=record.plot=false",
 ]
-BOTH = "--grid=mechanism.function=halves:shrink,quarters:shrink"
+BOTH = "--grid=mechanism.agent=halves:shrink,quarters:shrink"
 
 
 @pytest.fixture
@@ -75,7 +75,7 @@ def read_log():
 
 @pytest.mark.extended("draws figures")
 def test_a_grid_of_functions_gives_each_its_curves_and_band(tmp_path, caplog):
-    grid = {"mechanism.function": [gossiping.exact, gossiping.random_steps]}
+    grid = {"mechanism.agent": [gossiping.exact, gossiping.random_steps]}
     runs = vicinal.sweep(GRAPH, grid, seeds=3, curves=True, out=tmp_path, **PROBLEM)
     assert "seeds change nothing" not in caplog.text
     errors = [compute_errors([0.25] * (ROUNDS - 1))] * 3
@@ -90,7 +90,8 @@ def test_a_grid_of_functions_gives_each_its_curves_and_band(tmp_path, caplog):
     figure = vicinal.plot_sweep(runs, x=["rounds", "bytes"])
     assert read_legend(figure) == ["exact", "random_steps"]
     medians = [line.get_ydata() for line in list_run_lines(figure.axes[0])]
-    assert medians[1] == pytest.approx(np.median(errors[3:], axis=0), rel=1e-8)
+    assert medians[1][:-1] == pytest.approx(np.median(errors[3:], axis=0), rel=1e-8)
+    assert medians[1][-1] == pytest.approx(runs["distance"][3:].median())  # a curve ends at the result
     with pytest.raises(UserError, match="6 of 6 runs have no seconds; lockstep has no clock"):
         vicinal.plot_sweep(tmp_path, x="seconds")
 
@@ -122,7 +123,7 @@ def test_seeds_are_alike_only_if_their_runs_are(folder, capsys, line, alike):
 
 def test_a_run_above_the_tolerance_is_told_from_one_that_failed(caplog):
     runs = vicinal.sweep(GRAPH, {"mechanism.rules.rounds": [3]}, curves=True, **PROBLEM)
-    assert f"instead of 6; the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
+    assert f"not reached; the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
     assert read_legend(vicinal.plot_sweep(runs, x="rounds"))[0] == "rounds = 3 (1 of 1 not converged)"
 
 
@@ -146,7 +147,7 @@ def test_a_run_that_raises_an_error_keeps_its_curve(tmp_path):
 def test_async_agents_have_curves_against_seconds(tmp_path):
     runs = vicinal.sweep(
         GRAPH,
-        agent={"name": "async", "function": "tests.interface.gossiping:halve_forever", "duration": 2.0},
+        agent={"name": "async", "agent": "tests.interface.gossiping:halve_forever", "duration": 2.0},
         private=dict.fromkeys(GRAPH, 4.0),
         expected=0.0,
         overrides={"synchrony.tick": 0.5, "stopping.tolerance": 0.5, "stopping.scale": 2.0},
@@ -187,7 +188,7 @@ def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folde
 def test_an_edit_of_any_function_in_the_grid_is_noticed(folder, capsys):
     assert main([*COMMAND, BOTH]) == 0
     (first,) = Path("runs").iterdir()
-    assert main([*COMMAND, "--grid=mechanism.function=quarters:shrink", f"--out={first}"]) == 0
+    assert main([*COMMAND, "--grid=mechanism.agent=quarters:shrink", f"--out={first}"]) == 0
     Path("quarters.py").write_text(CODE.replace("DIVISOR", "8.0"))
     assert main([*COMMAND, BOTH, f"--out={first}"]) == 2
     assert "differs in its modules" in capsys.readouterr().err

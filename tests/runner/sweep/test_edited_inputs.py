@@ -163,35 +163,23 @@ def test_the_digest_of_a_file_outlasts_a_grid_without_it():
 
 
 def test_a_grid_of_functions_does_not_resume_with_another_included_file():
-    grid = {"mechanism.function": ["edited_mean:average"]}
+    grid = {"mechanism.agent": ["edited_mean:average"]}
     sweep(grid, seeds=1, out="out")
     write("extras/VERSION.txt", 1)
     with pytest.raises(UserError, match="differs in its modules"):
         sweep(grid, seeds=1, out="out")
 
 
-@pytest.mark.parametrize(("version", "notices"), [(0, 0), (1, 1)])
-def test_a_sweep_without_digests_repeats_the_rows_that_had_other_data(version, notices, caplog):
-    sweep(seeds=1)
-    (path,) = Path("runs").glob("*/sweep.json")
-    manifest = json.loads(path.read_text())
-    del manifest["data"]
-    path.write_text(json.dumps(manifest))
-    write("second.csv", version)
-    assert sweep(seeds=1) == sweep(seeds=1, out="fresh")
-    assert caplog.text.count("1 of 2 finished runs had other inputs") == notices
-
-
 @pytest.mark.extended(only=["gain.txt"])
 @pytest.mark.parametrize("name", ["gain.txt", "named.dat"])
-def test_an_edited_file_outside_include_gets_a_notice(name, caplog):
+def test_an_edited_file_outside_include_starts_a_new_sweep(name, caplog):
     overrides = {"include": ["extras"], "mechanism.rules.source": "named.dat"}
     Path("named.dat").touch()
     sweep(seeds=1, overrides=overrides)
     assert "changed after" not in caplog.text
     append(name, "1")
     sweep(seeds=1, overrides=overrides)
-    assert f"{name} changed after the sweep" in caplog.text
+    assert f"differs in its data ({name}); a new sweep starts" in caplog.text
 
 
 def test_a_run_notes_the_digests_of_its_data():
@@ -232,7 +220,7 @@ def test_a_restarted_agent_names_an_edited_module_instead_of_importing_it(name, 
     monkeypatch.setenv("VICINAL_START", start)
     append("edited_mean.py", EDIT_AND_CRASH)
     overrides = {
-        "mechanism.function": "edited_mean:edit_and_crash",
+        "mechanism.agent": "edited_mean:edit_and_crash",
         "mechanism.rules.edit": name,
         "recovery.restart": True,
         "record.every": 0,
@@ -252,7 +240,7 @@ def copy_calling(name, monkeypatch):
         return (yield from function(config))
 
     return {
-        "protocol": protocol,
+        "agent": protocol,
         "private": {0: 1.0, 1: 2.0},
         "rules": {"step": 0.1, "edit": "edited_mean.py"},
     }
@@ -284,16 +272,6 @@ def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
     append("second.csv", "\n")
     with pytest.raises(UserError, match="differs in its data"):
         sweep(seeds=1, out="out")
-
-
-def test_rows_without_digests_count_as_verified_only_once_all_were_compared():
-    sweep(seeds=1, out="out")
-    path = Path("out/sweep.json")
-    path.write_text(json.dumps(json.loads(path.read_text()) | {"data": {}}))
-    sweep({"topology.file": ["first.csv"]}, seeds=1, out="out")
-    assert "has_unverified_rows" in path.read_text()
-    sweep(seeds=2, out="out")
-    assert "has_unverified_rows" not in path.read_text()
 
 
 def test_a_folder_and_a_file_that_is_saved_unchanged_get_no_notice(caplog):

@@ -1,7 +1,6 @@
 """Test the stored rows of a sweep, and the settings under which they resume."""
 
 import json
-from types import SimpleNamespace
 
 import pyarrow.parquet as pq
 import pytest
@@ -13,24 +12,24 @@ from vicinal.runner._sweep.storing.finished_cells import FinishedCells, parse_fi
 from vicinal.runner._sweep.storing.row_notices import (
     warn_of_discarded_changes,
     warn_of_omitted_rows,
-    warn_of_resumed_script,
 )
 from vicinal.runner.errors import UserError
 
 IDENTITY = {
-    "format": 2,
+    "format": 3,
+    "version": "1.0",
     "scenario": "content",
-    "text": "text",
-    "defaults": 2,
-    "counts_steps": False,
     "modules": {"a.py": "1"},
-    "includes_imports": True,
+    "grid_modules": {},
+    "data": {},
+    "unlisted": {},
+    "variables": {},
     "overrides": [],
     "mode": "virtual",
 }
 GRID = {"k": ("7", "8")}
 FIRST, SECOND = list_cells(GRID, [3])
-FUNCTIONS = {"mechanism.function": ["a:f"]}
+FUNCTIONS = {"agent": ["a:f"]}
 
 
 def open_sweep(folder, grid=GRID, **changes):
@@ -39,6 +38,7 @@ def open_sweep(folder, grid=GRID, **changes):
 
 def store_manifest(folder, changes):
     (folder / "sweep.json").write_text(json.dumps(IDENTITY | changes))
+    (folder / "cells.jsonl").write_text(json.dumps({"cell": [], "seed": 0, "row": {"error": None}}) + "\n")
 
 
 def tabulate(folder, row):
@@ -49,7 +49,10 @@ def tabulate(folder, row):
 
 
 def test_a_plain_table_has_parameters_metrics_and_status(tmp_path):
-    stored = tabulate(tmp_path, {"rounds": 5, "own": 0.5, "kept": True, INCONCLUSIVE_KEY: "not checked"})
+    stored = tabulate(
+        tmp_path,
+        {**dict.fromkeys(METRICS), "rounds": 5, "own": 0.5, "kept": True, INCONCLUSIVE_KEY: "not checked"},
+    )
     assert list(stored) == ["cell", "k", "seed", *METRICS, "own", "kept", "verdict", "error", "hash"]
     assert repr([value for value in stored.values() if value is not None]) == "[1, 8, 3, 5, 0.5, True]"
 
@@ -86,7 +89,7 @@ def test_a_torn_last_line_is_dropped_and_the_others_stay(tmp_path):
         assert list(finished.done) == [FIRST, SECOND]
 
 
-def test_only_old_rows_in_which_a_section_overwrote_its_key_run_again(tmp_path):
+def test_only_old_rows_in_which_a_section_overwrote_its_key_are_left_out(tmp_path):
     overwritten = [["a.b", "1"], ["a", "{}"], ["c", "2"]]
     entries = [{"cell": overwritten}, {"cell": overwritten[::-1]}, {"cell": overwritten, "format": 2}]
     lines = [json.dumps({**entry, "seed": k, "row": {}}).encode() + b"\n" for k, entry in enumerate(entries)]
@@ -96,12 +99,11 @@ def test_only_old_rows_in_which_a_section_overwrote_its_key_run_again(tmp_path):
 @pytest.mark.parametrize(
     ("stored", "cause"),
     [
-        ({"format": 3}, "format 3"),
+        ({"format": 4}, "format 4"),
         ({"scenario": "other"}, "its scenario"),
-        ({"format": 1, "scenario": "other"}, "its scenario.*title"),
         ({"mode": "lockstep", "overrides": ["k=1"]}, "overrides and mode"),
         ({"modules": {}}, "modules"),
-        ({"modules": {"b.py": "1"}, "includes_imports": False}, "modules"),
+        ({"modules": {"b.py": "1"}}, "modules"),
         ({"modules": {"a.py": "2"}, "grid": FUNCTIONS}, "modules"),
         ({"modules": {"b.py": "1", "data.csv": "1"}, "grid": FUNCTIONS}, "modules"),
     ],
@@ -115,13 +117,11 @@ def test_a_sweep_with_other_settings_does_not_resume(tmp_path, stored, cause):
 @pytest.mark.parametrize(
     ("stored", "kept"),
     [
-        ({"format": 1, "scenario": "text"}, {"format": 2, "defaults": 1, "counts_steps": True}),
-        ({"modules": {}, "includes_imports": False}, {"modules": {"a.py": "1"}}),
         ({"modules": {"b.py": "2"}, "grid": FUNCTIONS}, {"grid_modules": {"b.py": "2"}}),
-        ({"grid": FUNCTIONS, "has_unverified_rows": True}, {"has_unverified_rows": True}),
+        ({"data": {"g.csv": "1"}}, {"data": {"g.csv": "1"}}),
     ],
 )
-def test_a_compatible_sweep_resumes_and_keeps_what_its_rows_depend_on(tmp_path, stored, kept):
+def test_a_resumed_sweep_keeps_what_its_rows_depend_on(tmp_path, stored, kept):
     store_manifest(tmp_path, stored)
     with open_sweep(tmp_path):
         assert kept.items() <= json.loads((tmp_path / "sweep.json").read_text()).items()
@@ -136,13 +136,6 @@ def test_a_folder_with_other_files_is_left_alone(tmp_path, name):
     assert (tmp_path / name).read_text() == "mine"
 
 
-def test_verified_rows_stay_verified(tmp_path):
-    with open_sweep(tmp_path, has_unverified_rows=True) as finished:
-        finished.mark_rows_verified()
-    with open_sweep(tmp_path) as finished:
-        assert not finished.has_unverified_rows
-
-
 def test_the_options_for_an_earlier_grid_cover_only_its_own_rows(tmp_path):
     notices = []
     with open_sweep(tmp_path) as finished:
@@ -151,11 +144,7 @@ def test_the_options_for_an_earlier_grid_cover_only_its_own_rows(tmp_path):
     assert notices[0].endswith("seeds=range(5, 6), grid={'m': [1]}")
 
 
-def test_one_variant_with_a_scripts_code_or_one_changed_variable_is_enough_for_a_notice(tmp_path):
+def test_one_changed_variable_is_enough_for_a_notice():
     notices = []
-    with open_sweep(tmp_path) as finished:
-        finished.add(FIRST, {})
-        variants = [SimpleNamespace(_has_script_code=has) for has in (False, True)]
-        warn_of_resumed_script(finished, variants, notices.append)
     warn_of_discarded_changes(["another notice", "the agents changed x"], notices.append)
-    assert len(notices) == 2
+    assert len(notices) == 1

@@ -13,7 +13,6 @@ from tests.runner.sweep import training
 from vicinal.broker._spelling import spell_options_as_flags
 from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._sweep.planning.grid import (
-    convert_grid_values,
     grid_combinations,
     list_cells,
     load_grid_variants,
@@ -24,6 +23,7 @@ from vicinal.runner._sweep.planning.grid import (
     seeds_matter,
 )
 from vicinal.runner._sweep.planning.grid_functions import NamedGrid
+from vicinal.runner._sweep.planning.grid_values import convert_grid_values
 from vicinal.runner._sweep.planning.source import InlineScenario
 from vicinal.runner.errors import UserError
 from vicinal.topologies import bundled
@@ -180,13 +180,13 @@ def test_seeds_are_alike_only_if_nothing_is_random(option, seeds, matter):
 
 def test_functions_in_a_grid_get_names_under_which_workers_find_them():
     tuned = partial(training.descend, 0.5, rule=training.record_many, path=Path("p"), text="a,b")
-    named = NamedGrid({"mechanism.function": [training.descend, tuned, "m:f"], "title": "ab", "k": 3})
+    named = NamedGrid({"agent": [training.descend, tuned, "m:f"], "title": "ab", "k": 3})
     labels = [
         f"{training.__name__}:descend",
         "__main__:descend(0.5, rule=record_many, path=..., text=...)",
         "m:f",
     ]
-    assert named.values == {"mechanism.function": labels, "title": "ab", "k": 3}
+    assert named.values == {"agent": labels, "title": "ab", "k": 3}
     assert (named.script_code, named.code_folders) == ([tuned], [Path(__file__).parents[3]])
 
 

@@ -1,6 +1,7 @@
 """Ctrl-C stops a sweep and leaves no row for its run, whatever the code that it strikes makes of it."""
 
 import contextlib
+import os
 import signal
 
 import networkx as nx
@@ -39,14 +40,10 @@ def fail():
     raise ValueError("no interrupt")
 
 
-def trouble():
-    """Tests replace this function."""
-
-
 def agent(config):
     for round_ in range(3):
         if config.seed == 1 and round_ == 1:
-            trouble()
+            globals().get(os.environ.get("TROUBLE"), lambda: None)()  # an edited variable would not resume
         yield vicinal.Say(1.0)
     return 1.0
 
@@ -58,7 +55,7 @@ def sweep(out):
 @pytest.mark.parametrize("hide", [fail_while_cleaning_up, wrap_in_another_error, swallow])
 def test_a_hidden_interrupt_stops_the_sweep_and_its_run_is_repeated(hide, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setitem(globals(), "trouble", hide)
+        patch.setenv("TROUBLE", hide.__name__)
         with pytest.raises(KeyboardInterrupt):
             sweep(tmp_path / "sweep")
     assert len((tmp_path / "sweep" / "cells.jsonl").read_text().splitlines()) == 1
@@ -66,7 +63,7 @@ def test_a_hidden_interrupt_stops_the_sweep_and_its_run_is_repeated(hide, tmp_pa
 
 
 def test_a_failed_run_is_stored_while_the_caller_handles_an_earlier_interrupt(tmp_path, monkeypatch):
-    monkeypatch.setitem(globals(), "trouble", fail)
+    monkeypatch.setenv("TROUBLE", "fail")
     try:
         raise KeyboardInterrupt
     except KeyboardInterrupt:

@@ -4,14 +4,12 @@ import json
 import shutil
 import sys
 from pathlib import Path
-from unittest.mock import patch
 
 import pytest
 
 import vicinal
-from tests.runner.sweep.edited_study import study, sweep  # noqa: F401
+from tests.runner.sweep.edited_study import study  # noqa: F401
 from vicinal.node._user_code.source_files import is_user_file
-from vicinal.runner.errors import UserError
 from vicinal.topologies._user_code import bundle
 
 PACKAGES = {
@@ -33,12 +31,6 @@ def _install_packages(study, tmp_path):  # noqa: F811
     yield
     for package in PACKAGES:
         sys.modules.pop(package, None)
-
-
-def sweep_with_hashed_package(**options):
-    """Sweep as versions up to 0.7 did."""
-    with patch.object(bundle, "is_in_compiled_package", return_value=False):
-        sweep({}, seeds=1, **options)
 
 
 def test_only_a_pure_package_counts_as_the_users_code(tmp_path):
@@ -71,33 +63,8 @@ def test_a_stored_run_uses_its_copy_only_where_the_package_is_not_installed(is_i
     assert not Path("again/fast_solver").exists()
 
 
-def test_a_sweep_of_version_0_8_without_copies_resumes(capsys):
-    with patch.object(bundle, "_copy_small_packages"):
-        sweep({}, seeds=1)
-    sweep({}, seeds=1)
-    assert "1 of 1 runs are already done" in capsys.readouterr().err
-
-
 @pytest.mark.processes
 @pytest.mark.extended("starts real processes")
 def test_processes_find_a_compiled_package_whose_folder_a_script_has_added():
     Path("edited_helper.py").write_text("from fast_solver import GAIN")
     assert len(vicinal.run("study.toml", hosts=1).values) == 5
-
-
-@pytest.mark.parametrize("out", [None, "runs/chosen"])
-def test_a_sweep_that_has_hashed_the_package_resumes_in_its_folder(out, capsys):
-    sweep_with_hashed_package(out=out)
-    for _ in range(2):
-        sweep({}, seeds=1, out=out)
-        assert "1 of 1 runs are already done" in capsys.readouterr().err
-    (manifest,) = Path("runs").glob("*/sweep.json")
-    assert "its_tool.py" in manifest.read_text()
-
-
-@pytest.mark.parametrize("name", ["edited_mean.py", "target/fast_solver/__init__.py"])
-def test_such_a_sweep_does_not_resume_after_an_edit(name):
-    sweep_with_hashed_package(out="out")
-    Path(name).write_text(Path(name).read_text() + "  # edited")
-    with pytest.raises(UserError, match="differs in its modules"):
-        sweep({}, seeds=1, out="out")

@@ -96,19 +96,17 @@ def test_a_table_can_be_read_although_another_file_is_damaged(caplog, file):
     assert "may be of an earlier call" in caplog.text
 
 
-def test_an_infinite_metric_keeps_its_row_and_passes_a_strict_sweep(caplog):
+def test_an_infinite_metric_stays_in_its_row_and_passes_a_strict_sweep():
     def metrics(result, seed):
         return {"first_hit": math.inf if seed else 5}
 
     for _ in range(2):  # the second call reuses the rows
-        caplog.clear()
         table = sweep([2], seeds=2, metrics=metrics, expected=2, overrides={"notices.strict": True})
         assert table.select(["mean", "first_hit", "kept"]).to_pydict() == {
             "mean": [2, 2],
-            "first_hit": [5, None],
+            "first_hit": [5, math.inf],
             "kept": [True, True],
         }
-        assert "in 1 of 2 runs: metrics: first_hit is inf" in caplog.text
 
 
 def test_mended_metrics_replace_errors_but_no_results(capsys):

@@ -108,7 +108,6 @@ def test_a_column_names_the_method_for_goods(mechanism, caplog):
     forms = {"numbers": {"theta": -1, "sigma": 5}, "function": lambda x: 5 * x - x**2}
     problem = {"utilities": lambda form: dict.fromkeys(PATH, form), "capacities": [3]}
     table = sweep(PATH, mechanism, {"form": forms}, **problem)
-    assert table.column_names[-1] == "play.method"
     assert table["play.method"].to_pylist() == ["best-response", "price-search"]
     assert not caplog.messages
 

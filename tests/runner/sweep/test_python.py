@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.runner.sweep import training
 from vicinal._cli.entry_point import main
 from vicinal._cli.sweep_command import format_confidence_interval
 from vicinal.runner._sweep.plotting.statistics import MeanEstimate
@@ -82,8 +83,9 @@ def test_a_misspelt_argument_is_named(tmp_path):
 
 
 def sweep_one_round(source, out, grid=None, **options):
-    protocol = "tests.runner.sweep.training:record_many"
-    return vicinal.sweep(source, grid, agent=protocol, lockstep=True, library="pyarrow", out=out, **options)
+    return vicinal.sweep(
+        source, training.record_many, grid, lockstep=True, library="pyarrow", out=out, **options
+    )
 
 
 def test_values_are_stored_as_they_would_be_typed_and_text_stays_text(tmp_path):
@@ -120,7 +122,8 @@ def test_arguments_change_a_named_scenario_and_seeds_that_change_nothing_get_a_n
 
 
 def test_the_notices_of_a_scenario_from_arguments_are_logged(tmp_path, caplog):
-    vicinal.sweep([(0, 1)], agent="summary", capacities=1, lockstep=True, library="pyarrow", out=tmp_path)
-    notes = scenario_from_arguments([(0, 1)], agent="summary", capacities=1).notes
+    islands = [(0, 1), (2, 3)]
+    sweep_one_round(islands, tmp_path, {})
+    notes = scenario_from_arguments(islands, agent=training.record_many).notes
     assert notes
     assert set(notes) <= set(caplog.messages)

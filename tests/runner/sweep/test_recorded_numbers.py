@@ -63,7 +63,7 @@ def test_the_command_prints_draws_and_exports_a_recorded_name_verbatim(tmp_path,
     scenario = {
         "topology": {"edges": PATH},
         "environment": {"values": PRIVATE},
-        "mechanism": {"name": "protocol", "function": function, "rules": {"factor": 0.5}},
+        "mechanism": {"name": "protocol", "agent": function, "rules": {"factor": 0.5}},
     }
     (tmp_path / "s.json").write_text(json.dumps(scenario))
     out = str(tmp_path / "out")

@@ -30,15 +30,15 @@ def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
     assert capsys.readouterr().err == ""
 
 
-def test_a_module_variable_is_named_for_as_long_as_it_differs(caplog):
+def test_each_value_of_a_module_variable_has_its_own_sweep(caplog):
     module = Path("edited_mean.py")
     module.write_text(module.read_text().replace("1.00 *", "STEP *") + "STEP = 1")
     rows = sweep({}, seeds=1)
     for step in (1, 2, 2, 1):
-        caplog.clear()
         sys.modules["edited_mean"].STEP = step
-        assert sweep({}, seeds=1) == rows
-        assert ("changed after" in caplog.text) == ("edited_mean.STEP changed" in caplog.text) == (step == 2)
+        assert (sweep({}, seeds=1) == rows) == (step == 1)
+    assert len(list(Path("runs").iterdir())) == 2
+    assert caplog.text.count("differs in its variables (edited_mean.STEP); a new sweep starts") == 1
 
 
 @pytest.mark.extended(but=["./load.txt"])
@@ -51,7 +51,7 @@ def test_an_edited_file_is_named_once_however_the_code_spells_its_path(path, tmp
     for content, notices in (("1", 0), ("1", 0), ("2", 1)):
         Path("load.txt").write_text(content)
         sweep({}, seeds=1)
-        assert caplog.text.count("load.txt") == caplog.text.count("load.txt changed after") == notices
+        assert caplog.text.count("load.txt") == caplog.text.count("differs in its data") == notices
 
 
 def test_an_edited_file_in_the_working_folder_is_named(tmp_path, caplog, monkeypatch):
@@ -61,7 +61,7 @@ def test_an_edited_file_in_the_working_folder_is_named(tmp_path, caplog, monkeyp
     for content in "12":
         Path("load.txt").write_text(content)
         vicinal.sweep(tmp_path / "study.toml", lockstep=True, library="pyarrow")
-    assert "load.txt changed after" in caplog.text
+    assert "load.txt); a new sweep starts" in caplog.text
 
 
 def test_a_skipped_link_is_named_with_advice_that_works(caplog):

@@ -129,7 +129,7 @@ def test_the_metrics_of_a_one_class_mechanism_in_virtual_time(auction):
 
 
 def test_async_agents_have_no_rounds_but_the_measures_of_their_expected_answer():
-    mechanism = {"name": "async", "function": "tests.interface.gossiping:return_input"}
+    mechanism = {"name": "async", "agent": "tests.interface.gossiping:return_input"}
     loaded = scenario_from_arguments([(0, 1)], agent=mechanism, private={0: 2.0, 1: 1.0}, expected=2.0)
     _, row = measure_scenario(loaded, lockstep=False, gain=False)
     assert [row[name] for name in ("rounds", "play_rounds", "seconds_to_tolerance")] == [None] * 3
@@ -181,10 +181,10 @@ def test_an_untested_agent_of_a_bundled_mechanism_does_not_hide_its_gain(monkeyp
         (OutcomeSpec(payment=None), {}, {"tax_sum": None, "welfare": 5}),
         (OutcomeSpec(payment=None, allocation=None), {"optimal_welfare": 5.0}, {"welfare": None}),
         (None, {}, {"tax_sum": None, "welfare": None}),
-        (Rebate.outcome, {"tax_sum": 9.0, "regret": np.inf}, {"tax_sum": 9, "regret": None}),
+        (Rebate.outcome, {"tax_sum": 9.0, "regret": np.inf}, {"tax_sum": 9, "regret": np.inf}),
     ],
 )
-def test_a_row_has_the_judges_finite_numbers_and_only_declared_totals(
+def test_a_row_has_the_judges_numbers_and_only_declared_totals(
     auction, monkeypatch, outcome, judged, expected
 ):
     result, _ = measure_scenario(auction, lockstep=True, gain=False)

@@ -1,6 +1,5 @@
-"""Test what a sweep says about quiet agents, diverging runs and rows of an earlier definition."""
+"""Test what a sweep says about quiet agents and diverging runs."""
 
-import json
 from dataclasses import astuple
 from math import nan
 
@@ -63,19 +62,6 @@ def test_a_loss_that_ends_as_nan_keeps_its_number_and_its_run_is_named_also_when
 def test_a_name_that_ends_in_a_threshold_is_no_entry_of_an_array(sweep):
     names = [name for name in sweep(train, [1], curves=True) if name.startswith("recorded.")]
     assert names == ["recorded.loss", "recorded.recall@0.0", "recorded.recall@0.1"]
-
-
-def test_rows_of_an_earlier_definition_resume_with_a_notice_each_time(sweep, tmp_path, caplog):
-    sweep(train, [1], expected=[0, 0])
-    sweep(train, [1], expected=[0, 0])
-    assert "0.7 or earlier" not in caplog.text
-    path = tmp_path / "sweep" / "sweep.json"
-    manifest = json.loads(path.read_text())
-    del manifest["convergence"]
-    path.write_text(json.dumps(manifest))
-    for _ in range(2):
-        sweep(train, [1, 2], expected=[0, 0])
-    assert caplog.text.count("0.7 or earlier") == 2
 
 
 def test_diverged_means_become_stars_and_leave_the_axis_to_the_others(sweep):

@@ -127,7 +127,7 @@ def test_a_study_equals_a_loop_over_run(kind, jobs):
             assert (row["welfare"], row["rounds"]) == (result.welfare, result.rounds)
         else:
             assert row["mean"] == pytest.approx(np.mean(list(result.values.values())), rel=1e-14)
-    assert len({row["welfare"] or row["mean"] for row in rows}) == len(rows)
+    assert len({row.get("welfare") or row["mean"] for row in rows}) == len(rows)
 
 
 def test_values_arrive_unchanged_and_each_function_is_called_once_before_the_first_run():
@@ -146,7 +146,7 @@ def test_values_arrive_unchanged_and_each_function_is_called_once_before_the_fir
     assert calls == [0, *((x, {}) for x in values)]
     assert all(got is given for (got, _), given in zip(calls[1:], values, strict=True))
     assert [(row["x"], row["mean"]) for row in rows[::2]] == [
-        ("None", 0),
+        (None, 0),
         ("[1, 2]", 1),
         ("tanh", 2),
         ("0.5", 3),
@@ -295,7 +295,7 @@ def seeded_globally(seed):
         (lambda seed: PAIR, {"seeds": 2}, "the seeds change nothing"),
         (lambda seed, links=0: PAIR, {"grid": {"links": [{}]}}, "is a scenario key"),
         ({"a": nx.path_graph, "b": PAIR}, {"grid": {"n": [3]}}, "does not reach b"),
-        (PAIR, {"grid": {"rules.x": [None]}}, "rules=lambda x:"),
+        (PAIR, {"grid": {"rules.x": [None]}}, None),
         (PAIR, {"grid": {"rules.x": [math.tanh]}}, "only as the text module:name"),
         (partial(nx.gnm_random_graph, 2), {"grid": {"m": [1, 0]}}, "in 1 of 2 graphs (m=0, seed 0)"),
         ({"a": [(0, 1)], "b": [(0, 1), (1, 2)]}, {}, "wrap each in nx.Graph"),
@@ -442,7 +442,7 @@ def test_wrong_metrics_are_the_error_of_their_run(numbers, error):
     assert not row["kept"]
 
 
-@pytest.mark.parametrize("name", ["bound", "mean", "n"])
+@pytest.mark.parametrize("name", ["distance", "mean", "n"])
 def test_a_metric_with_a_taken_name_stops_at_the_first_run_and_stores_nothing(name, capsys):
     def metrics(result):
         print("measured")
@@ -487,7 +487,7 @@ def test_named_files_are_graphs():
         ({"hub": {"b": {}, "c": {}}}, ["hub", "b", "c"], None),
     ],
 )
-def test_a_dict_with_two_readings_keeps_the_released_one_and_names_the_other(source, nodes, notice):
+def test_a_dict_with_two_readings_takes_one_and_names_the_other(source, nodes, notice):
     result = vicinal.run(source, degree, lockstep=True, out=False)
     assert list(result.values) == nodes
     assert [notice in text for text in result.notices if "read as" in text] == [True] * bool(notice)

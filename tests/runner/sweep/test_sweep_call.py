@@ -1,4 +1,4 @@
-"""Test ``vicinal.sweep(graph, agent)``: its keys, its drawn graphs and its released equivalents."""
+"""Test ``vicinal.sweep(graph, agent)``: its keys, and its drawn graphs."""
 
 import random
 from functools import partial
@@ -61,30 +61,29 @@ def number_nodes(graph):
 
 @pytest.mark.parametrize("graph", [ARROWS, GRID], ids=["arrows", "tuples"])
 @pytest.mark.parametrize("lockstep", [True, False])
-def test_a_sweep_of_a_function_equals_its_released_spelling(graph, lockstep, tmp_path):
+def test_a_rule_of_a_function_may_be_named_by_its_scenario_key(graph, lockstep):
     common = {"private": number_nodes(graph), "expected": 2.0, "seeds": 2, "curves": True}
     mode = {"lockstep": True} if lockstep else {"virtual": True}
-    door = sweep(graph, follow, grid={"rules.step": [0.1, 0.2]}, **common, **mode)
-    former = {"protocol": follow, "native": True, "overrides": {"synchrony.exact": True}, "out": tmp_path}
-    released = sweep(graph, {"mechanism.rules.step": [0.1, 0.2]}, lockstep=lockstep, **common, **former)
-    assert [row["rules.step"] for row in door] == [0.1, 0.1, 0.2, 0.2]
-    assert len({row["distance"] for row in door}) == 4
-    assert list_row_values(door) == list_row_values(released)
+    short = sweep(graph, follow, grid={"rules.step": [0.1, 0.2]}, **common, **mode)
+    keyed = sweep(graph, follow, {"mechanism.rules.step": [0.1, 0.2]}, **common, **mode)
+    assert [row["rules.step"] for row in short] == [0.1, 0.1, 0.2, 0.2]
+    assert len({row["distance"] for row in short}) == 4
+    assert list_row_values(short) == list_row_values(keyed)
 
 
-def test_a_sweep_of_a_mechanism_equals_its_released_spelling_on_reversed_arrows():
+def test_a_rule_of_a_mechanism_may_be_named_by_its_scenario_key():
     values = {10: 0.0, 2: 1.0, 1: 8.0}
     primitives = ["ratio", "maximum"]
-    door = sweep(ARROWS, "consensus", grid={"rules.primitive": primitives}, private=values, lockstep=True)
-    released = sweep(
-        ARROWS.reverse(),
+    short = sweep(ARROWS, "consensus", grid={"rules.primitive": primitives}, private=values, lockstep=True)
+    keyed = sweep(
+        ARROWS,
         grid={"mechanism.primitive": primitives},
         agent="consensus",
         utilities=values,
         lockstep=True,
     )
-    assert door[0]["rounds"] != door[1]["rounds"]
-    assert list_row_values(door) == list_row_values(released)
+    assert short[0]["rounds"] != short[1]["rounds"]
+    assert list_row_values(short) == list_row_values(keyed)
 
 
 def test_each_agent_of_the_grid_gets_the_run_that_it_would_get_alone():

@@ -8,9 +8,6 @@ import pytest
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
-from vicinal.runner._sweep.storing import finished_cells
-from vicinal.runner.errors import UserError
-from vicinal.topologies._sections import key_paths, overrides
 
 EDGES = [("a", "b")]
 RULES = {"momentum": True, "step": 0.25, "w": [1, 2], "cap": 10, "unused": 1}
@@ -46,9 +43,9 @@ def list_notices(caplog):
     return [text for text in caplog.messages if not text.endswith("finished, not checked")]
 
 
-def sweep(name, values, protocol=apply_rules, other=None, **options):
+def sweep(name, values, agent=apply_rules, other=None, **options):
     grid = {f"mechanism.rules.{name}": values, **(other or {})}
-    return vicinal.sweep(EDGES, protocol, grid, rules=RULES, lockstep=True, **options)
+    return vicinal.sweep(EDGES, agent, grid, rules=RULES, lockstep=True, **options)
 
 
 def sweep_file(*options):
@@ -72,53 +69,13 @@ def sweep_file(*options):
     return code, [json.loads(line)["row"]["mean"] for line in lines]
 
 
-@pytest.mark.extended("the test of stored rows sweeps over False too")
+@pytest.mark.extended(but=["momentum=True,False-means0"])
 @pytest.mark.parametrize(
     ("axis", "means"), [("momentum=True,False", [1, 0.5]), ("step=.5,.125", [2, 0.5]), ("w[1]=4,6", [2, 3])]
 )
 def test_the_values_of_a_grid_are_those_that_it_spells(axis, means, capsys):
     assert sweep_file("--grid", f"mechanism.rules.{axis}", "--seeds", "0") == (0, means)
     assert "mechanism.rules" not in capsys.readouterr().err
-
-
-def test_rows_that_were_computed_from_the_text_are_not_reused(monkeypatch, capsys):
-    options = ("--grid", "mechanism.rules.momentum=true,False", "--seeds", "0")
-    with monkeypatch.context() as as_in_version_0_8:
-        as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
-        as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
-        assert sweep_file(*options) == (0, [1, 1])
-    assert sweep_file(*options) == (0, [1, 1, 0.5])
-    assert "1 of 2 finished runs had other inputs, or read them differently" in capsys.readouterr().err
-    assert sweep_file(*options) == (0, [1, 1, 0.5])
-
-
-def test_a_python_sweep_resumes_although_its_overrides_were_read_as_text(monkeypatch):
-    def list_means(rules=RULES):
-        options = {"overrides": ["mechanism.rules.momentum=False"], "lockstep": True, "out": "out"}
-        return list(vicinal.sweep(EDGES, agent=apply_rules, rules=rules, **options)["mean"])
-
-    with monkeypatch.context() as as_in_version_0_8:
-        as_in_version_0_8.setattr(overrides, "convert_unquoted_text", lambda text, place: text)
-        as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
-        assert list_means() == [1]
-    assert list_means() == list_means() == [0.5]
-    with pytest.raises(UserError, match="differs in its scenario"):
-        list_means(RULES | {"cap": 5})
-
-
-def test_a_python_sweep_resumes_although_an_index_was_read_as_a_name(monkeypatch, caplog):
-    def list_means(rules=RULES):
-        options = {"overrides": ["mechanism.rules.w[1]=6"], "lockstep": True, "out": "out"}
-        return list(vicinal.sweep(EDGES, agent=apply_rules, rules=rules, **options)["mean"])
-
-    with monkeypatch.context() as as_in_version_0_8:
-        as_in_version_0_8.setattr(key_paths, "_list_steps", lambda container, segment, subject: [segment])
-        as_in_version_0_8.setattr(finished_cells, "version", lambda package: "0.8.0")
-        assert list_means() == [2 * 0.25 * 2]
-    assert list_means() == list_means() == [2 * 0.25 * 6]
-    assert caplog.text.count("will be computed again") == 1
-    with pytest.raises(UserError, match="differs in its scenario"):
-        list_means(RULES | {"cap": 5})
 
 
 def test_a_string_from_python_stays_text_without_a_notice(caplog):

@@ -1,6 +1,5 @@
 """Test that the numbers and figures of an experiment say what they cover."""
 
-import json
 import math
 from statistics import median
 
@@ -53,15 +52,6 @@ def test_the_axis_of_a_sweep_names_the_divisor_of_the_error(means, divisor):
     assert vicinal.plot_sweep(table, "distance").axes[0].get_ylabel() == f"distance\n{divisor}".strip()
 
 
-def test_a_stored_row_without_its_divisor_gets_it_when_the_sweep_resumes(tmp_path):
-    problem = {"private": {0: 0.0, 1: 8.0}, "rules": {"rounds": 2}, "expected": 4.0, "lockstep": True}
-    first = vicinal.sweep(nx.path_graph(2), ratio, out=tmp_path, library="pyarrow", **problem)
-    entry = json.loads((tmp_path / "cells.jsonl").read_text())
-    del entry["row"]["error_scale"]
-    (tmp_path / "cells.jsonl").write_text(json.dumps(entry) + "\n")
-    assert vicinal.sweep(nx.path_graph(2), ratio, out=tmp_path, library="pyarrow", **problem) == first
-
-
 def test_agents_get_a_line_each_and_the_legend_fits_a_column():
     grid = {"agent": [average, ratio], "links.loss": [0.0, 0.5]}
     problem = {"private": {0: 0.0, 1: 1.0}, "rules": {"rounds": 2}, "expected": 0.5, "lockstep": True}
@@ -74,9 +64,9 @@ def test_agents_get_a_line_each_and_the_legend_fits_a_column():
     assert figure.axes[0].get_legend().get_window_extent().x1 <= figure.bbox.x1
 
 
-def test_a_spread_that_includes_an_excepted_agent_gets_an_advisory_notice():
+def test_a_spread_that_includes_an_excepted_agent_gets_a_notice():
     options = {"rules": {"crashing": []}, "lockstep": True}
-    overrides = {"mechanism.expected_except": [0], "notices.strict": True}
+    overrides = {"mechanism.expected_except": [0]}
     result = vicinal.run(nx.complete_graph(7), resist, expected=4.0, overrides=overrides, **options)
     assert (result.spread, result.passed) == (95.5, True)
     (notice,) = result.notices

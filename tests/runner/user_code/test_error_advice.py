@@ -1,8 +1,5 @@
 """Test that the usual mistakes in a protocol function or in its call are explained in the user's words."""
 
-import math
-
-import numpy as np
 import pytest
 
 import vicinal
@@ -14,9 +11,9 @@ from vicinal.topologies import ScenarioError
 PATH = [(0, 1), (1, 2)]
 
 
-def run(protocol, **arguments):
+def run(agent, **arguments):
     mode = {} if "virtual" in arguments else {"lockstep": True}
-    return vicinal.run(PATH, agent=protocol, plot=False, **mode, **arguments)
+    return vicinal.run(PATH, agent, plot=False, **mode, **arguments)
 
 
 def echo(config):
@@ -34,13 +31,9 @@ def echo(config):
             "agent, private, rules, neighbours, in_neighbours, out_neighbours",
         ),
         (lambda config, heard: Say(1).messages, "with `yield`"),
-        (lambda config, heard: heard.messages[1], "has the keys '1'; agents' ids and the keys of data are"),
-        (lambda config, heard: heard.direct[1], "is empty; agents' ids"),
-        (lambda config, heard: np.eye(3)[config.agent, 1], "are strings, unless you use vicinal.run"),
-        (lambda config, heard: [7, 8, 9][config.agent], "are strings, unless you use vicinal.run"),
-        (lambda config, heard: {0: 7, 1: 8}[config.agent], "are strings, unless you use vicinal.run"),
+        (lambda config, heard: heard.direct[1], "is empty"),
         (lambda config, heard: [1].T, None),  # no input is a list
-        (lambda config, heard: heard.messages["2"], "heard.messages has the keys '1'"),
+        (lambda config, heard: heard.messages[2], "heard.messages has the keys 1"),
         (lambda config, heard: config.rules["alpha"], "config.rules has the keys 'stopping', 'step'"),
         (lambda config, heard: config.private + 1, "no inputs are given"),
         (lambda config, heard: {}[config.rules["step"]], None),  # the rule exists
@@ -57,48 +50,13 @@ def test_an_error_of_the_function_ends_in_advice_if_its_cause_is_known(mistake, 
     assert advice in rest if advice else not rest
 
 
-@pytest.mark.parametrize("mistake", [lambda x: x.T, lambda x: x @ x, lambda x: 0.5 * x, lambda x: x[0, 0]])
-def test_an_array_that_became_a_list_is_named_as_the_cause(mistake):
-    def protocol(config):
-        yield Say(1)
-        mistake(config.private["A"])
-
-    private = {node: {"A": np.eye(2)} for node in range(3)}
-    with pytest.raises(vicinal.RunFailed, match=r"become lists, unless you use vicinal\.run"):
-        run(protocol, private=private)
-    assert run(
-        protocol,
-        private=private,
-    ).passed
-
-
-def test_an_async_agent_is_told_that_its_id_is_no_index():
-    async def agent(node):
-        return np.ones(3)[node.id]
-
-    with pytest.raises(Failure, match=r"are strings, unless you use vicinal\.run"):
-        Simulation(PATH, agent).run()
-
-
-@pytest.mark.parametrize(("native", "last"), [(True, 2), (False, "2")])
-def test_a_condition_is_told_that_an_agent_which_is_not_up_has_no_state(native, last):
+def test_a_condition_is_told_that_an_agent_which_is_not_up_has_no_state():
     async def agent(node):
         node.state["up"] = True
 
     down = {"event": [{"kind": "crash", "at": 0, "agents": [2], "down": 1}]}
-    with pytest.raises(KeyError, match=f"{last!r} has not started or is down"):
-        Simulation(PATH, agent, faults=down, always=[lambda net: net.states[last]["up"]]).run()
-
-
-def test_native_code_is_not_advised_to_pass_native():
-    def protocol(config):
-        heard = yield Say(1)
-        heard.messages[7]
-
-    with pytest.raises(vicinal.RunFailed, match=r"has the keys 1$"):
-        run(
-            protocol,
-        )
+    with pytest.raises(KeyError, match="2 has not started or is down"):
+        Simulation(PATH, agent, faults=down, always=[lambda net: net.states[2]["up"]]).run()
 
 
 def test_a_wrong_attribute_of_an_async_message_lists_the_right_ones():
@@ -110,11 +68,10 @@ def test_a_wrong_attribute_of_an_async_message_lists_the_right_ones():
         Simulation(PATH, agent).run()
 
 
-@pytest.mark.parametrize("mode", [{}, {"overrides": "synchrony.exact=true"}, {"virtual": True}])
-@pytest.mark.parametrize("body", [{1}, math.inf])
-def test_a_message_that_cannot_be_sent_is_located(body, mode):
+@pytest.mark.parametrize("mode", [{}, {"overrides": "synchrony.exact=false"}, {"virtual": True}])
+def test_a_message_that_cannot_be_sent_is_located(mode):
     def protocol(config):
-        yield Say(body if config.agent == "1" else 0)
+        yield Say(object() if config.agent == 1 else 0)
 
     with pytest.raises(vicinal.RunFailed, match=rf"agent 1.*, line {protocol.__code__.co_firstlineno + 1}\)"):
         run(protocol, **mode)
@@ -123,13 +80,13 @@ def test_a_message_that_cannot_be_sent_is_located(body, mode):
 @pytest.mark.parametrize(
     ("arguments", "ending"),
     [
-        ({"protocol": echo(None)}, "Pass echo itself, without calling it"),
-        ({"protocol": echo, "private": {1: 1, 2: 2, 3: 3}}, "(environment.values is the argument private=)"),
-        ({"protocol": echo, "eagerness": 1e-3}, "as rules="),
+        ({"agent": echo(None)}, "expected a function without its call, or a mechanism's name or class"),
+        ({"agent": echo, "private": {1: 1, 2: 2, 3: 3}}, "(environment.values is the argument private=)"),
+        ({"agent": echo, "eagerness": 1e-3}, "as rules="),
     ],
 )
 def test_a_wrong_argument_is_explained_without_private_names(arguments, ending):
-    with pytest.raises((ScenarioError, TypeError)) as raised:
+    with pytest.raises((ScenarioError, vicinal.UserError, TypeError)) as raised:
         run(**arguments)
     assert str(raised.value).endswith(ending)
 

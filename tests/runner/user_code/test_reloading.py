@@ -39,7 +39,7 @@ def edit(path, text, seconds):
 
 
 def run_step():
-    return vicinal.run([("a", "b")], agent="stepping:step", lockstep=True, plot=False).values["a"]
+    return vicinal.run([("a", "b")], agent={"agent": "stepping:step"}, lockstep=True, plot=False).values["a"]
 
 
 def test_an_edit_before_the_import_leaves_the_scripts_setting(source):

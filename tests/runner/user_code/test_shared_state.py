@@ -112,13 +112,6 @@ def test_a_sound_program_gets_no_notice(write_protocol, notices_of, top, step):
     assert notices_of(agent=write_protocol(top, step).protocol, lockstep=True) == []
 
 
-def test_an_integer_receiver_gets_the_same_notice_in_lockstep_and_virtual_time(write_protocol, notices_of):
-    protocol = write_protocol("", "yield Say(to={1: 0.5})").protocol
-    [notice] = notices_of(protocol=protocol, plot=False, lockstep=True)
-    assert "Agents' ids are strings" in notice
-    assert notices_of(protocol=protocol, plot=False, virtual=True) == [notice]
-
-
 def test_a_variable_that_only_the_script_changes_is_not_watched(write_protocol, notices_of):
     module = write_protocol("SHOWN = []\ndef show(agent, progress): SHOWN.append(agent)", "pass")
     assert notices_of(agent=module.protocol, lockstep=True, watch=module.show) == []
@@ -173,13 +166,13 @@ def test_a_mechanisms_class_attribute_is_named(user_module, notices_of):
             def utility(self, value, allocation):
                 return value
     """)
-    assert f"{module.__name__}.Auction.bids" in notices_of(mechanism=module.Auction, lockstep=True)[0]
+    assert f"{module.__name__}.Auction.bids" in notices_of(agent=module.Auction, lockstep=True)[0]
 
 
 def test_async_agents_get_the_notice(user_module, notices_of):
     module = user_module("CALLS = []\nasync def agent(node): CALLS.append(node.id)")
-    mechanism = {"name": "async", "function": f"{module.__name__}:agent", "duration": 1}
-    assert any("CALLS" in notice for notice in notices_of(mechanism=mechanism, virtual=True))
+    mechanism = {"name": "async", "agent": f"{module.__name__}:agent", "duration": 1}
+    assert any("CALLS" in notice for notice in notices_of(agent=mechanism, virtual=True))
 
 
 @pytest.mark.extended("starts real processes")
@@ -343,11 +336,11 @@ PLANT = {"level": pd.Series([1.0, 2.0]), "names": pd.Series(["x"])}
         ("CELLS.values, CELLS['charge'].sum(), PLANT['level'].loc[0]", None),
     ],
 )
-def test_a_changed_table_of_pandas_is_named_but_fails_no_strict_run(write_protocol, step, named):
+def test_a_changed_table_of_pandas_is_named_and_fails_a_strict_run(write_protocol, step, named):
     module = write_protocol(TABLES, step)
     overrides = {"notices.strict": True, "record.every": 0}
     result = vicinal.run(TRIANGLE, module.protocol, overrides=overrides, lockstep=True)
-    assert result.passed
+    assert result.passed == (named is None)
     assert [notice.split()[3] for notice in result.notices] == (
         [f"{module.__name__}.{named},"] if named else []
     )

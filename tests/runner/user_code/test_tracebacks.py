@@ -15,7 +15,6 @@ import pytest
 import vicinal
 from vicinal import Failure, Simulation
 from vicinal._cli import entry_point
-from vicinal.agents import launch
 from vicinal.mechanisms import Say
 from vicinal.node._process import report_format
 from vicinal.node._user_code.source_files import ModuleChanged
@@ -60,7 +59,7 @@ def assert_shows_both_calls(text):
 @pytest.mark.parametrize("flag", ["--lockstep", "--virtual", pytest.param("--quiet", marks=IN_PROCESSES)])
 def test_the_command_prints_and_stores_the_traceback(flag, capsys):
     function = f"{__name__}:average"
-    scenario = {"topology": {"edges": PAIR}, "mechanism": {"name": "protocol", "function": function}}
+    scenario = {"topology": {"edges": PAIR}, "mechanism": {"name": "protocol", "agent": function}}
     Path("wrong.json").write_text(json.dumps(scenario))
     assert entry_point.main(["run", "wrong.json", flag, "--out=run"]) == 1
     stored = json.loads(Path("run/failed.json").read_text())
@@ -141,7 +140,6 @@ def test_an_agents_error_fits_on_a_screen_and_ends_where_a_debugger_should_open(
         lambda: vicinal.sweep("star-9", jobs=0),
         lambda: vicinal.compare("star-9", ["none"]),
         lambda: vicinal.run(PAIR, look_up, duration=-1),
-        lambda: launch(PAIR, look_up, duration=-1),
         lambda: Simulation(PAIR, look_up, duration=-1),
     ],
 )
@@ -176,12 +174,12 @@ def test_an_exception_that_refuses_assignments_stays_the_cause():
     assert list_frames(raised.value.__cause__) == ["overload"]
 
 
-@pytest.mark.parametrize("function", [vicinal.run, vicinal.compare, launch, Simulation])
+@pytest.mark.parametrize("function", [vicinal.run, vicinal.compare, Simulation])
 def test_short_tracebacks_hide_no_arguments(function):
     assert "private" in inspect.getfullargspec(function).kwonlyargs
 
 
-def test_advice_on_a_condition_follows_the_released_sentence():
+def test_advice_on_a_condition_follows_the_time_of_its_error():
     async def idle(node):
         node.state["x"] = 1
 
@@ -201,7 +199,7 @@ def test_the_switch_shows_every_frame(monkeypatch, capsys):
 
 def test_a_refusal_inside_an_agent_prints_no_traceback(capsys):
     function = f"{__name__}:import_edited_module"
-    scenario = {"topology": {"edges": PAIR}, "mechanism": {"name": "protocol", "function": function}}
+    scenario = {"topology": {"edges": PAIR}, "mechanism": {"name": "protocol", "agent": function}}
     Path("edited.json").write_text(json.dumps(scenario))
     assert entry_point.main(["run", "edited.json", "--virtual", "--quiet"]) == 1
     (line,) = capsys.readouterr().err.splitlines()
@@ -242,7 +240,6 @@ WAITS = [
     [
         pytest.param(lambda *given, **more: Simulation(*given, **more).run(), id="simulation"),
         pytest.param(vicinal.run, id="processes", marks=IN_PROCESSES),
-        pytest.param(launch, id="launch", marks=IN_PROCESSES),
     ],
 )
 def test_a_failed_eventually_says_where_each_unfinished_agent_waits(run):
@@ -253,7 +250,7 @@ def test_a_failed_eventually_says_where_each_unfinished_agent_waits(run):
 
 
 def test_a_scenario_gives_the_waits_as_notices():
-    mechanism = {"name": "async", "function": f"{__name__}:deadlock", "duration": 0.5}
+    mechanism = {"name": "async", "agent": f"{__name__}:deadlock", "duration": 0.5}
     scenario = {
         "topology": {"edges": PATH},
         "mechanism": mechanism | {"eventually": [f"{__name__}:all_done"]},

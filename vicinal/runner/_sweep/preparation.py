@@ -15,8 +15,8 @@ from vicinal.runner._sweep.planning import grid as grids
 from vicinal.runner._sweep.prepared_sweep import PreparedSweep
 from vicinal.runner._sweep.problems.row_digests import RowDigests
 from vicinal.runner._sweep.progress import show_sweep_progress
-from vicinal.runner._sweep.running.cell import RESULT_COLUMNS
-from vicinal.runner._sweep.storing.resuming import default_sweep_directory, restore_original_settings
+from vicinal.runner._sweep.running.cell import list_result_columns
+from vicinal.runner._sweep.storing.identity import name_default_folder, require_own_version
 from vicinal.runner._threads.hidden_interrupts import reveal_interrupt
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import UserError
@@ -44,6 +44,14 @@ def prepare_sweep(
     """
     with use_snapshot() as inputs:
         return _prepare_from_snapshot(replace(plan, inputs=inputs), grid, seeds, out, axes, drawn)
+
+
+def choose_default_seeds(plan: SweepPlan, grid: grids.Grid) -> range:
+    """Return ten seeds for a command that names none, or one if they would all give the same runs."""
+    seeds = range(10)
+    grids.require_few_runs([*map(len, grid.values())])
+    with use_snapshot(), _limits.enforce_limits_on_load(plan._execution, again=True):
+        return seeds[:1] if grids.is_known_to_ignore_seeds(plan.source, plan.settings, grid, seeds) else seeds
 
 
 def complete_sweep(sweep: PreparedSweep, stored: StoredDigests, *, progress: bool | None) -> PreparedSweep:
@@ -83,7 +91,9 @@ def _prepare_from_snapshot(
     axes: Sequence[str],
     drawn: DrawnSweep | None,
 ) -> PreparedSweep:
-    cells, plan = grids.list_cells(grid, seeds), restore_original_settings(plan, out)
+    if out is not None:
+        require_own_version(out)
+    cells = grids.list_cells(grid, seeds)
     function_keys = drawn.values if drawn else {}
     settable = {key: values for key, values in grid.items() if key not in function_keys}
     with as_user_error(ScenarioError), _limits.enforce_limits_on_load(plan._execution, again=True):
@@ -102,8 +112,7 @@ def _prepare_from_snapshot(
         from vicinal.runner._sweep.running.curves import require_curves
 
         require_curves(variants, axes, lockstep=plan.lockstep)
-    out = out or default_sweep_directory(Path("runs"), plan, variants, grid, seeds)
-    plan = restore_original_settings(plan, out)
+    folder = out or Path("runs", name_default_folder(plan, variants, grid, seeds))
     with _limits.enforce_limits_on_load(plan._execution):
         if plan.lockstep and loaded._has_async_agents:
             raise UserError(
@@ -114,12 +123,14 @@ def _prepare_from_snapshot(
         seeds_irrelevant = not (may_differ or grids.seeds_matter(plan.source, plan.settings, grid, seeds))
     if loaded.spec.notices is not None:
         plan = replace(plan, ignored_notices=loaded.spec.notices.ignore)
-    return PreparedSweep(plan, grid, seeds, cells, out, variants, seeds_irrelevant, drawn)
+    return PreparedSweep(
+        plan, grid, seeds, cells, folder, variants, seeds_irrelevant, drawn, is_out_given=out is not None
+    )
 
 
 def _require_free_columns(keys: Iterable[str], variants: Sequence[LoadedScenario]) -> None:
     """Refuse a key of the user's functions whose column a result would overwrite."""
-    results = {*RESULT_COLUMNS, *(name for loaded in variants for name in loaded.family.measures)}
+    results = {name for loaded in variants for name in list_result_columns(loaded)}
     for key in keys:
         if key in results:
             raise UserError(

@@ -38,7 +38,6 @@ class InlineScenario:
         applied_keys: the keys of the grid whose values this scenario has already.
         metrics: the ``__main__:name`` of ``compute_own_metrics``, with the user's function bound to it.
         settings: for a drawn graph, the overrides as they were then, with quotes around literal texts.
-        padded_digest: the scenario's hash up to version 0.13, if its graph is a matrix with padding.
     """
 
     path: Path
@@ -46,13 +45,11 @@ class InlineScenario:
     code_folders: tuple[Path, ...] = ()
     # The arrays to which the text, the overrides and the grid refer, by name.
     arrays: Mapping[str, ArrayFile] = field(default_factory=dict, compare=False, repr=False)
-    _has_edges_of_file: bool = field(default=False, compare=False, repr=False)
     runs_mechanism: bool = False
     alternatives: Mapping[str | None, InlineScenario] = field(default_factory=dict, compare=False, repr=False)
     applied_keys: frozenset[str] = frozenset()
     metrics: str | None = None
     settings: tuple[str, ...] = ()
-    padded_digest: str | None = field(default=None, compare=False, repr=False)
 
     def select(self, agent: str | None) -> InlineScenario:
         """Return the scenario for a value of the grid's key ``agent``."""
@@ -73,7 +70,6 @@ class Draw:
     Attributes:
         number: its place among the sweep's draws.
         digest: that of its graph and its inputs.
-        digest_of_0_15: what version 0.15 made of them, if the sweep has rows of that version.
         packed: the result of ``ProblemPickler.pack``, or None if it is loaded already.
         loaded: in that case, the scenario of each agent.
         own_code: a copy of the functions and classes that came with it, such as utilities.
@@ -81,7 +77,6 @@ class Draw:
 
     number: int
     digest: str
-    digest_of_0_15: str | None
     packed: bytes | None = field(repr=False)
     loaded: Mapping[str | None, LoadedDraw] = field(repr=False)
     own_code: ScriptCopy | None = None
@@ -98,7 +93,7 @@ def load_sweep_scenario(
             data = bind_references(data, source.arrays)
         notices: dict[str, str] = {}
         origins = apply_overrides(data, overrides, notices=notices)
-        _drop_null_tables(data)
+        _drop_absent_tables(data)
         _restore_environment_kind(data)
         if source.arrays:
             data = bind_references(data, source.arrays)
@@ -112,11 +107,11 @@ def load_sweep_scenario(
     return load_scenario(located, overrides, seed)
 
 
-def _drop_null_tables(data: dict[str, Any]) -> None:
-    """Remove ``faults`` and ``links`` where the grid has None for them, which its text spells ``null``."""
+def _drop_absent_tables(data: dict[str, Any]) -> None:
+    """Remove ``faults`` and ``links`` where the grid has None for them."""
     for section, key in ((data, "faults"), (data.get("mechanism"), "links")):
-        if isinstance(section, dict) and section.get(key) == "null":
-            del section[key]
+        if isinstance(section, dict) and section.get(key) is None:
+            section.pop(key, None)
 
 
 def _restore_environment_kind(data: dict[str, Any]) -> None:

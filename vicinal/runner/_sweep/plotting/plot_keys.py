@@ -13,6 +13,7 @@ from vicinal.node._notice import Notice
 from vicinal.runner._request.notices import log_notice
 from vicinal.runner._sweep.options import (
     EXPECTED_COLUMN,
+    MECHANISM_METRICS,
     METHOD_COLUMN,
     PARTIAL_COUNTS,
     SAMPLE_COLUMN,
@@ -26,9 +27,9 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from vicinal.runner._sweep.running.cell import MetricsRow
 
-# The columns other than curves that a sweep may write after ``error``.
+# The columns other than curves that may follow ``error``. All but the first do so only up to version 0.20.
 _LATE_COLUMNS = ("hash", *PARTIAL_COUNTS, SCALE_COLUMN, "rounds_to_tolerance", METHOD_COLUMN)
-_USUAL_COLUMNS = (*RESULT_COLUMNS, EXPECTED_COLUMN, SAMPLE_COLUMN)
+_USUAL_COLUMNS = {*RESULT_COLUMNS, EXPECTED_COLUMN, SAMPLE_COLUMN}
 
 
 def list_grid_keys(table: pa.Table) -> list[str]:
@@ -52,7 +53,9 @@ def list_own_metrics(table: pa.Table) -> list[str]:
     """Return the columns from ``metrics``, and those of the mechanism, which a table cannot tell apart."""
     names = table.column_names
     between = names[names.index("seed") + 1 : names.index("error")]
-    return [name for name in between if "." not in name and name not in _USUAL_COLUMNS]
+    has_mechanism = set(MECHANISM_METRICS) <= set(names)
+    usual = _USUAL_COLUMNS if has_mechanism else _USUAL_COLUMNS.difference(MECHANISM_METRICS)
+    return [name for name in between if "." not in name and name not in usual]
 
 
 def _is_compound(kind: pa.DataType) -> bool:

@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Any, TypedDict
 import numpy as np
 
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES
-from vicinal.runner._sweep.options import EXPECTED_COLUMN, PARTIAL_COUNTS, SAMPLE_COLUMN, SCALE_COLUMN
+from vicinal.runner._sweep.options import (
+    EXPECTED_COLUMN,
+    LEADING_METRICS,
+    PARTIAL_COUNTS,
+    SAMPLE_COLUMN,
+    SCALE_COLUMN,
+)
 from vicinal.runner._sweep.running.recorded_columns import FINAL_PREFIX
 
 if TYPE_CHECKING:
@@ -31,7 +37,7 @@ class MeanEstimate:
 
     Attributes:
         runs: the number of runs that have the metric.
-        mean: the sample mean, or None without runs.
+        mean: the sample mean, or None without runs. An infinite value makes it infinite, without an interval.
         deviation: the sample standard deviation (divisor n - 1), or None with fewer than two runs.
         low, high: the 95 % confidence interval of the mean, or None with fewer than two runs.
     """
@@ -75,7 +81,9 @@ def estimate_mean(values: Sequence[float], interval: str = "student") -> MeanEst
     n = len(x)
     if n == 0:
         return MeanEstimate(0)
-    if _HUGE < np.abs(x).max() < math.inf:
+    if not np.isfinite(x).all():
+        return MeanEstimate(n, sum(x[~np.isfinite(x)].tolist()))
+    if np.abs(x).max() > _HUGE:
         _, *scaled = astuple(estimate_mean((x / _HUGE).tolist(), interval))
         return MeanEstimate(n, *(None if y is None else float(np.nan_to_num(y * _HUGE)) for y in scaled))
     mean = math.fsum(x.tolist()) / n
@@ -150,6 +158,18 @@ def _integrate_t_density(freedom: int, end: float) -> float:
 def has_convergence_metrics(rows: Sequence[dict[str, Any]]) -> bool:
     """Return whether some run of a sweep counted its rounds to an expected answer."""
     return any(row.get(EXPECTED_COLUMN) and row.get("rounds_to_tolerance") is not None for row in rows)
+
+
+def count_broken_runs(rows: Sequence[dict[str, Any]]) -> int:
+    """Return the number of runs that have failed a check, and not raised an error."""
+    return sum(not row["kept"] and row["error"] is None for row in rows)
+
+
+def lead_with_outcome(metrics: Sequence[str], rows: Sequence[dict[str, Any]]) -> tuple[str, ...]:
+    """Return the default metrics, beginning with the outcome if the rows are of a mechanism."""
+    of_mechanisms = [row for row in rows if not is_of_own_agents(row)]
+    outcomes = [name for name in LEADING_METRICS if any(row.get(name) is not None for row in of_mechanisms)]
+    return tuple(dict.fromkeys([*outcomes[:1], *metrics]))
 
 
 def add_partial_counts(metrics: Sequence[str], rows: Sequence[dict[str, Any]]) -> tuple[str, ...]:
@@ -251,7 +271,7 @@ def summarise_by_parameters(
             "parameters": dict(zip(keys, values, strict=True)),
             "runs": len(group),
             "failed": sum(row["error"] is not None for row in group),
-            "broken": sum(row["kept"] is False for row in group),
+            "broken": count_broken_runs(group),
             "metrics": {
                 name: _estimate_metric(group, name, interval, is_share=name in shares) for name in metrics
             },

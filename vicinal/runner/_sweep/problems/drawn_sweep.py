@@ -27,6 +27,7 @@ from vicinal.runner._sweep.arguments import (
 )
 from vicinal.runner._sweep.options import AGENT_KEY
 from vicinal.runner._sweep.planning.grid_functions import NamedGrid, find_script_names
+from vicinal.runner._sweep.planning.grid_values import label_value
 from vicinal.runner._sweep.planning.source import Draw, LoadedDraw
 from vicinal.runner._sweep.problems.draw import DrawnProblem, ProblemPickler
 from vicinal.runner._sweep.problems.problem_functions import describe_draw
@@ -84,7 +85,6 @@ class DrawnSweep:
         fixed = {name: value for name, value in problem.items() if drawn.get(name, value) is value}
         self.shared = {x: value for x, value in fixed.items() if x != "agent" and _is_shared(x, value)}
         self.shared["overrides"] = read_overrides(problem["overrides"])
-        self._first_settings: str | None = None
         by_agent = {agent: first.load(agent) for agent in self.agents}
         self.arguments: SweepArguments = combine_agents({agent: x for agent, (x, _) in by_agent.items()})
         loaded = {agent: x for agent, (_, x) in by_agent.items()}
@@ -124,7 +124,7 @@ class DrawnSweep:
         return len(distinct) == len({texts for texts, _ in self._draws})
 
     def _describe(self, texts: Mapping[str, str], seed: int) -> str:
-        return describe_draw({key: texts[key].strip('"') for key in self.values}, seed)
+        return describe_draw({key: label_value(texts[key]).strip('"') for key in self.values}, seed)
 
     def _call_functions(self, seeds: Sequence[int]) -> Iterator[tuple[_Place, DrawnProblem, dict[str, Any]]]:
         graph_keys = self._functions.graph_keys
@@ -168,21 +168,9 @@ class DrawnSweep:
             loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
             names = find_script_names(scenario.text for scenario, _ in loaded.values())
             names.update(scenario.metrics for scenario, _ in loaded.values() if scenario.metrics)
-        former = self._digest_as_0_15(inputs, drawn.problem)
-        draw = Draw(len(self._by_digest), digest.text, former, packed, loaded, self._copy_own_code(names))
+        draw = Draw(len(self._by_digest), digest.text, packed, loaded, self._copy_own_code(names))
         self._by_digest[digest.text] = draw
         return draw
-
-    def _digest_as_0_15(self, inputs: object, problem: Mapping[str, Any]) -> str | None:
-        """Return None if no stored row needs the digest, or if that version would have run another problem.
-
-        It gave every run the settings of the first draw.
-        """
-        if (rules := self._stored.rules_of_0_15) is None:
-            return None
-        settings = digest_value(_list_settings(problem), self._stored.rules).text
-        self._first_settings = self._first_settings or settings
-        return digest_value(inputs, rules).text if settings == self._first_settings else None
 
     def _copy_own_code(self, names: set[str]) -> ScriptCopy | None:
         """Copy the code of these names, as far as the sweep's own copy lacks it."""

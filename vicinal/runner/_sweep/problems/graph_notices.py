@@ -24,8 +24,7 @@ def list_graph_notices(row: Mapping[str, Any]) -> list[str]:
 
 
 def _read_row_entry(row: Mapping[str, Any]) -> list[Notice]:
-    # Rows of versions up to 0.20 have a flag after the name and the text.
-    return [Notice(name, text) for name, text, *_ in row.get(GRAPH_NOTICES_KEY, ())]
+    return [Notice(name, text) for name, text in row.get(GRAPH_NOTICES_KEY, ())]
 
 
 def summarise_graph_notices(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Iterator[str]:

@@ -7,10 +7,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._spelling import spell_option
 from vicinal.interface.errors import format_name_list
 from vicinal.runner._scripts.code_digest import Digest, DigestRules, digest_value
 from vicinal.runner._scripts.copying import list_needed_classes
@@ -18,9 +16,7 @@ from vicinal.runner._sweep.options import AGENT_KEY, INPUTS_KEY
 from vicinal.runner._sweep.planning.grid import select_scenario
 from vicinal.runner._sweep.planning.grid_functions import find_script_names
 from vicinal.runner._sweep.planning.source import InlineScenario
-from vicinal.runner._sweep.storing.finished_cells import read_finished_cells
-from vicinal.runner._sweep.storing.stored_digests import import_first_modules, is_digest_of_0_15
-from vicinal.runner.errors import UserError
+from vicinal.runner._sweep.storing.identity import StaleSweep
 from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 
 if TYPE_CHECKING:
@@ -33,9 +29,9 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.storing.stored_digests import StoredDigests
     from vicinal.topologies import LoadedScenario
 
-# What the second and the third word of a digest cover. The first is the version of vicinal.
+# What the two words of a digest cover.
 _INPUTS = "graph, rules, metrics or other inputs"
-_CODE = "code, or a value, file or setting that the code gets"
+_CODE = "code, a value, file or setting that the code gets, or minor version of Python"
 
 
 class RowDigests:
@@ -58,30 +54,22 @@ class RowDigests:
         self.stored = stored
         self._plan = plan
         self._drawn = drawn
-        self._version = version("vicinal")
         self._code_of_file = sorted(find_script_names([variants[0].text.replace("'", '"')]))
         self._classes = list(dict.fromkeys(x for loaded in variants for x in list_needed_classes(loaded)))
-        self._draws = {cell: cell.draw for cell in cells}
-        if stored.rules_of_0_15:  # its digests need the values of the modules
-            for agent in dict.fromkeys(str(loaded.rules.get("function")) for loaded in variants):
-                import_first_modules(agent)
+        self._draws = {cell: cell.draw.digest if cell.draw else "-" for cell in cells}
         self._code, found = self._digest_code(cells, stored.rules)
-        self._code_of_0_15 = self._digest_code(cells, stored.rules_of_0_15)[0] if stored.rules_of_0_15 else {}
         self.obstacle = next((digest.obstacle for digest in found if digest.obstacle), None)
         self._files = sorted({name for digest in found for name in digest.files})
         self.names = frozenset().union(*(digest.names for digest in found))
 
     def __getitem__(self, cell: SweepCell) -> str:
-        return f"{self._version} {cell.draw.digest if cell.draw else '-'} {self._code[cell.values]}"
+        return f"{self._draws[cell]} {self._code[cell.values]}"
 
-    def require_unchanged(self, directory: Path) -> None:
-        """Raise ``UserError`` if a directory holds a result of one of these runs with another digest."""
-        for cell, row in read_finished_cells(directory).items():
+    def require_unchanged(self, directory: Path, rows: Mapping[SweepCell, MetricsRow]) -> None:
+        """Raise ``StaleSweep`` if a stored result of one of these runs has another digest."""
+        for cell, row in rows.items():
             if row["error"] is None and (part := self._find_changed_part(cell, row)) is not None:
-                raise UserError(
-                    f"{directory}: contains a sweep {self._describe_change(part, cell, row[INPUTS_KEY])}; "
-                    f"choose another {spell_option('out')}"
-                )
+                raise StaleSweep(directory, self._describe_change(part, cell))
 
     def forget_outdated_errors(self, finished: FinishedCells) -> None:
         """Have the runs repeated that raised an error with other code or inputs, which may be mended now."""
@@ -92,41 +80,25 @@ class RowDigests:
 
     def _find_changed_part(self, cell: SweepCell, row: MetricsRow) -> str | None:
         """Return what differs from a row's digest. The graph of a seed that is left out is not compared."""
-        if INPUTS_KEY not in row or cell.values not in self._code:  # ``sweep.json`` refuses the first
+        if cell.values not in self._code:
             return None
-        stored = row[INPUTS_KEY]
-        _, inputs, code = stored.split()
-        is_old = is_digest_of_0_15(stored)
-        draw = self._draws.get(cell)
-        if draw is not None and inputs != (draw.digest_of_0_15 if is_old else draw.digest):
+        inputs, code = row[INPUTS_KEY].split()
+        if cell in self._draws and inputs != self._draws[cell]:
             return _INPUTS
-        if draw is None and cell in self._draws and inputs != "-":
-            return _INPUTS
-        return _CODE if code != (self._code_of_0_15 if is_old else self._code)[cell.values] else None
+        return _CODE if code != self._code[cell.values] else None
 
-    def _describe_change(self, part: str, cell: SweepCell, stored: str) -> str:
+    def _describe_change(self, part: str, cell: SweepCell) -> str:
         if self.obstacle is not None:
             return f"whose code cannot be compared with yours ({self.obstacle})"
-        stored_version = stored.split()[0]
-        former = self.stored.rules_of_0_15
-        if former is not None and former.unimported and is_digest_of_0_15(stored):
-            # An import statement would change the bytecode of the functions that use the module.
-            imports = " and ".join(f"importlib.import_module({name!r})" for name in former.unimported)
-            return (
-                f"that differs in its version of vicinal, {stored_version}, and can be compared only if your "
-                f"script first calls {imports}"
-            )
         text = f"that differs in its {part}, as in the run {cell._label}"
         if self._files and part == _CODE:
             text += f" (even if it writes them, these files count: {format_name_list(self._files)})"
-        if stored_version != self._version:
-            text += f". It is of vicinal {stored_version}, and also needs the same minor version of Python"
         return text
 
     def _digest_code(
         self, cells: Sequence[SweepCell], rules: DigestRules
     ) -> tuple[dict[tuple[tuple[str, str], ...], str], list[Digest]]:
-        """Return the third word of the digest for each combination of values, and all that those join."""
+        """Return the second word of the digest for each combination of values, and all that those join."""
         source = self._plan.source
         applied = source.applied_keys if isinstance(source, InlineScenario) else frozenset()
         by_agent: dict[str | None, Digest] = {}

@@ -126,7 +126,7 @@ def extract_curves(
         return _extract_error(run, placed)
     columns = _extract_error(run, placed) if loaded._expected is not None else {}
     names = _list_scalar_names(run.record)
-    # Released sweeps with an expected answer have the mean over all agents.
+    # With an expected answer, `_describe_included_agents` says that the mean covers all agents.
     excepted = find_excepted_agents(loaded) if loaded._expected is None else set()
     for name in names[:MAX_RECORDED_NAMES]:
         columns |= _extract_recorded(run, placed, name, excepted)
@@ -212,7 +212,7 @@ def _extract_recorded(
     indices = _choose_points(rounds.size)
     rounds = rounds[indices]
     final = float(means[-1]) if run.ended else None
-    if record.departed:  # one of them may have recorded the last row
+    if run.ended and record.departed:  # one of them may have recorded the last row
         remaining = values[-1:, [agent not in record.departed for agent in agents]]
         final = None if np.isnan(remaining).all() else float(_average_agents(remaining)[0])
     if run.ended and run.loaded._worlds and name.startswith(WORLD_PREFIX):

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice
-from vicinal.runner._sweep.options import GRAPH_NOTICES_KEY, PARTIAL_COUNTS, SCALE_COLUMN
-from vicinal.runner._sweep.planning.grid import label_value, to_scenario_key
+from vicinal.runner._sweep.options import GRAPH_NOTICES_KEY, SCALE_COLUMN
+from vicinal.runner._sweep.planning.grid import to_scenario_key
+from vicinal.runner._sweep.planning.grid_values import label_value
 
 if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
@@ -59,16 +60,13 @@ def describe_idle_rules(
 
 def have_equal_outcomes(rows: Sequence[Mapping[str, Any]], seeds: int) -> bool:
     """Return whether all seeds give the same run, given a sweep's rows in the order of its cells."""
-    # Rows of earlier versions lack these counts.
-    unshared = [name for name in PARTIAL_COUNTS if any(name not in row for row in rows)]
     outcomes = [
-        {k: x for k, x in row.items() if _is_outcome(k, x) and k not in ("cell", "seed", *unshared)}
-        for row in rows
+        {k: x for k, x in row.items() if is_outcome(k, x) and k not in ("cell", "seed")} for row in rows
     ]
     return all(outcome == outcomes[k - k % seeds] for k, outcome in enumerate(outcomes))
 
 
-def _is_outcome(name: str, value: object) -> bool:
+def is_outcome(name: str, value: object) -> bool:
     """Return whether an entry of a row is a measured number, a curve, an error or the returned values."""
     if name in (RETURNED_KEY, "error"):
         return value is not None
@@ -98,8 +96,8 @@ def _changes_nothing(
         if RETURNED_KEY in row or (has_mechanisms and row["error"] is None):
             finished.add(value)
         elif row["error"] is None:
-            unknown.add(value)  # an earlier version stored this row
-        measured = {name: x for name, x in row.items() if _is_outcome(name, x)}
+            unknown.add(value)  # it is of a mechanism in a grid of agents
+        measured = {name: x for name, x in row.items() if is_outcome(name, x)}
         digests[value].append(hashlib.sha256(json.dumps(measured, sort_keys=True).encode()).digest())
     are_known = finished == digests.keys() and not unknown
     return are_known and len(set(map(tuple, digests.values()))) == 1

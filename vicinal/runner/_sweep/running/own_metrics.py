@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.node._notice import Notice
 from vicinal.node._user_code.source_files import format_user_error_location
 from vicinal.runner._sweep.options import TRUTH_VALUES_KEY
 from vicinal.runner.errors import UserError
@@ -41,18 +40,6 @@ def compute_own_metrics(
             raise TakenMetricName(f"metrics: the table has a column {name!r} already; choose another name")
     entries: dict[str, object] = {name: _to_cell(name, value) for name, value in numbers.items()}
     return entries | {TRUTH_VALUES_KEY: [name for name, value in entries.items() if type(value) is bool]}
-
-
-def blank_infinite_metrics(entries: Mapping[str, object], warn: Callable[[str], None]) -> dict[str, object]:
-    """Return the entries with None for infinity, as in vicinal's own columns, and give a notice of each."""
-    infinite = [name for name, value in entries.items() if isinstance(value, float) and math.isinf(value)]
-    for name in infinite:
-        text = (
-            f"metrics: {name} is {entries[name]}, so the table has no value for it, and means leave that run "
-            "out; if you mean that, return None"
-        )
-        warn(Notice("doubtful-record", text))
-    return {**entries, **dict.fromkeys(infinite)}
 
 
 def _to_cell(name: str, value: object) -> float | None:

@@ -20,13 +20,20 @@ STEPS_PREFIX = "curve.steps"  # only runs with a world have it; alone, it belong
 EXTREMES_PREFIX = "curve.extremes."
 PLACES_PREFIX = "curve.places."
 GAPS_PREFIX = "curve.gaps_from."
-# These columns follow all others, because programs for version 0.10 may rely on the positions of those.
-LAST_PREFIXES = (STEPS_PREFIX, EXTREMES_PREFIX, PLACES_PREFIX, GAPS_PREFIX)
-# This is followed by an axis. Its columns come later still, for the programs of version 0.12.
+# This is followed by an axis.
 RETURNED_PREFIX = "curve.returned."
 # The round from which the error curve lacks some agent that has returned, if it does.
 UNCOUNTED_FROM = RETURNED_PREFIX + "uncounted_from"
-CURVE_PREFIXES = (VALUES_PREFIX, RETURNED_PREFIX, "curve.seconds.", *LAST_PREFIXES, *COUNT_PREFIXES)
+CURVE_PREFIXES = (
+    VALUES_PREFIX,
+    RETURNED_PREFIX,
+    "curve.seconds.",
+    *COUNT_PREFIXES,
+    STEPS_PREFIX,
+    EXTREMES_PREFIX,
+    PLACES_PREFIX,
+    GAPS_PREFIX,
+)
 
 
 def is_curve_column(column: str) -> bool:

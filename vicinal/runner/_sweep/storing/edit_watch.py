@@ -6,14 +6,17 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import spell_option
 from vicinal.interface.errors import format_name_list
-from vicinal.runner._sweep.storing.unlisted_files import may_list_folders
+from vicinal.node._notice import Notice
+from vicinal.runner._sweep.storing.unlisted_files import fingerprint_unlisted_files, may_list_folders
 from vicinal.topologies._files.snapshot import InputChanged, name_in_folder
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.runner._sweep.running.cell import MetricsRow
+    from vicinal.runner._sweep.storing.finished_cells import FinishedCells
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies._files.snapshot import InputSnapshot
 
@@ -28,18 +31,23 @@ class EditWatch:
     An included file that is written during the first run is the code's output, and may change again. So may
     the files whose names differ from it only in digits, such as a checkpoint for each seed. Likewise, an
     included folder that gains a file then may gain more. Modules must never change.
+
+    The same rule finds the outputs among the files that the code only names. It may write others in later
+    runs, so a change to one of those does not stop the sweep.
     """
 
     def __init__(
         self,
         inputs: InputSnapshot,
         variants: Sequence[LoadedScenario],
-        out: Path,
+        finished: FinishedCells,
         warn: Callable[[str], None],
     ) -> None:
         self._inputs = inputs
         self._scenario_folder = variants[0].path.parent
-        self._out = out.resolve()
+        self._variants = variants
+        self._finished = finished
+        self._out = finished.directory.resolve()
         self._warn = warn
         self._has_run = False
         self._outputs: set[Path] = set()
@@ -50,11 +58,29 @@ class EditWatch:
         """Raise ``InputChanged`` if the run with this row may have read an edited file."""
         if not self._has_run:
             self._exempt_outputs()
+            self.exempt_unlisted_outputs()
             self._has_run = row["hash"] is not None  # an invalid combination of values runs no agent
         self._inputs.require_unchanged(self._outputs)
         for folder in self._fixed_folders:
             if added := self._list_added_files(folder):
                 raise InputChanged(added[0])
+
+    def exempt_unlisted_outputs(self) -> None:
+        """Take the unlisted files that have changed so far for the output of the user's code."""
+        self._finished.note_outputs(self._list_edited_unlisted_files())
+
+    def warn_of_unlisted_files(self) -> None:
+        """Name the files outside ``include`` that the user's code may read, and that have changed."""
+        if edited := self._list_edited_unlisted_files():
+            text = (
+                f"{format_name_list(edited)} changed after the sweep in {self._finished.directory} began, so "
+                "it cannot be continued; if your code reads such a file, the earlier rows are stale: choose "
+                f"another {spell_option('out')}, and list it under include if it is in the scenario's folder"
+            )
+            self._warn(Notice("stored-runs", text))
+
+    def _list_edited_unlisted_files(self) -> list[str]:
+        return self._finished.list_edited_files(fingerprint_unlisted_files(self._variants, self._inputs))
 
     def warn_of_added_files(self) -> None:
         """Name the files that included folders have gained without stopping the sweep."""

@@ -7,7 +7,7 @@ rows lists such variables under ``DIFFERENCES_KEY``.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_name_list
@@ -16,11 +16,15 @@ from vicinal.node._shared_state.variables import AgentCode
 from vicinal.runner._scripts.changed_variables import list_changed_variables
 from vicinal.runner._scripts.sources import list_names_in_targets
 from vicinal.runner._sweep.options import DIFFERENCES_KEY
+from vicinal.runner._sweep.storing.identity import StaleSweep
 from vicinal.runner._user_code.user_state import list_scenario_agent_code
 from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from vicinal.runner._sweep.planning.grid import SweepCell
+    from vicinal.runner._sweep.running.cell import MetricsRow
     from vicinal.runner._sweep.storing.finished_cells import FinishedCells
     from vicinal.topologies import LoadedScenario
 
@@ -37,31 +41,24 @@ def list_changed_judging_variables(variants: Sequence[LoadedScenario], metrics: 
     return [f"{module}.{name}" for module, name in list_changed_variables(variables)]
 
 
-def forget_rows_without_scripts_values(
-    finished: FinishedCells, cells: Sequence[SweepCell], warn: Callable[[str], None]
-) -> None:
-    """Have the runs repeated that lacked a value which the script assigns. The sweep must run in this
-    process, which has that value.
+def require_scripts_values(directory: Path, rows: Mapping[SweepCell, MetricsRow]) -> None:
+    """Raise ``StaleSweep`` if a stored run lacked a value which the script assigns. The sweep must run in
+    this process, which has that value.
     """
-    labels = _list_differences(finished, cells)
+    labels = _list_differences(rows.values())
     assigned = list_names_in_targets(vars(sys.modules["__main__"])) if labels else set()
-    lacking = [label for label in labels if label.rpartition(".")[2] in assigned]
-    stale = [x for x in cells if set(finished.done.get(x, {}).get(DIFFERENCES_KEY, ())).intersection(lacking)]
-    for cell in stale:
-        del finished.done[cell]
-    if stale:
-        text = (
-            f"{finished.directory}: {format_count(len(stale), 'finished run')} of other processes lacked "
-            f"your script's value of {format_name_list(lacking)}, and will be computed again"
+    if lacking := [label for label in labels if label.rpartition(".")[2] in assigned]:
+        raise StaleSweep(
+            directory,
+            f"whose runs in other processes lacked your script's value of {format_name_list(lacking)}",
         )
-        warn(Notice("stored-runs", text))
 
 
 def warn_of_rows_with_other_values(
     finished: FinishedCells, reused: Sequence[SweepCell], warn: Callable[[str], None]
 ) -> None:
     """Name the variables that had other values in the processes which computed the reused rows."""
-    if labels := _list_differences(finished, reused):
+    if labels := _list_differences(finished.done[cell] for cell in reused):
         count = sum(DIFFERENCES_KEY in finished.done[cell] for cell in reused)
         text = (
             f"{finished.directory}: the sweep reuses {format_count(count, 'run')} of other processes, in "
@@ -71,5 +68,5 @@ def warn_of_rows_with_other_values(
         warn(Notice("shared-state", text))
 
 
-def _list_differences(finished: FinishedCells, cells: Sequence[SweepCell]) -> list[str]:
-    return sorted({label for x in cells for label in finished.done.get(x, {}).get(DIFFERENCES_KEY, ())})
+def _list_differences(rows: Iterable[MetricsRow]) -> list[str]:
+    return sorted({label for row in rows for label in row.get(DIFFERENCES_KEY, ())})

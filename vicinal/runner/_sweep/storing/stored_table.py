@@ -5,26 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+import pyarrow as pa
+
 from vicinal.node._notice import Notice
-from vicinal.runner._record.measurements.arrow import open_with_checksums
+from vicinal.runner._record.measurements.arrow import nullable_column, open_with_checksums
 from vicinal.runner._request.notices import log_notice
+from vicinal.runner._sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
 from vicinal.runner._sweep.planning.grid import list_cells
 from vicinal.runner._sweep.storing.finished_cells import (
-    CELLS_FILE,
     LINES_KEY,
-    MANIFEST_FILE,
-    RESULT_FILE,
     count_finished_lines,
     read_finished_cells,
-    read_manifest,
 )
+from vicinal.runner._sweep.storing.identity import read_manifest
 from vicinal.runner._sweep.storing.table import build_table, label_rows
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    import pyarrow as pa
 
 # These columns tell a run from any other, also from its repetition.
 _RUN_COLUMNS = ("cell", "hash", "cpu_seconds")
@@ -47,7 +45,15 @@ def read_stored_table(directory: Path) -> pa.Table:
         return newer
     if table is None:
         raise UserError(problem)
-    return table
+    return _fill_kept(table)
+
+
+def _fill_kept(table: pa.Table) -> pa.Table:
+    """Return a table with False in ``kept`` for the runs that raised, which have a gap up to version 0.20."""
+    if "kept" not in table.column_names or not table["kept"].null_count:
+        return table
+    kept = nullable_column([bool(x) for x in table["kept"].to_pylist()], pa.bool_())
+    return table.set_column(table.column_names.index("kept"), "kept", kept)
 
 
 def _rebuild_table(directory: Path, written: pa.Table | None) -> pa.Table | None:
@@ -55,7 +61,7 @@ def _rebuild_table(directory: Path, written: pa.Table | None) -> pa.Table | None
     if not ((directory / MANIFEST_FILE).is_file() and (directory / CELLS_FILE).is_file()):
         return None
     try:
-        stored = read_manifest(directory / MANIFEST_FILE)
+        stored = read_manifest(directory)
         grid = {key: tuple(values) for key, values in stored.get("grid", {}).items()}
         cells = list_cells(grid, stored.get("seeds", ()))
         rows = list(label_rows(read_finished_cells(directory), cells, grid))

@@ -1,7 +1,4 @@
-"""Detect edits to files that the user's code may read, although ``include`` does not list them.
-
-The code may as well write such a file, so an edit gets a notice and does not stop a sweep.
-"""
+"""Detect edits to files that the user's code may read, although ``include`` does not list them."""
 
 from __future__ import annotations
 
@@ -12,12 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner._scripts.code_digest import fingerprint_file
+from vicinal.runner._sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
 from vicinal.topologies._files.snapshot import name_in_folder
 from vicinal.topologies._user_code.bundle import find_named_files
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
-    from vicinal.topologies._files.snapshot import InputSnapshot
+from vicinal.topologies._files.snapshot import InputSnapshot
 
 _QUOTED_FILE_NAME = re.compile(r'"([^"]{1,250}\.[A-Za-z]\w{0,9})"')
 # Any other `walk` is more likely a random walk on the graph.
@@ -26,7 +24,10 @@ _SECTIONS_FOR_USER_CODE = {"environment", "mechanism", "utilities", "learning"}
 
 
 def fingerprint_unlisted_files(variants: Sequence[LoadedScenario], inputs: InputSnapshot) -> dict[str, str]:
-    """Return, by name, a text that changes with each file which is mentioned but is not among ``inputs``."""
+    """Return, by name, a text that changes with each file which is mentioned but is not among ``inputs``.
+
+    A sweep's own files do not count.
+    """
     known = {*inputs.contents, *inputs.data_digests, *inputs.watched_digests}
     mentioned = {path for loaded in variants for path in list_mentioned_paths(loaded)}
     # The hidden files of an included folder are not among the inputs either.
@@ -35,7 +36,9 @@ def fingerprint_unlisted_files(variants: Sequence[LoadedScenario], inputs: Input
     return {
         name_in_folder(path, variants[0].path.parent): fingerprint_file(path)
         for path in sorted(mentioned - known)
-        if os.path.isfile(path) and os.access(path, os.R_OK)
+        if path.name not in (MANIFEST_FILE, CELLS_FILE, RESULT_FILE)
+        and os.path.isfile(path)
+        and os.access(path, os.R_OK)
     }
 
 

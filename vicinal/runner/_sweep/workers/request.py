@@ -52,7 +52,7 @@ class RunRequest:
         """Return the request for a scenario that was loaded with a cell's values and seed."""
         paths = {name: str(path.resolve()) for name, path in loaded._bundle.paths.items()}
         return cls(
-            replace(plan, source="", overrides=(), defaults=None, inputs=None),
+            replace(plan, source="", overrides=(), inputs=None),
             json.dumps(loaded.resolved()),
             loaded.spec.seed,
             paths | {_SCENARIO_FILE: str(loaded.path)},
