@@ -84,7 +84,7 @@ def test_every_check_can_fail(incentives):
         results={i: {"allocation": [4.0], "payment": 9.0} for i in game.private},
         finished_components=[SimpleNamespace(agents=game.private)],
     )
-    checks = FairSharing().checks(SimpleNamespace(numbers=FairSharing().judge(run)))
+    checks = FairSharing().checks(SimpleNamespace(numbers=FairSharing().judge(run), components=()))
     assert [check.verdict for check in checks] == ["fail"] * 4
 
 
