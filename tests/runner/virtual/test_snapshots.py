@@ -91,14 +91,19 @@ def test_an_error_after_resuming_mentions_the_types():
 
 
 @pytest.mark.extended(but=["'\\\\ud800'"])
-@pytest.mark.parametrize(
-    "value", [{1}, 2**64, {1: 0.5}, {(1, 2): 0.5}, np.zeros(1, complex), "\ud800"], ids=ascii
-)
+@pytest.mark.parametrize("value", [{1}, 2**64, np.zeros(1, complex), "\ud800"], ids=ascii)
 def test_the_log_recovers_an_agent_whose_snapshot_cannot_be_stored(value, caplog):
     result = run(keep(value))
     assert (result.values["a"], result.restarts, result.components[0].epoch) == (0, 1, 0)
     [notice] = caplog.messages
     assert "a snapshot of agent a is skipped" in notice
+
+
+@pytest.mark.extended("runs with a crash")
+@pytest.mark.parametrize("value", [{1: 0.5}, {(1, 2): 0.5}], ids=ascii)
+def test_a_snapshot_may_have_nodes_as_keys(value, caplog):
+    result = run(keep(value))
+    assert (result.values["a"], result.restarts, caplog.messages) == (64, 1, [])
 
 
 def test_a_skipped_snapshot_leaves_the_one_before():
