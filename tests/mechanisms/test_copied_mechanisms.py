@@ -92,8 +92,8 @@ def observe(name, out):
         "metrics": without_lottery(
             {key: stored[key] for key in (*result.numbers, "presentation", "laws", "rounds")}
         ),
-        "quantities": [(q.key, q.title, q.values, q.targets) for q in mechanism.quantities(result)],
-        "charts": mechanism.list_period_charts(game, result),
+        "quantities": [(q.key, q.title, q.values, q.targets) for q in result.quantities],
+        "charts": mechanism.list_period_charts(game, result._by_id),
         "checks": [(line.name, line.verdict, line.number) for line in verify_run_directory(out).lines],
         "message bound": registry.max_message_bytes(next(iter(configs.values())), len(configs)),
     }
