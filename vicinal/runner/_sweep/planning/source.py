@@ -97,11 +97,15 @@ def load_sweep_scenario(
         _restore_environment_kind(data)
         if source.arrays:
             data = bind_references(data, source.arrays)
-        loaded = resolve_scenario(
-            source.path, source.text, data, origins, seed, override_notices=notices.values()
+        return resolve_scenario(
+            source.path,
+            source.text,
+            data,
+            origins,
+            seed,
+            override_notices=notices.values(),
+            code_folders=source.code_folders,
         )
-        loaded.graph.graph["code_folders"] = list(source.code_folders)
-        return loaded
     # A folder of runs may get a newer run during the sweep.
     located = compute_once(("sweep source", source), lambda: locate_scenario(source))
     return load_scenario(located, overrides, seed)
