@@ -45,7 +45,7 @@ def play(url, tmp_path, monkeypatch, capsys):
 @pytest.mark.parametrize(("seed", "mode"), list(enumerate(MODES)), ids=str)
 def test_results_order_and_counts_are_those_of_the_simulation(play, seed, mode):
     graph = draw_graph(seed)
-    simulated = Simulation(graph, agents.chatter, seed=seed, fifo=True).run()
+    simulated = Simulation(list(graph.edges), agents.chatter, seed=seed, fifo=True).run()
     code, printed = play(graph.edges, agents.chatter, *mode, seed=seed)
     result = json.loads(printed.out)
     assert (code, result["mode"], result["notices"]) == (0, "workers", [])

@@ -38,7 +38,7 @@ def run_in_groups(folder, edges, function, hosts):
 
 def test_results_order_and_counts_are_those_of_the_simulation(tmp_path):
     graph = draw_graph(0)
-    simulated = Simulation(graph, agents.chatter, seed=0, fifo=True).run()
+    simulated = Simulation(list(graph.edges), agents.chatter, seed=0, fifo=True).run()
     result = run_in_groups(tmp_path, graph.edges, agents.chatter, hosts=2)
     assert (result.values, result.messages) == (simulated.results, simulated.delivered)
 
