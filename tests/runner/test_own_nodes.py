@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.runner.native_protocols import ROUNDS, describe, draw_inputs, mix, mix_in_a_loop, spell_out
+from tests.runner.node_protocols import ROUNDS, describe, draw_inputs, mix, mix_in_a_loop, spell_out
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Allocation, DirectMechanism, Say, survey, together
 from vicinal.topologies import ScenarioError, load_scenario
@@ -20,7 +20,7 @@ NODES = {
     "strings": ["Bus 2", "Bus 10", "10.0.0.1", "b", "7"],
     "mixed": ["a", 10, (0, 1), 2.5, 2],
 }
-DESCRIBE = {"agent": "tests.runner.native_protocols:describe"}
+DESCRIBE = {"agent": "tests.runner.node_protocols:describe"}
 LOCKSTEP = {"lockstep": True, "plot": False}
 
 

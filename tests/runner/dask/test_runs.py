@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.costs import read_costs
-from tests.runner import native_protocols
+from tests.runner import node_protocols
 from tests.runner.launch import held
 from tests.runner.record import noting_agents
 from vicinal._cli.entry_point import main
@@ -66,7 +66,7 @@ def test_server_on_each_machine_gives_the_same_run(url, expected, capsys, tmp_pa
 
 @pytest.mark.extended("starts real processes")
 def test_workers_see_the_graphs_nodes(url, tmp_path):
-    shutil.copy(native_protocols.__file__, tmp_path / "nodes_on_workers.py")
+    shutil.copy(node_protocols.__file__, tmp_path / "nodes_on_workers.py")
     mechanism = {"agent": "nodes_on_workers:describe"}
     topology = {"edges": [[10, 2], [2, "x"], ["x", 10]], "directed": True}
     (tmp_path / "ring.json").write_text(json.dumps({"topology": topology, "mechanism": mechanism}))

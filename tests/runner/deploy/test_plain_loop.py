@@ -9,12 +9,12 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.runner import native_protocols
+from tests.runner import node_protocols
 from tests.runner.deploy import test_docker
 from tests.runner.deploy.deployment import Deployment
 from tests.runner.deploy.test_docker import engine as engine
 from tests.runner.deploy.test_machines import deploy, lab, out, starts_processes  # noqa: F401
-from tests.runner.native_protocols import ROUNDS, mix_in_a_loop, spell_out
+from tests.runner.node_protocols import ROUNDS, mix_in_a_loop, spell_out
 from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
@@ -51,7 +51,7 @@ rules.rounds = {ROUNDS}
 @pytest.fixture(scope="module")
 def scenario(tmp_path_factory):
     folder = tmp_path_factory.mktemp("mixing")
-    shutil.copy(native_protocols.__file__, folder / "deployed_protocols.py")
+    shutil.copy(node_protocols.__file__, folder / "deployed_protocols.py")
     (folder / "even_mixing.py").write_text(MODULE)
     (folder / "mixing.toml").write_text(SCENARIO)
     return folder / "mixing.toml"

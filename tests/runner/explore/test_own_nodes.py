@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.runner.native_protocols import greet, spell_out
+from tests.runner.node_protocols import greet, spell_out
 from vicinal import Failure, Simulation, explore, search
 
 NODES = [10, (0, 1), "Bus 2"]

@@ -1,4 +1,4 @@
-"""Protocols for the tests of ``native``, and the same computation as a plain loop over a networkx graph."""
+"""Protocols for the tests of nodes, and the same computation as a plain loop over a networkx graph."""
 
 import numpy as np
 
