@@ -90,7 +90,8 @@ RUN_MODULE = """
 import vicinal
 from tests.runner.launch import table
 
-result = vicinal.run([("a", "b")], protocol="mine:look", private={"a": 3, "b": 8}, out="out", plot=False)
+mechanism = {"agent": "mine:look"}
+result = vicinal.run([("a", "b")], mechanism, private={"a": 3, "b": 8}, out="out", plot=False)
 print(result.values["a"], result.notices, sorted(table.by_role()))
 """
 
