@@ -49,8 +49,9 @@ class Gift(DirectMechanism[float]):
 
 
 def test_the_agents_code_includes_utilities_but_not_the_expected_answer(user_module):
-    name = user_module(MIX + HOME).__name__
-    protocol = scenario_from_arguments(PAIR, agent=f"{name}:mix", expected=f"{name}:answer")
+    module = user_module(MIX + HOME)
+    name = module.__name__
+    protocol = scenario_from_arguments(PAIR, agent=module.mix, expected=f"{name}:answer")
     assert list_scenario_agent_code(protocol) == [f"{name}:mix"]
     utilities = {"family": "custom", "class": f"{name}:Home", "agents": {"a": {}, "b": {}}}
     homes = scenario_from_arguments(PAIR, agent="summary", capacities=1, overrides={"utilities": utilities})

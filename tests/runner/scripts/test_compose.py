@@ -592,11 +592,11 @@ def test_nodes_inputs_and_links_keep_their_types(script, compose):
     assert run_project().values == vicinal.run(graph, study.agent, virtual=True, **call).values
 
 
-def test_a_comment_explains_the_reversed_edges_of_a_mechanism(compose):
+def test_the_edges_of_a_mechanism_begin_with_their_senders(compose):
     compose(nx.cycle_graph(3, nx.DiGraph), "consensus", private={0: 0, 1: 0, 2: 9})
     text = (OUT / "scenario.toml").read_text()
-    assert "i listens to j" in text
-    assert ["1", "0"] in tomllib.loads(text)["topology"]["edges"]
+    edges = tomllib.loads(text)["topology"]["edges"]
+    assert sorted([*map(int, edge)] for edge in edges) == [[0, 1], [1, 2], [2, 0]]
 
 
 def test_a_notebook_gives_its_cells_as_they_last_ran():

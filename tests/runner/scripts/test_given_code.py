@@ -51,19 +51,6 @@ def echo(config):
     return heard.broadcasts[1 - config.agent]
 
 
-def constant(config):
-    yield vicinal.Say()
-    return {K}
-
-
-def remember(config, resume=None):
-    count = resume or Ping(0)
-    while count.number < 9:
-        yield vicinal.Say(count.number, snapshot=count)
-        count = Ping(count.number + 1)
-    return resume
-
-
 async def greet(node):
     node.store["sent"] = Ping({K})
     node.broadcast(Ping({K}))

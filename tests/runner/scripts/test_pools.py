@@ -103,11 +103,11 @@ def test_a_sparse_matrix_differs_after_a_change_but_not_after_reading():
 
 def test_a_misspelt_name_of_the_script_is_explained(script):
     script(MIX)
-    with pytest.raises(vicinal.UserError, match=r"mixx.*Check the spelling"):
+    with pytest.raises(vicinal.ScenarioError, match=r"mixx.*Check the spelling"):
         vicinal.run(PAIR, agent="__main__:mixx", lockstep=True)
 
 
-def test_a_sweep_says_that_a_scripts_generator_ignores_the_seeds(script, caplog):
+def test_a_sweep_fails_the_runs_in_which_a_scripts_generator_ignores_the_seeds(script, caplog):
     main = script("""
         import random
         rng = random.Random(0)
@@ -119,14 +119,30 @@ def test_a_sweep_says_that_a_scripts_generator_ignores_the_seeds(script, caplog)
         table = vicinal.sweep(PAIR, partial(main.draw, is_seeded=is_seeded), seeds=2, **PROBLEM)
         assert len(set(table["mean"].to_pylist())) == distinct
         assert ("the same numbers for every seed" in caplog.text) != is_seeded
+        assert table["kept"].to_pylist() == [is_seeded] * 2
+    assert "a new copy of rng" in table["verdict"][0].as_py()
 
 
-def test_a_scripts_function_that_is_named_as_text_resumes_with_a_notice(script, user_module, caplog):
+@pytest.mark.parametrize("value", ["rng.seed(config.seed) or rng.random()", "CACHE.setdefault(0, bool(rng))"])
+def test_a_scripts_generator_that_is_seeded_or_unused_fails_no_run(script, value):
+    main = script(f"""
+        import random
+        rng, CACHE = random.Random(0), {{}}
+        def draw(config):
+            yield Say(0)
+            return {value}
+    """)
+    assert vicinal.sweep(PAIR, main.draw, seeds=2, **PROBLEM)["kept"].to_pylist() == [True, True]
+
+
+def test_a_scripts_function_that_is_named_as_text_resumes_only_unchanged(script, user_module, tmp_path):
+    grid = {"mechanism.agent": ["__main__:mix"]}
+    sweep = partial(vicinal.sweep, PAIR, user_module(MIX).mix, grid, out=tmp_path / "out", **PROBLEM)
     script(MIX)
-    protocol = user_module(MIX).mix
-    for notices in (0, 1):
-        vicinal.sweep(PAIR, protocol, {"mechanism.agent": ["__main__:mix"]}, **PROBLEM)
-        assert caplog.text.count("edits to the script are not detected") == notices
+    assert sweep() == sweep()
+    script("def mix(config):\n    yield Say(0)")
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        sweep()
 
 
 def test_a_sweep_of_a_scripts_code_resumes_only_with_out(script):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
+import secrets
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -108,6 +109,8 @@ def _prepare_from_snapshot(
             f"and trace one run with {one_run}"
         )
     loaded = variants[0]
+    if plan.script_token is None and any(variant._has_script_code for variant in variants):  # named as text
+        plan = replace(plan, script_token=secrets.token_hex())
     if plan.curves:
         from vicinal.runner._sweep.running.curves import require_curves
 
