@@ -257,7 +257,7 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
         "run --quiet --set faults.drift=0.1-expected --virtual",
         "run --quiet --set mechanism.agent=async_examples:misspelt-`async def agent(node)`",
         "run --quiet --set 'mechanism.always=[\"async_examples:chat\"]'-plain functions",
-        'run --quiet --set \'mechanism={name="protocol",agent="async_examples:chat"}\'-= "async"',
+        'run --quiet --set \'mechanism={name="protocol",agent="async_examples:chat"}\'-set it to "async"',
     ]
 )
 @pytest.mark.parametrize(
@@ -293,7 +293,10 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
         ("run --quiet --set mechanism.agent=async_examples:misspelt", "`async def agent(node)`"),
         ("compose --out x --set mechanism.agent=async_examples:misspelt", "`async def agent(node)`"),
         ("""run --quiet --set 'mechanism.always=["async_examples:chat"]'""", "plain functions"),
-        ("""run --quiet --set 'mechanism={name="protocol",agent="async_examples:chat"}'""", '= "async"'),
+        (
+            """run --quiet --set 'mechanism={name="protocol",agent="async_examples:chat"}'""",
+            'set it to "async"',
+        ),
     ],
 )
 def test_what_does_not_apply_is_refused_in_one_line(command, scenario, words, text):

@@ -127,7 +127,6 @@ class TableDrawer:
 
     def draw_mixed_storm(self) -> Table:
         """Return a storm with every kind of event, in outages that are likely to overlap."""
-        self.draw_narrow_storm()  # unused, but released seeds depend on its draws
         counts = {
             kind: self._rng.choice((4, 6)) if kind == "crash" else 2 for kind in self._list_storm_events()
         }
