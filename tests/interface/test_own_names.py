@@ -49,6 +49,7 @@ def test_a_sweep_with_its_own_convergence_measures_keeps_the_default_panels():
     table = vicinal.sweep(GRAPH, Guess, private=INPUTS, lockstep=True)
     panels = vicinal.plot_sweep(table).axes
     assert [axes.get_ylabel() for axes in panels] == [
+        "welfare",
         "rounds",
         "messages",
         "distance",

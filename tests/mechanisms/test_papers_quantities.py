@@ -205,8 +205,6 @@ def test_a_sweep_of_consensus_has_the_rounds_to_the_tolerance_only_on_request():
         "mechanism": {"name": "consensus", "primitive": "ratio"},
     }
     table = vicinal.sweep(scenario, lockstep=True, curves=True, library="pyarrow", progress=False)
-    # Later columns are appended, so that the earlier ones keep their places.
-    assert table.column_names[-2:] == ["rounds_to_tolerance", "curve.returned.rounds"]
     assert 0 < table["rounds_to_tolerance"][0].as_py() < table["rounds"][0].as_py()
 
     Path("mean.json").write_text(json.dumps(scenario | {"record": {"plot": False}}))

@@ -110,7 +110,7 @@ def test_rows_equal_those_of_a_local_sweep_with_their_curves_and_errors(url, sce
     grid = {"mechanism.rules.fault": ["", "raise"], "faults.loss": [0.0, 0.2]}
     remote = sweep(scenario, grid, seeds=2, curves=True, workers=url, out="remote")
     assert remote == sweep(scenario, grid, seeds=2, curves=True, out="local")
-    assert [row["kept"] for row in remote] == [True] * 4 + [None] * 4
+    assert [row["kept"] for row in remote] == [True] * 4 + [False] * 4
     assert str(Path(scenario).with_name("swept_mean.py")) in remote[-1]["error"]
     assert len(remote[0]["curve.error"]) > 1
 

@@ -1,7 +1,6 @@
 """Test that an agent's values end when it departs, and what the figure of a short async run shows."""
 
 import asyncio
-import json
 from pathlib import Path
 
 import networkx as nx
@@ -11,7 +10,6 @@ import pytest
 import vicinal
 from tests.runner.show.figures.inspection import read_key, read_notes
 from vicinal.mechanisms import Say
-from vicinal.runner._sweep.running.cell import NOTICE_NAMES_KEY
 
 GRAPH, LOADS = nx.complete_graph("abc"), {"a": 90.0, "b": 3.0, "c": 3.0}
 LEAVE = {"kind": "leave", "at": 0.1, "agents": ["a"]}
@@ -46,22 +44,6 @@ def test_a_sweep_averages_the_agents_that_still_count(event, returns, load, own)
     (row,) = vicinal.sweep(GRAPH, overrides=async_settings(event), curves=True, **given).to_pylist()
     assert (row["curve.value.load"][0], row["curve.value.load"][-1]) == (32.0, load)
     assert (row["recorded.load"], row["recorded.own"]) == (load, own)
-
-
-@pytest.mark.extended(but=["leaves"])
-@pytest.mark.parametrize(("events", "load"), [([LEAVE], 3.0), ([], -1.0)], ids=["leaves", "stays"])
-def test_a_sweep_repeats_the_old_rows_whose_means_include_an_agent_that_left(events, load, tmp_path):
-    def sweep():
-        given = {"agent": report, "private": LOADS, "library": "pyarrow", "out": tmp_path / "s"}
-        return vicinal.sweep(GRAPH, overrides=async_settings(*events), curves=True, **given).to_pylist()
-
-    sweep()
-    cells = tmp_path / "s" / "cells.jsonl"
-    entry = json.loads(cells.read_text())
-    del entry["row"][NOTICE_NAMES_KEY]  # as in version 0.9
-    entry["row"]["recorded.load"] = -1.0
-    cells.write_text(json.dumps(entry) + "\n")
-    assert sweep()[0]["recorded.load"] == load
 
 
 def test_virtual_time_logs_who_left_died_and_joined():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
@@ -19,13 +20,12 @@ def to_frame(table: pa.Table, sweep: PreparedSweep, library: str) -> Any:
     frame = arrow_to_frame(table, library)
     if library != "pandas":
         return frame
-    import pandas as pd
-
+    pandas = importlib.import_module(library)
     cells = [dict(sweep.cells[number].values) for number in frame["cell"]]
     for key in sweep.grid.keys() - {AGENT_KEY}:
         given = {text: read_value(text, sweep.arrays) for text in sweep.grid[key]}
         if find_column_type(given.values()) is None or any(value is None for value in given.values()):
-            frame[key] = pd.Series([given[cell[key]] for cell in cells], dtype=object)
+            frame[key] = pandas.Series([given[cell[key]] for cell in cells], dtype=object)
     return frame
 
 
