@@ -3,7 +3,9 @@
 #
 #     docker compose up
 #
-# Set VICINAL_PAGE_PORT if port 8230 is taken. After editing inputs/, run `down` and `up`. After editing
+# The service `page` prints its address. Set VICINAL_PAGE_PORT if port 8230 is taken.
+#
+# After editing inputs/, run `down` and `up`. After editing
 # garage.toml, use `down --volumes`, so that the network is created again. A new member also needs a service
 # and two volumes in this file. Take this project down before you start the one with cars.yaml.
 
@@ -99,6 +101,7 @@ services:
     pull_policy: never
     working_dir: /ledgers
     command: vicinal page /ledgers --bind 0.0.0.0
+    environment: {VICINAL_PAGE_PORT: '${VICINAL_PAGE_PORT:-8230}'}  # for the address in its log
     networks: [page]
     ports: ['127.0.0.1:${VICINAL_PAGE_PORT:-8230}:8230']
     # SQLite needs to write the index of a ledger's log, even for reading.

@@ -122,6 +122,8 @@ services:
       - agent-s3-store:/volumes/agent-s3-store
       - agent-s4-store:/volumes/agent-s4-store
       - agent-s5-store:/volumes/agent-s5-store
+    environment:
+      VICINAL_PAGE_PORT: ${VICINAL_PAGE_PORT:-8230}
   broker:
     <<: *process
     image: ${VICINAL_BROKER_IMAGE:-eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c}
@@ -247,12 +249,15 @@ services:
       - outside
     ports:
       - 127.0.0.1:${VICINAL_PAGE_PORT:-8230}:8230
+    environment:
+      VICINAL_PAGE_PORT: ${VICINAL_PAGE_PORT:-8230}
     healthcheck:
       test:
         - CMD
         - python
         - -c
-        - import urllib.request; urllib.request.urlopen('http://127.0.0.1:8230/run', timeout=4)
+        - import http.client; page = http.client.HTTPConnection('127.0.0.1', 8230, timeout=4); page.request('GET',
+          '/'); page.getresponse()
       interval: 5s
       timeout: 5s
       retries: 6

@@ -57,7 +57,7 @@ def main() -> None:
             viewport={"width": 1240, "height": 680}, color_scheme="light", reduced_motion="reduce"
         )
         page.set_default_timeout(TIMEOUT_MS)
-        page.goto("http://127.0.0.1:8230/")
+        page.goto(find_address())
         steps = replace_leader(page)
         compose("pause", "recorder")  # so that the page gets no further steps
         try:
@@ -70,6 +70,12 @@ def main() -> None:
 def compose(*words: str) -> None:
     """Run a command of Docker Compose in the current folder."""
     subprocess.run(["docker", "compose", "--project-name", PROJECT, *words], check=True)
+
+
+def find_address() -> str:
+    """Return the address that the page has printed."""
+    log = subprocess.check_output(["docker", "compose", "--project-name", PROJECT, "logs", "page"], text=True)
+    return next(word for word in log.split() if word.startswith("http://"))
 
 
 @contextlib.contextmanager

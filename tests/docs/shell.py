@@ -99,8 +99,8 @@ def _run_vicinal(arguments, monkeypatch) -> int:
 
 async def _serve_one_reader(shown, sock, ready) -> None:
     async with asyncio.TaskGroup() as group:
-        serving = group.create_task(_serve_until_cancelled(shown, sock, ready))
-        await asyncio.to_thread(_open_page, server.socket_url(sock))
+        serving = group.create_task(_serve_until_cancelled(shown, sock, ready, "token"))
+        await asyncio.to_thread(_open_page, server.socket_url(sock, "token"))
         serving.cancel()
 
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._record.run_files.run_folder import resolve_newest_run
 from vicinal.runner._request import load_scenario as given
-from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT
+from vicinal.runner._show.page.address import DEFAULT_PAGE_PORT, draw_token
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 DESCRIPTION = """Serve a local web page that shows a run: the graph, the agents' states and allocations,
 convergence, a timeline of faults and a replay slider. A run in progress is shown live, without affecting it.
 For a folder of runs, the page shows the newest run, or all runs with --list. For the state folder of an
-agent in a standing network, or the folder of a study, it shows the ledger live. Press Ctrl-C to stop."""
+agent in a standing network, or the folder of a study, it shows the ledger live. Open the printed address,
+which holds the page's token. Press Ctrl-C to stop."""
 EXAMPLES = """examples:
   vicinal page runs/binary-tree-31-20260801-120000-1a2b   # a finished run, or one in progress
   vicinal page runs                                       # the newest one in a folder
@@ -209,7 +210,9 @@ def _print_notice(text: str) -> None:
 async def _serve_run(
     target: str, options: list[str] | None, sock: socket.socket, arguments: argparse.Namespace
 ) -> None:
+    from vicinal.broker._tasks import cancel_and_wait
     from vicinal.runner._show.page import scene
+    from vicinal.runner._show.page.event_stream import UpdateBroadcaster
     from vicinal.runner._show.page.run_follower import RunFollower
     from vicinal.runner._show.page.server import serve_until_cancelled
 
@@ -223,9 +226,21 @@ async def _serve_run(
         await asyncio.to_thread(follower.open)
         if not follower.live and follower.outcome is None:
             sys.stderr.write(f"warning: {run_dir}: the run did not finish; showing its partial record\n")
-        await serve_until_cancelled(
-            follower, sock, lambda url: _print_notice(f"page: {url}  ({run_dir}; Ctrl-C to stop)")
+        broadcaster = UpdateBroadcaster(follower)
+        serving = asyncio.create_task(
+            serve_until_cancelled(
+                broadcaster, sock, lambda url: _print_notice(f"page: {url}  ({run_dir}; Ctrl-C to stop)")
+            )
         )
+        try:
+            await asyncio.shield(serving)
+        except asyncio.CancelledError:
+            await stack.aclose()  # this ends a run that --live has started
+            if scene.read_live_info(run_dir) is None:
+                await broadcaster.hand_over_end()
+            raise
+        finally:
+            await cancel_and_wait([serving])
 
 
 def run_with_page(
@@ -250,7 +265,7 @@ def run_with_page(
         arguments.out = Path("runs") / new_run_id(name)
     elif arguments.out.exists():
         raise UserError(f"run directory {arguments.out} exists already; choose another --out")
-    with PageProcess(arguments.out, arguments.port) as page_process:
+    with PageProcess(arguments.out, arguments.port, draw_token()) as page_process:
         sys.stderr.write(f"page: {page_process.url}\n")
         try:
             code = run()
@@ -271,6 +286,7 @@ async def _start_run_subprocess(
 ) -> Path:
     """Start the scenario in a subprocess and return its run directory once that is ready to read."""
     from vicinal.runner._record.run_files.directory import new_run_id
+    from vicinal.runner._show.page import scene
 
     name = str(given.load_user_scenario(scenario).spec.name)
     if any(option.partition("=")[0] == "--out" for option in options):
@@ -292,7 +308,7 @@ async def _start_run_subprocess(
     )
     stack.push_async_callback(_terminate_run, process)
     deadline = time.monotonic() + RUN_START_TIMEOUT
-    while not (out / "live.json").exists() and not (out / "result.json").exists():
+    while not scene.has_started(out):
         if process.returncode is not None:
             raise _RunNotStartedError(process.returncode)
         if time.monotonic() > deadline:

@@ -13,6 +13,7 @@ import pytest
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.deployment import WAIT
 from tests.runner.deploy.someone import RecordingClient, address_of
+from tests.runner.show.page.conftest import locate
 from vicinal import run
 from vicinal.broker import topics
 from vicinal.broker.transport import BrokerError, BrokerRefused
@@ -83,7 +84,9 @@ def test_the_record_is_that_of_a_run_in_virtual_time(judged, recorded, virtual):
 
 @pytest.mark.extended("starts real processes")
 def test_the_page_shows_the_run_and_its_end(judged, recorded):
-    url = f"http://127.0.0.1:{judged.ports[8230]}/run"
+    judged.healthy("page")
+    url = locate((judged.folder("page") / "out").read_text().split()[1], "run")
+    assert url.startswith(f"http://127.0.0.1:{judged.ports[8230]}/run?token=")
     deadline = time.monotonic() + WAIT
     while (shown := json.load(urllib.request.urlopen(url)))["sketch"]["outcome"] is None:
         assert time.monotonic() < deadline

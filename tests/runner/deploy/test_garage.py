@@ -12,6 +12,7 @@ import time
 import urllib.request
 import uuid
 from importlib.metadata import version
+from urllib.parse import urlencode
 
 import pytest
 import yaml
@@ -84,9 +85,10 @@ def test_the_documented_commands_have_the_documented_effects(engine):
         while newest != pytest.approx([members, price, limit], abs=1e-3):
             assert time.monotonic() < deadline, f"{member}: {newest}"
             time.sleep(0.5)
+            token = execute("docker compose logs page").rpartition("?token=")[2].partition(" ")[0]
             try:
                 with urllib.request.urlopen(
-                    f"http://{address}/ledger?member={member}", timeout=WAIT
+                    f"http://{address}/ledger?{urlencode({'member': member, 'token': token})}", timeout=WAIT
                 ) as answer:
                     for each in json.load(answer)["latest"][-1:]:
                         confirmed = each["status"] == "confirmed"

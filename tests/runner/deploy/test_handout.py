@@ -15,6 +15,7 @@ import vicinal
 from tests.docs.blocks import DOCS
 from tests.runner.deploy.test_docker import WAIT, RunningProject, docker
 from tests.runner.deploy.test_docker import engine as engine
+from tests.runner.show.page.conftest import locate
 from vicinal._cli.entry_point import main
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(3 * WAIT)]
@@ -42,10 +43,10 @@ def edit_function(clone):
     )
 
 
-def wait_until_page_shows(run):
+def wait_until_page_shows(url, run):
     deadline = time.monotonic() + WAIT
     while time.monotonic() < deadline:
-        with suppress(OSError), urllib.request.urlopen("http://127.0.0.1:8230/run", timeout=WAIT) as answer:
+        with suppress(OSError), urllib.request.urlopen(locate(url, "run"), timeout=WAIT) as answer:
             if json.load(answer)["run"] == run:
                 return
         time.sleep(0.2)
@@ -54,13 +55,15 @@ def wait_until_page_shows(run):
 
 def test_each_up_runs_the_latest_edit_and_the_page_follows(clone):
     compose = ["compose", "--project-directory", clone, "-p", f"vicinal-test-{uuid.uuid4().hex[:8]}"]
+    addresses = []
     try:
         for value in ((8, 2), (2, 8)):
-            docker(*compose, "up")
+            addresses += re.findall(r"http://127\.0\.0\.1:8230/\?token=\w+", docker(*compose, "up"))
             result = vicinal.open_run(clone / "runs")
             assert result.values == dict.fromkeys(range(3), value)
-            wait_until_page_shows(result.run)
+            wait_until_page_shows(addresses[0], result.run)
             edit_function(clone)
+        assert addresses == [addresses[0]] * 2
     finally:
         docker(*compose, "down", "--volumes")
 

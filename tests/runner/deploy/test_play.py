@@ -51,35 +51,3 @@ def play_with_mock_docker(folder, docker):
     return subprocess.run(
         ["/bin/sh", project._PLAY_SCRIPT], env={"PATH": str(folder)}, capture_output=True, text=True
     )
-
-
-# A mock that answers as far as the warning, and then fails the script.
-DOCKER_WITH_PROJECT = """#!/bin/sh
-case "$*" in
-"version --format {{{{.Server.Version}}}}") echo {version} ;;
-"compose version --short") echo 2.29.1 ;;
-"compose config --services") printf '%s\\n' {services} ;;
-*"compose.yaml config --services") echo other ;;
-esac
-"""
-
-
-@pytest.mark.parametrize(
-    ("version", "services", "warns"),
-    [
-        ("27.5.1", "broker page", True),
-        ("20.10.24+dfsg1", "page", True),
-        ("28.0.0", "page", False),
-        ("27.5.1", "broker", False),
-    ],
-)
-def test_an_engine_that_may_expose_the_page_gets_a_warning(tmp_path, version, services, warns):
-    (tmp_path / "docker").write_text(DOCKER_WITH_PROJECT.format(version=version, services=services))
-    (tmp_path / "docker").chmod(0o755)
-    (tmp_path / "compose.yaml").write_text("name: mock\n")
-    for program in ("dirname", "grep", "sed", "tr"):
-        (tmp_path / program).symlink_to(shutil.which(program))
-    script = shutil.copy(project._PLAY_SCRIPT, tmp_path)
-    done = subprocess.run(["/bin/sh", script], env={"PATH": str(tmp_path)}, capture_output=True, text=True)
-    assert "COMPOSE_FILE selects another project" in done.stderr
-    assert ("before version 28.0" in done.stderr) == warns

@@ -85,7 +85,19 @@ def test_only_the_broker_holds_the_readers_login_which_only_reads_messages(proje
     run = json.loads(volumes["recorder-secrets"]["recorder.json"])["run"]
     permissions = volumes["broker-secrets"]["broker-acl"].partition("user reader")[2]
     assert permissions.strip().splitlines() == [f"topic read {run}/+/say", f"topic read {run}/+/to/+"]
-    assert list(volumes["page-secrets"]) == ["ca.pem"]
+    assert sorted(volumes["page-secrets"]) == ["ca.pem", "token"]
+
+
+def test_each_copy_of_a_project_draws_its_token_when_it_starts_and_keeps_it_for_later_runs(tmp_path):
+    (project := tmp_path / "project").mkdir()
+    assert generate(project, "--page") == 0
+    clone = shutil.copytree(project, tmp_path / "clone")
+    first, second = start(project), start(project)
+    token = first["page-secrets"]["token"]
+    assert first["page-secrets"]["ca.pem"] != second["page-secrets"]["ca.pem"]
+    assert token == second["page-secrets"]["token"] != start(clone)["page-secrets"]["token"]
+    holders = [file for file in project.rglob("*") if file.is_file() and token.encode() in file.read_bytes()]
+    assert holders == [project / "volumes/page-secrets/token"]
 
 
 @pytest.mark.extended("packs a wheel")

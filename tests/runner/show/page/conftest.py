@@ -67,7 +67,7 @@ def served() -> Iterator[Callable[..., str]]:
         processes.append(process)
         assert process.stdout is not None
         line = process.stdout.readline()
-        found = re.match(r"page: (http://127\.0\.0\.1:\d+/)", line)
+        found = re.match(r"page: (http://127\.0\.0\.1:\d+/\?token=\w+)", line)
         assert found, line
         return found[1]
 
@@ -80,6 +80,11 @@ def served() -> Iterator[Callable[..., str]]:
             process.kill()
             assert process.stdout is not None
             process.stdout.close()
+
+
+def locate(url: str, path: str) -> str:
+    """Return the address of a path on the server that has printed this address, with its token."""
+    return url.replace("/?", f"/{path}?")
 
 
 class WatchedPage:

@@ -35,9 +35,9 @@ class Recorder:
 
 
 def read_shown(follower, name="x"):
-    """Return the values that the page has for agent b, by frame."""
+    """Return the values that the page has for agent b, by round."""
     values = follower.frames.values[name][:, 1]
-    return {int(k): values[k] for k in np.flatnonzero(~np.isnan(values))}
+    return {int(k) - follower.frames.lead: values[k] for k in np.flatnonzero(~np.isnan(values))}
 
 
 def write_failure(folder):

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.runner.show.page.conftest import WAIT
+from tests.runner.show.page.conftest import WAIT, locate
 from vicinal._cli.entry_point import main
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(t
                 if line
             ]
             assert "the run failed its checks" in "".join(said)
-            with urllib.request.urlopen(f"{url}run", timeout=WAIT) as answer:
+            with urllib.request.urlopen(locate(url, "run"), timeout=WAIT) as answer:
                 assert json.load(answer)["sketch"]["verdict"]["kept"] is False
             process.send_signal(signal.SIGINT)
             assert process.stderr.read() == ""

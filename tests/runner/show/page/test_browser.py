@@ -88,7 +88,9 @@ def test_recorded_run_is_drawn_replayed_and_summarised_without_console_errors(
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
 
     assert eyes.complaints == []
-    assert all(request.startswith(url) for request in eyes.asked if not request.startswith("data:"))
+    assert all(
+        request.startswith(url.partition("?")[0]) for request in eyes.asked if not request.startswith("data:")
+    )
 
 
 @pytest.mark.extended("drives a browser")
@@ -100,7 +102,7 @@ def test_private_data_are_not_even_fetched_until_somebody_asks(
     theta = json.loads((recorded / "resolved.json").read_text())["utilities"]["agents"]["a00"]["theta"][0]
     assert f"{theta:.4g}"[:5] not in eyes.page.inner_text(".table table")
     assert "theta" not in eyes.page.inner_text(".table table")
-    assert f"{url}private" not in eyes.asked
+    assert not any("/private" in request for request in eyes.asked)
     eyes.page.click("#private")
     eyes.until("document.querySelector('.table thead').innerText.includes('theta')")
     assert f"{theta:.4g}"[:5] in eyes.page.inner_text(".table table")
@@ -133,10 +135,10 @@ def test_live_run_is_followed_and_its_end_is_seen(
     page.click("#now")
     eyes.until(f"Number(document.body.dataset.frame) > {held}")
 
-    # When the runner is terminated, the page shows the run as failed.
+    # When the runner is terminated, the page shows the run as interrupted.
     pid = json.loads((out / "live.json").read_text())["pid"]
     os.kill(pid, signal.SIGTERM)
-    eyes.until("document.querySelector('#badge').innerText.includes('failed')")
+    eyes.until("document.querySelector('#badge').innerText.includes('interrupted')")
     assert eyes.complaints == []
 
 

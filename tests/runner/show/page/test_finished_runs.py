@@ -16,7 +16,6 @@ from vicinal.interface.legend import Legend
 from vicinal.runner._record.run_files.message_diagram import DIAGRAM_FILE, FORMAT
 from vicinal.runner._show.page import result_summary, scene
 from vicinal.runner._show.page.result_summary import link_loads_and_prices, summarise_result
-from vicinal.runner.errors import UserError
 
 LOADS = quantity("load", of="link", values={"b": [0.5]})  # a link may have an agent's name
 
@@ -56,16 +55,13 @@ def test_the_status_of_a_finished_run_has_its_verdict_charts_series_and_links(sh
 @pytest.mark.parametrize(("numbers", "hidden"), [({}, 4), ({"never_finite": ["a"]}, 10)])
 def test_a_functions_error_is_infinite_until_all_estimates_are_finite(show, tmp_path, numbers, hidden):
     Recorder(tmp_path).record(4, -8.0)
-    assert (
-        show(build_result([replace(X, values=TARGETS)], numbers=numbers)).frames.count_infinite_frames()
-        == hidden
-    )
+    frames = show(build_result([replace(X, values=TARGETS)], numbers=numbers)).frames
+    assert frames.count_infinite_frames() == 1 + hidden  # the first frame is the start
 
 
-def test_a_run_that_records_nothing_is_shown_only_with_its_result(show, tmp_path):
+def test_a_run_that_records_nothing_has_values_only_with_its_result(show, tmp_path):
     loaded = load("mechanism", "record.every=0")
-    with pytest.raises(UserError, match="no rounds"):
-        open_follower(tmp_path, loaded)
+    assert open_follower(tmp_path, loaded).frames.names == []
     follower = show(build_result([quantity(values=TARGETS)], seconds=2.5), loaded)
     assert read_shown(follower) == {10: -4}
     assert follower.frames.times[10, 1] == STARTED + 2.5

@@ -155,10 +155,18 @@ def test_record_of_a_run_gives_the_same_as_its_series(recorded: Path) -> None:
 def test_a_long_vector_does_not_displace_other_series() -> None:
     frames = FrameBuffer(AGENTS)
     for agent in AGENTS:
-        add(frames, agent, range(2), **dict.fromkeys(sorted(f"allocation.{k}" for k in range(24)), 1.0))
+        add(frames, agent, range(2), **dict.fromkeys(sorted(f"allocation.{k}" for k in range(40)), 1.0))
         add(frames, agent, [2], residual=0.5, tax=2.0)
-    assert frames.names == [*(f"allocation.{k}" for k in range(10)), "tax", "residual"]
+    assert frames.names == [*(f"allocation.{k}" for k in range(MAX_SERIES - 2)), "tax", "residual"]
+    assert "lacks allocation.30 to allocation.39." in frames.describe_omitted()
     assert (frames.values["allocation.9"][:2] == 1.0).all()
+
+
+@pytest.mark.parametrize(("agents", "room"), [(12, 32), (16, 24), (100, 12)])
+def test_more_agents_leave_room_for_fewer_series(agents: int, room: int) -> None:
+    frames = FrameBuffer([f"a{k}" for k in range(agents)])
+    add(frames, "a0", [0], **{f"m{k:02}": 1.0 for k in range(40)})
+    assert (len(frames.names), len(frames.omitted)) == (room, 40 - room)
 
 
 def test_a_first_entry_does_not_displace_an_earlier_series() -> None:
@@ -204,12 +212,12 @@ def test_rows_of_unknown_agents_and_of_earlier_epochs_are_not_loaded() -> None:
     assert frames.used == 1
 
 
-def test_only_recorded_agents_get_final_values_and_all_in_the_last_frame() -> None:
+def test_all_agents_get_their_final_values_in_the_last_frame() -> None:
     frames = FrameBuffer("abc")
     add(frames, "a", [0], tax=1.0)
     add(frames, "b", [5], tax=1.0)
     frames.append_final_values(3, {agent: {"tax": 7.0} for agent in "zcba"})
-    np.testing.assert_array_equal(frames.values["tax"][5], [7.0, 7.0, np.nan])
+    np.testing.assert_array_equal(frames.values["tax"][5], [7.0, 7.0, 7.0])
 
 
 @pytest.mark.parametrize(("hides", "names"), [(True, ["x"]), (False, ["initial.x", "x"])])

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+import vicinal
 from tests.runner.show.page.followed_runs import read_event_data, write_failure
 from tests.runner.show.page.test_frames import add
 from tests.runner.show.page.test_server import ask, serving
@@ -140,3 +141,41 @@ def test_a_runs_curve_is_its_largest_error_at_the_end_of_each_frame_or_else_its_
     add(frames, "a", [0, 4, 1000], x=[9.0, 2.0, 1.5])  # a frame now has two rounds
     add(frames, "b", [4, 6], x=[2.0, 3.0])  # until round 4, the error of b is infinite
     assert convergence_curve(follower) == {"of": "error", "rounds": [5, 7, 1001], "values": [3, 2, 2]}
+
+
+async def test_a_run_that_has_been_deleted_or_replaced_is_not_opened_again(folder: Path) -> None:
+    runs, run_dir = RunGallery(folder), folder / "failed"
+    assert "failed" in (await runs.open_by_name("failed")).follower.outcome
+    shutil.rmtree(run_dir)
+    result = vicinal.run([(0, 1)], "consensus", private={0: 1, 1: 5}, lockstep=True, out=run_dir)
+    assert (await runs.open_by_name("failed")).follower.result.run == result.run
+    shutil.rmtree(run_dir)
+    assert await runs.open_by_name("failed") is None
+
+
+def read_row(eyes, name):
+    return eyes.page.locator("#runs tbody tr", has=eyes.page.get_by_role("link", name=name, exact=True))
+
+
+@pytest.mark.browser
+@pytest.mark.extended("drives a browser")
+def test_an_open_list_follows_its_runs_and_explains_its_order_and_its_limit(folder, served, eyes) -> None:
+    for name in ("second", "third", "fourth"):
+        shutil.copytree(folder / "kept", folder / name)
+    mark_run_live(folder / "cut")
+    page = eyes.page
+    eyes.open(served(folder, "--list"))
+    assert "live" in read_row(eyes, "cut").inner_text()
+    (folder / "cut/failed.json").write_text('{"error": "interrupted by Ctrl-C", "interrupted": true}')
+    read_row(eyes, "cut").get_by_text("interrupted").wait_for()
+    page.click("#runs th:text('rounds')")
+    assert page.inner_text("#facts").endswith("sorted by rounds")
+    for count, name in enumerate(("kept", "broken", "failed", "old", "second", "third", "fourth"), 1):
+        read_row(eyes, name).locator("input").click()
+        page.wait_for_selector(f"body[data-compared='{count}']")
+    read_row(eyes, "cut").locator("input").click()
+    page.wait_for_selector("#problem:has-text('at most 7')")
+    assert page.locator("#runs input:checked").count() == 7
+    shutil.rmtree(folder / "old")
+    page.wait_for_selector("body[data-compared='6']")
+    assert read_row(eyes, "old").count() == 0

@@ -69,10 +69,10 @@ import socket, vicinal
 from vicinal.runner._show import python_page
 
 class ServerWithWaitingTab(python_page.PageProcess):
-    def __init__(self, run_dir, port):
-        super().__init__(run_dir, 0)
+    def __init__(self, run_dir, port, token):
+        super().__init__(run_dir, 0, token)
         self.tab = socket.create_connection(self._socket.getsockname())
-        self.tab.sendall(b"GET /events HTTP/1.1\\r\\nHost: 127.0.0.1\\r\\n\\r\\n")
+        self.tab.sendall(f"GET /events?token={token} HTTP/1.1\\r\\nHost: 127.0.0.1\\r\\n\\r\\n".encode())
 
 def agent(config):
     yield vicinal.Say(1)

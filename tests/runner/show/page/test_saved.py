@@ -63,7 +63,7 @@ def scale_repeatedly(config):
 @pytest.mark.browser
 @pytest.mark.parametrize("factor", [0.1, -0.1, 10.0])
 def test_a_page_with_extreme_values_draws_its_curves(factor, tmp_path, eyes):
-    problem = {"protocol": scale_repeatedly, "private": {"a": factor, "b": factor}, "expected": 0}
+    problem = {"agent": scale_repeatedly, "private": {"a": factor, "b": factor}, "expected": 0}
     vicinal.run([("a", "b")], **problem, lockstep=True, plot=False, out=tmp_path / "run")
     assert main(["page", str(tmp_path / "run"), "--save", str(tmp_path / "run.html")]) == 0
     eyes.open((tmp_path / "run.html").as_uri())

@@ -26,7 +26,7 @@ def test_a_large_run_is_drawn_by_its_recorded_agents_and_their_links(
     ring = 'topology.edges=[["a", "b"], ["b", "c"], ["c", "a"]]'
     found = describe(load("function", "topology.directed=true", ring, f"record.{recording}"))
     assert (len(found.agents), len(found.facts["unrecorded"]), found.facts["edges"]) == (drawn, unrecorded, 3)
-    links = [found.agents[i] + found.agents[j] for i, j in found.edges]
+    links = sorted(found.agents[sender] + found.agents[receiver] for receiver, sender in found.edges)
     assert links == [link for link in ("ab", "bc", "ca") if set(link) <= set(found.agents)]
 
 

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 pytest.importorskip("uvicorn", reason="the page's server is not installed")
 
+TOKEN = "0123456789abcdef"
+
 
 @asynccontextmanager
 async def serving(run: Path | RunGallery) -> AsyncIterator[tuple[Any, int]]:
@@ -36,7 +38,7 @@ async def serving(run: Path | RunGallery) -> AsyncIterator[tuple[Any, int]]:
         follower.open()
     sock = open_listening_socket("127.0.0.1", 0)
     ready: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-    task = asyncio.create_task(serve_until_cancelled(follower, sock, ready.set_result))
+    task = asyncio.create_task(serve_until_cancelled(follower, sock, ready.set_result, TOKEN))
     try:
         await asyncio.wait_for(ready, WAIT)
         yield follower, sock.getsockname()[1]
@@ -46,10 +48,17 @@ async def serving(run: Path | RunGallery) -> AsyncIterator[tuple[Any, int]]:
         sock.close()
 
 
-async def ask(port: int, path: str, host: str | None = None, *headers: str) -> tuple[int, str, bytes]:
+async def ask(
+    port: int, path: str, host: str | None = None, *headers: str, token: str | None = TOKEN
+) -> tuple[int, str, bytes]:
     """Send a GET request and return the status, headers and body of the response."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
-    lines = [f"GET {path} HTTP/1.1", f"Host: {host if host is not None else f'127.0.0.1:{port}'}", *headers]
+    query = f"?token={token}" if token is not None else ""
+    lines = [
+        f"GET {path}{query} HTTP/1.1",
+        f"Host: {host if host is not None else f'127.0.0.1:{port}'}",
+        *headers,
+    ]
     writer.write("\r\n".join([*lines, "Connection: close", "", ""]).encode())
     answer = await asyncio.wait_for(reader.read(), WAIT)
     writer.close()
@@ -124,7 +133,8 @@ async def test_other_origins_are_allowed_nothing(recorded: Path) -> None:
         assert "access-control" not in head
         assert "cross-origin-resource-policy: same-origin" in head
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
-        writer.write(f"POST /run HTTP/1.1\r\nHost: localhost:{port}\r\nContent-Length: 0\r\n\r\n".encode())
+        request = f"POST /run?token={TOKEN} HTTP/1.1\r\nHost: localhost:{port}\r\nContent-Length: 0\r\n\r\n"
+        writer.write(request.encode())
         assert (await asyncio.wait_for(reader.readline(), WAIT)).split()[1] == b"405"
         writer.close()
 
@@ -166,7 +176,7 @@ async def test_server_ends_without_a_complaint_while_a_browser_listens(
 ) -> None:
     async with serving(recorded) as (_, port):
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
-        writer.write(f"GET /events HTTP/1.1\r\nHost: localhost:{port}\r\n\r\n".encode())
+        writer.write(f"GET /events?token={TOKEN} HTTP/1.1\r\nHost: localhost:{port}\r\n\r\n".encode())
         assert b"hello" in await asyncio.wait_for(reader.readuntil(b"hello"), WAIT)
     assert await asyncio.wait_for(reader.read(), WAIT) is not None
     writer.close()

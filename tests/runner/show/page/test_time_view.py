@@ -277,7 +277,7 @@ def test_stored_traces_show_no_state_of_an_earlier_epoch_and_each_outage_once(sh
     assert page.locator(".states td").all_text_contents() == ["", "", "0"]  # only the source has its hops
     show(vicinal.open_run(runs / "counter"))
     page.select_option(".view", "time")
-    assert page.locator(".absence").all_text_contents() == ["down"]
+    assert page.locator(".absence").all_text_contents() == ["crashed"]
 
 
 def point_around(config):
@@ -361,3 +361,69 @@ def test_a_growing_trace_keeps_its_layout_and_ends_like_a_whole_one(recorded, se
     reused, live, whole = page.evaluate(LAY_OUT, events)
     assert reused == 4  # all steps but the last
     assert live == whole
+
+
+async def write_to_one_who_has_returned(node):
+    if node.id != "a":
+        await asyncio.sleep(0.1)
+        node.send("a", "hello")
+    return "bye"
+
+
+@pytest.fixture
+def early_return(page, show):
+    show(
+        vicinal.run(
+            nx.complete_graph("abc"), write_to_one_who_has_returned, duration=1, virtual=True, trace=True
+        )
+    )
+    page.select_option(".view", "time")
+    page.keyboard.press("End")
+
+
+@pytest.mark.usefixtures("early_return")
+def test_a_band_ends_when_its_agent_returns_and_so_before_unused_messages_arrive(page):
+    assert page.locator(".band .ending").all_text_contents() == ["returns bye"] * 3
+    ends = "(parts) => Math.max(...parts.map((part) => part.getBBox().x + part.getBBox().width))"
+    band_end = page.locator(".band").first.locator("rect").evaluate_all(ends)
+    page.click(".log .step:has(.unused) > button")
+    assert band_end <= page.locator("path.on-screen").evaluate("(cursor) => cursor.getBBox().x")
+
+
+@pytest.mark.usefixtures("early_return")
+def test_a_click_on_a_name_shows_only_that_agents_events_and_keeps_the_step(page):
+    step, name = page.inner_text(".count"), page.locator(".spacetime .agent").nth(1)
+    name.click()
+    assert (page.inner_text(".count"), page.inner_text(".filter")) == (step, "only b ✕")
+    assert "c" not in page.locator(".log p > b").all_inner_texts()
+    name.click()
+    assert page.is_hidden(".filter")
+
+
+async def count_starts(node):
+    node.store["starts"] = node.state["starts"] = node.store.get("starts", 0) + 1
+    await asyncio.sleep(1)
+
+
+def nobody_starts_twice(net):
+    return all(state.get("starts", 0) < 2 for state in net.states.values())
+
+
+def test_a_brief_crash_has_a_label_and_the_saved_diagram_tells_of_it_and_the_failure(page, show, tmp_path):
+    faults = {"event": [{"kind": "crash", "agents": ["b"], "at": 0.1, "down": 0.001}]}
+    with pytest.raises(Failure) as caught:
+        vicinal.Simulation([("a", "b")], count_starts, faults=faults, always=[nobody_starts_twice]).run()
+    show(caught.value)
+    assert page.locator(".band .absence").all_text_contents() == ["crashed"]
+    with page.expect_download() as download:
+        page.click(".save")
+    download.value.save_as(tmp_path / "saved.svg")
+    words = " ".join(" ".join(ElementTree.parse(tmp_path / "saved.svg").getroot().itertext()).split())
+    for part in (
+        "Failure: nobody_starts_twice",
+        "crashed",
+        "0.100 s: crash b",
+        'value of "starts"',
+        "red line",
+    ):
+        assert part in words

@@ -131,7 +131,7 @@ def test_a_counterexample_shows_the_late_message_and_what_the_restart_lost(tmp_p
     assert read_step(page) == [f"client → {NAME} ask 0 held back"]
 
     page.click(".failure button:text('crash')")
-    assert page.text_content(".spacetime .absence") == "down"
+    assert page.text_content(".spacetime .absence") == "crashed"
     page.select_option(".view", "graph")
     eyes.until(f"{DRAWN}.includes('down')")
     assert page.inner_text(".states .old th") == f"{NAME} down"

@@ -1,7 +1,7 @@
 """The programs that a self-contained Compose project runs in its containers.
 
-``setup`` generates the secrets. ``record COMMAND...`` runs the recorder and then stops the other services.
-``page COMMAND...`` serves the page of each new run.
+``setup`` generates the secrets, and prints the page's address. ``record COMMAND...`` runs the recorder and
+then stops the other services. ``page COMMAND...`` serves the page of each new run.
 """
 
 from __future__ import annotations
@@ -32,12 +32,19 @@ from vicinal.runner._deploy.secrets_folder import write_private_files
 from vicinal.runner._judge import precheck
 from vicinal.runner._record.run_files import directory
 from vicinal.runner._record.run_files.run_folder import resolve_newest_run
+from vicinal.runner._show.page.address import (
+    DEFAULT_PAGE_PORT,
+    TOKEN_VARIABLE,
+    draw_token,
+    format_published_address,
+)
 from vicinal.runner.errors import UserError
 
 _RUNS_PATH = Path("/runs")
 # This timeout must be shorter than the time that Docker gives a container to stop before killing it.
 _SHUTDOWN_SECONDS = 8.0
 _NEW_RUN_POLL_SECONDS = 0.5
+_TOKEN_FILE = "token"
 
 
 def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: tuple[int, int]) -> str:
@@ -76,7 +83,9 @@ def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: 
         RECORDER: select(*recorder_secret_names(plan), *plan.modules, *plan.arrays),
     }
     if plan.page:
-        secrets[PAGE_SERVICE] = select("ca.pem")
+        # The page outlasts a run, so it keeps its token, and an open tab can show the next run.
+        token = _read_page_token(volumes) or draw_token()
+        secrets[PAGE_SERVICE] = {**select("ca.pem"), _TOKEN_FILE: token.encode()}
     for host in plan.seats:
         secrets[host.service] = {
             **select("ca.pem", *plan.modules, *host.arrays),
@@ -94,6 +103,11 @@ def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: 
     (state / layout.FINISHED).unlink(missing_ok=True)
     os.chown(state, *owner)
     return f"generated secrets for run {run}"
+
+
+def _read_page_token(volumes: Path) -> str | None:
+    file = volumes / layout.secrets_volume(PAGE_SERVICE) / _TOKEN_FILE
+    return file.read_text("ascii") if file.exists() else None
 
 
 def _print_warning(text: str) -> None:
@@ -173,6 +187,7 @@ def main(arguments: Sequence[str]) -> int:
             os.setgid(status.st_gid)
             os.setuid(status.st_uid)
             if arguments[0] == "page":
+                os.environ[TOKEN_VARIABLE] = Path(SECRETS_PATH, _TOKEN_FILE).read_text("ascii")
                 return serve_newest_run(arguments[1:], _RUNS_PATH)
             os.chdir(SECRETS_PATH)
             return run_recorder_then_shut_down(arguments[1:], state)
@@ -181,9 +196,10 @@ def main(arguments: Sequence[str]) -> int:
         owner = _recorder_user(project)
         os.chown(_RUNS_PATH, *owner)
         _RUNS_PATH.chmod(0o700)
-        sys.stdout.write(
-            prepare_new_run(project, Path(layout.VOLUMES), owner, (NON_ROOT_UID, NON_ROOT_UID)) + "\n"
-        )
+        volumes = Path(layout.VOLUMES)
+        sys.stdout.write(prepare_new_run(project, volumes, owner, (NON_ROOT_UID, NON_ROOT_UID)) + "\n")
+        if token := _read_page_token(volumes):
+            sys.stdout.write(f"page: {format_published_address(DEFAULT_PAGE_PORT, token)}\n")
     except (UserError, OSError) as error:
         sys.stderr.write(f"vicinal: {error}\n")
         return 2

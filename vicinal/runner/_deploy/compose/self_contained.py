@@ -94,6 +94,9 @@ def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: in
         for name, settings in settings_by_service.items()
     }
     setup = _setup_service(services[RECORDER], volumes)
+    if plan.page:
+        # It prints the page's address, because `up` would never return if it followed the page's log.
+        setup["environment"] = dict(services[PAGE_SERVICE]["environment"])
     if plan.arrays:  # loading the scenario copies them there
         setup["tmpfs"] = [f"/tmp:mode=1777,size={plan._limits.recorder}m"]
     return {

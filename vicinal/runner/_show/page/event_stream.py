@@ -171,6 +171,7 @@ def encode_frames(follower: RunFollower) -> bytes:
     thresholds = [frames.thresholds.get(k) for k in range(len(frames.agents))]
     ranges = frames.encode_extremes(0, frames.used)
     fields = {**frame_bounds(frames), "capacity": frames.capacity, "thresholds": thresholds, "ranges": ranges}
+    fields["omitted"] = frames.describe_omitted()
     header = json.dumps(fields, allow_nan=False).encode()
     header += b" " * (-(len(header) + 4) % 4)  # align the float32 data to 4 bytes
     return len(header).to_bytes(4, "little") + header + frames.encode_range(0, frames.used)

@@ -10,7 +10,7 @@ from vicinal._functions.measurements import ESTIMATE
 from vicinal.interface._default_evaluation import flatten_numbers
 from vicinal.runner._judge.returned_arrays import summarise_returned_arrays
 from vicinal.runner._record.run_files.final_reports import read_final_reports
-from vicinal.runner._show.page.frames import MAX_FLOAT32, MAX_SERIES
+from vicinal.runner._show.page.frames import MAX_EXACT_INTEGER, MAX_SERIES
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -25,8 +25,9 @@ def list_final_texts(
 ) -> dict[str, dict[int, str]]:
     """Return series -> index in ``agents`` -> the final value of a user's function, as Python writes it.
 
-    It covers the agents that end with a value that is infinite, NaN, or too large for a curve. The curves may
-    lack their other results too. Where a series ends with the results, those replace the last record.
+    It covers the agents that end with a value that is infinite, NaN, or has more digits than a curve. The
+    curves may lack their other results too. Where a series ends with the results, those replace the last
+    record.
     """
     last_records = _read_last_records(run_dir, loaded)
     returned = summarise_returned_arrays(result.numbers).get("values", {})
@@ -36,7 +37,7 @@ def list_final_texts(
     for index, agent in enumerate(agents):
         own = last_records.get(agent) or {}
         numbers = flatten_numbers(returned.get(agent)) or []
-        if own or any(abs(number) > MAX_FLOAT32 for number in numbers):
+        if own or any(abs(number) > MAX_EXACT_INTEGER for number in numbers):
             for name, text in (own | _name_entries(stems, numbers)).items():
                 texts[name][index] = text
     return dict(texts)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -52,7 +53,11 @@ class RunGallery:
 
     def summary_rows(self) -> list[dict[str, object]]:
         """Return one summary row per run, newest first."""
-        return [self._row(run_dir) for run_dir in list_run_directories(self.folder)]
+        rows = []
+        for run_dir in list_run_directories(self.folder):
+            with contextlib.suppress(FileNotFoundError):  # it has just been deleted
+                rows.append(self._row(run_dir))
+        return rows
 
     def _row(self, run_dir: Path) -> dict[str, object]:
         modified = run_dir.stat().st_mtime
@@ -72,6 +77,8 @@ class RunGallery:
             UserError: if the run cannot be shown, with a one-line reason.
         """
         async with self._lock:
+            if name in self._open and _is_outdated(self._open[name][0].follower):
+                await self._close_run(name)
             if name not in self._open:
                 run_dir = next(
                     (run_dir for run_dir in list_run_directories(self.folder) if run_dir.name == name), None
@@ -85,18 +92,35 @@ class RunGallery:
                     tasks.append(asyncio.create_task(_push_until_run_ends(follower, broadcaster)))
                 self._open[name] = broadcaster, tasks
                 while len(self._open) > MAX_OPEN_RUNS:
-                    oldest, oldest_tasks = self._open.pop(next(iter(self._open)))
-                    oldest.close()
-                    await cancel_and_wait(oldest_tasks)
+                    await self._close_run(next(iter(self._open)))
             entry = self._open[name] = self._open.pop(name)  # mark as most recently used
             return entry[0]
 
     async def close(self) -> None:
         """Close all open runs and stop following them."""
-        for broadcaster, tasks in self._open.values():
-            broadcaster.close()
-            await cancel_and_wait(tasks)
-        self._open.clear()
+        while self._open:
+            await self._close_run(next(iter(self._open)))
+
+    async def _close_run(self, name: str) -> None:
+        broadcaster, tasks = self._open.pop(name)
+        broadcaster.close()
+        await cancel_and_wait(tasks)
+
+
+def _is_outdated(follower: RunFollower) -> bool:
+    """Return whether the follower's run has been deleted, replaced by another, or resumed after its end."""
+    run_dir = follower.scene.run_dir
+    try:
+        meta = directory.read_meta(run_dir)
+    except UserError:  # opening it again tells what has become of it
+        return True
+    if meta.get("run") != follower.scene.meta["run"]:
+        return True
+    return (
+        follower.result is None
+        and not follower.live
+        and follower.outcome != scene.read_stored_outcome(run_dir)
+    )
 
 
 def _open_follower(run_dir: Path) -> RunFollower:
@@ -142,7 +166,7 @@ def _summarise_run(run_dir: Path) -> dict[str, object]:
     try:
         meta = directory.read_meta(run_dir)
         outcome = scene.read_stored_outcome(run_dir)
-        summary = {key: meta.get(key) for key in ("scenario", "started", "seed")}
+        summary = {key: meta.get(key) for key in ("run", "scenario", "started", "seed")}
         if outcome is None:
             return {
                 **summary,
@@ -150,7 +174,8 @@ def _summarise_run(run_dir: Path) -> dict[str, object]:
                 "text": "",
             }
         if "failed" in outcome:
-            return {**summary, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
+            state = "interrupted" if outcome.get("interrupted") else "failed"
+            return {**summary, "state": state, "text": str(outcome["failed"]).partition("\n")[0]}
         if "kept_promise" not in outcome:  # older versions did not store whether the run passed
             outcome = _summarise_verdict(run_dir, outcome)
     except UserError as error:

@@ -4,8 +4,8 @@
 import { isFree } from "./arrows.js";
 import { colour } from "./data.js";
 import { clip } from "./shorten.js";
-import { PADDING, countLeading } from "./spacing.js";
-import { STATES } from "./states.js";
+import { PADDING, countLeading, measureLabel } from "./spacing.js";
+import { STATES, titleOfOutage } from "./states.js";
 import { FONT_SIZE, INK, label, shape, widthOf } from "./svg.js";
 import { nameLinks } from "./values.js";
 
@@ -26,11 +26,12 @@ export function drawBand(agent, segments, scene, sheet) {
   const first = Math.max(0, countLeading(segments, ({ step }) => step <= sheet.first) - 1);
   const outages = scene.steps.outages.filter((outage) => outage.agent === agent && isInSight(outage, sheet));
   for (let k = first; k < segments.length && segments[k].step <= sheet.last; k++) {
-    const { step, text, isOld, caption, width } = segments[k];
+    const { step, text, isOld, caption, ending, width } = segments[k];
     const end = segments[k + 1]?.step ?? Infinity;
     if (text === null) continue;
     const fill = scene.colourOf(segments[k]);
-    for (const [from, to] of listPresences(step, end, outages)) {
+    if (ending) parts.push(...drawEnding(segments[k], fill, y, sheet));
+    for (const [from, to] of ending ? [] : listPresences(step, end, outages)) {
       const bar = spanOf(from, to, y, sheet);
       parts.push(shape("rect", { ...bar, fill, "fill-opacity": isOld ? 0.35 : 1, stroke: colour("card") }));
       if (bar.width + 1 >= width) parts.push(label(caption, bar.x + PADDING, y, { class: "value", fill: INK }));
@@ -43,6 +44,25 @@ export function drawBand(agent, segments, scene, sheet) {
     return isRepeated ? [] : listPresences(outage.from, outage.to, later).flatMap(([from, to]) => drawAbsence({ ...outage, from, to }, y, sheet));
   });
   return shape("g", { class: "band", "font-size": Math.min(FONT_SIZE, sheet.band - 1) }, ...parts, ...signs);
+}
+
+/**
+ * Return the end of a band: a value that came with the agent's return, a bar, and what it has returned.
+ * @param {Segment} segment
+ * @param {string} fill
+ * @param {number} y
+ * @param {Sheet} sheet
+ */
+function drawEnding({ step, caption, ending, width }, fill, y, { x, band, left, width: right }) {
+  const start = x(step);
+  const end = start + measureLabel(caption);
+  const box = { y: y - band / 2, height: band };
+  const parts = [shape("rect", { ...box, x: start, width, fill: colour("card") })];
+  if (caption) parts.push(shape("rect", { ...box, x: start, width: end - start, fill }));
+  if (caption && start >= left && end <= right) parts.push(label(caption, start + PADDING, y, { class: "value", fill: INK }));
+  parts.push(shape("path", { d: `M${end},${box.y}v${band}`, stroke: colour("text"), "stroke-width": 2 }));
+  if (end >= left && start + width <= right) parts.push(label(ending, end + PADDING, y, { class: "ending", fill: colour("text") }));
+  return parts;
 }
 
 /**
@@ -80,11 +100,12 @@ function listPresences(start, end, outages) {
  * @param {number} y
  * @param {Sheet} sheet
  */
-function drawAbsence({ from, to, state }, y, sheet) {
-  const { title, variable } = STATES[/** @type {keyof typeof STATES} */ (state)];
+function drawAbsence({ from, to, state, kind }, y, sheet) {
+  const title = titleOfOutage({ state, kind });
+  const { variable } = STATES[/** @type {keyof typeof STATES} */ (state)];
   const ink = colour(variable);
   const { x, width } = spanOf(from, to, y, sheet);
-  const titleWidth = widthOf(title) + 2 * PADDING;
+  const titleWidth = measureLabel(title);
   const hasTitle = titleWidth <= width;
   const d = `M${x + (hasTitle ? titleWidth : 0)},${y}H${x + width}`;
   const dashes = shape("path", { d, stroke: ink, "stroke-width": 2, "stroke-dasharray": "4 3" });

@@ -13,6 +13,7 @@ export const nameOf = (run, i) => (run.nodes ?? run.ids)[i];
 export class Data {
   constructor() {
     this.names = [];
+    this.omitted = ""; // a sentence on the series that the page lacks
     this.agents = 0;
     this.used = 0; // number of frames in use
     this.stride = 1; // rounds per frame
@@ -40,6 +41,7 @@ export class Data {
     this.thresholds = head.thresholds;
     this.generation = head.generation;
     this.names = head.names;
+    this.omitted = head.omitted;
     this.series = new Map(this.names.map((name) => [name, this._empty()]));
     this.times = this._empty();
     this._bounds(head);

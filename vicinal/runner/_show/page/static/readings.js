@@ -7,7 +7,8 @@ import { number } from "./data.js";
 /** @import { Data } from "./data.js" */
 /**
  * A value with the `word` that replaces it, or with the `date` that shows it to be older than the result.
- * @typedef {{ value: number, word?: string, date?: string }} Reading
+ * One that `isExact` has not been rounded to float32.
+ * @typedef {{ value: number, word?: string, date?: string, isExact?: boolean }} Reading
  */
 
 /** @type {Map<string, Reading>} by Python's text */
@@ -105,7 +106,7 @@ export function writeReading({ value, word, date }, format) {
  * @returns {Reading | undefined}
  */
 function parse(text) {
-  return WORDS.get(text ?? "") ?? (Number.isFinite(Number(text)) ? { value: Number(text) } : undefined);
+  return WORDS.get(text ?? "") ?? (Number.isFinite(Number(text)) ? { value: Number(text), isExact: true } : undefined);
 }
 
 /**

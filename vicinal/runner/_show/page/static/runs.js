@@ -3,14 +3,16 @@
 import uPlot from "./vendor/uPlot.js";
 import { axes, decades } from "./curves.js";
 import { number } from "./data.js";
+import { request } from "./requests.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
 const MOST = 7; // number of distinguishable line styles
+const POLL = 2000; // milliseconds between requests for the list
 const LOOKS = [["#0072b2", []], ["#d55e00", [8, 4]], ["#009e73", [3, 3]], ["#cc79a7", [10, 3, 2, 3]], ["#56b4e9", [14, 4]], ["#e69f00", [5, 2]], ["#8a8a8a", []]];
 const STATES = {
   kept: "✓ passed", partial: "? passed, but partly not checked", unchecked: "? finished, not checked",
-  broken: "✗ checks failed", failed: "✗ failed", cut: "? did not finish", live: "● live", unreadable: "? cannot be read",
+  broken: "✗ checks failed", failed: "✗ failed", interrupted: "✗ interrupted", cut: "? did not finish", live: "● live", unreadable: "? cannot be read",
 };
 const COLUMNS = [
   ["run", (run) => run.name], ["outcome", (run) => run.state], ["scenario", (run) => run.scenario ?? ""],
@@ -20,9 +22,8 @@ const COLUMNS = [
 ];
 
 class Runs {
-  constructor({ folder, runs }) {
-    Object.assign(this, { runs, sort: null, ticked: new Map() });
-    $("facts").textContent = `${runs.length} in ${folder}, the newest first`;
+  constructor() {
+    Object.assign(this, { runs: [], sort: null, ticked: new Map(), listProblem: "" });
     const head = $("runs").tHead.insertRow();
     head.append(element("th"));
     COLUMNS.forEach(([title, value], k) => {
@@ -39,10 +40,32 @@ class Runs {
     });
     $("find").addEventListener("input", () => this.draw());
     new ResizeObserver(() => this.compare()).observe($("plot"));
+  }
+
+  // Load the list again and again, because runs begin, end, and are deleted or replaced.
+  async follow() {
+    const { data, problem } = await request("/runs");
+    if (problem !== this.listProblem) showProblem(problem);
+    this.listProblem = problem;
+    if (data && (this.folder === undefined || JSON.stringify(data.runs) !== JSON.stringify(this.runs))) await this.take(data);
+    setTimeout(() => this.follow(), POLL);
+  }
+
+  async take({ folder, runs }) {
+    const before = new Map(this.runs.map((run) => [run.name, run]));
+    Object.assign(this, { folder, runs });
+    for (const name of [...this.ticked.keys()]) {
+      const run = runs.find((each) => each.name === name);
+      if (run?.run !== before.get(name)?.run) this.ticked.delete(name);
+      else if (run?.state !== before.get(name)?.state) await this.loadCurve(name);
+    }
     this.draw();
+    this.compare();
   }
 
   draw() {
+    const order = this.sort === null ? "the newest first" : `sorted by ${COLUMNS[this.sort.k][0]}`;
+    $("facts").textContent = `${this.runs.length} in ${this.folder}, ${order}`;
     const wanted = $("find").value.trim().toLowerCase();
     const rows = this.runs.filter((run) => [run.name, run.scenario, run.mechanism, run.text].join(" ").toLowerCase().includes(wanted));
     if (this.sort !== null) rows.sort((a, b) => (this.sort.down ? -1 : 1) * compare(this.sort.value(a), this.sort.value(b)));
@@ -79,19 +102,18 @@ class Runs {
   }
 
   async tick(run, box) {
+    showProblem("");
     if (!box.checked) this.ticked.delete(run.name);
-    else if (this.ticked.size >= MOST) box.checked = false;
-    else {
-      const answer = await fetch(`/runs/${encodeURIComponent(run.name)}/distance`);
-      $("problem").hidden = answer.ok;
-      if (!answer.ok) {
-        $("problem").textContent = await answer.text();
-        box.checked = false;
-        return;
-      }
-      this.ticked.set(run.name, await answer.json());
-    }
+    else await this.loadCurve(run.name);
+    box.checked = this.ticked.has(run.name);
     this.compare();
+  }
+
+  async loadCurve(name) {
+    const { data, problem } = await request(`/runs/${encodeURIComponent(name)}/distance`);
+    if (problem) showProblem(problem);
+    else if (this.ticked.size >= MOST && !this.ticked.has(name)) showProblem(`The chart compares at most ${MOST} runs. Untick another one first.`);
+    else this.ticked.set(name, data);
   }
 
   compare() {
@@ -124,6 +146,10 @@ class Runs {
   }
 }
 
+function showProblem(text) {
+  Object.assign($("problem"), { textContent: text, hidden: !text });
+}
+
 // Compare two cells, treating missing values as the largest.
 function compare(a, b) {
   if (a === undefined || a === null) return b === undefined || b === null ? 0 : 1;
@@ -131,5 +157,5 @@ function compare(a, b) {
   return typeof a === "string" ? a.localeCompare(String(b), "en", { numeric: true }) : a - b;
 }
 
-new Runs(await (await fetch("/runs")).json());
+await new Runs().follow();
 document.body.dataset.ready = "1";

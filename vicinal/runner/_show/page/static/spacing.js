@@ -3,17 +3,19 @@
 // @ts-check
 
 import { shortenApart } from "./shorten.js";
+import { titleOfOutage } from "./states.js";
 import { RETURNED } from "./steps.js";
 import { widthOf } from "./svg.js";
 import { plainText } from "./values.js";
 
-/** @import { Segment, Steps } from "./types.js" */
+/** @import { Outage, Segment, Steps } from "./types.js" */
 
 // The least pixels that each of these takes.
 const STEP = 9;
 const MESSAGE = 46;
 const ROUND = 72;
 const WAIT = 58;
+const DASH = 12; // of an outage, after its title
 export const PADDING = 5; // on each side of a label
 const MAX_LABEL = 18; // characters
 const WAIT_FACTOR = 10; // a pause counts as a wait if it takes this many times as long as a late message
@@ -55,16 +57,22 @@ export class Spacing {
       const labels = [this.name, RETURNED].flatMap((name) => Array.from(steps.values.get(name) ?? [], (text) => plainText(text, steps.digitsOf(name))));
       this.shorten = shortenApart(labels, MAX_LABEL);
     }
-    for (let k = this.places.length; k < steps.list.length; k++) this.place(steps, k);
+    const absences = steps.outages.filter(({ agent, from }) => agent !== undefined && from >= 0);
+    /** @type {Map<number, Outage[]>} */
+    const byEnd = new Map();
+    for (const outage of absences) byEnd.set(outage.to, [...(byEnd.get(outage.to) ?? []), outage]);
+    for (let k = this.places.length; k < steps.list.length; k++) this.place(steps, k, byEnd.get(k) ?? []);
     const last = (this.places.at(-1) ?? 0) + (steps.timed ? MESSAGE : ROUND);
-    this.length = Math.max(last, ...this.bands.map((band) => this.endOfLabel(band)));
+    const lasting = absences.filter(({ to }) => to >= steps.list.length);
+    this.length = Math.max(last, ...this.bands.map((band) => this.endOfLabel(band)), ...lasting.map((outage) => this.endOfTitle(outage)));
   }
 
   /**
    * @param {Steps} steps
    * @param {number} k
+   * @param {Outage[]} ending the agents' outages that end at this step
    */
-  place(steps, k) {
+  place(steps, k, ending) {
     const step = steps.list[k];
     const waited = k > 0 ? step.at - steps.list[k - 1].at : 0;
     let gap = steps.timed ? STEP : ROUND;
@@ -76,13 +84,13 @@ export class Spacing {
     for (const { type, messages = [] } of step.rows) {
       if (type === "arrive") place = Math.max(place, this.places[messages[0].leaves] + MESSAGE);
     }
+    for (const outage of ending) place = Math.max(place, this.endOfTitle(outage));
     const isOfAll = !steps.timed || step.agent === undefined; // a round, or a fault, which may interrupt a label
     for (const agent of isOfAll ? this.bands.keys() : [/** @type {number} */ (step.agent)]) {
       const band = this.bands[agent];
       if (steps.timed && isOfAll) place = Math.max(place, this.endOfLabel(band));
-      const segment = this.readSegment(steps, agent, k);
-      const last = band.at(-1);
-      if (segment.text === last?.text && segment.name === last.name && segment.isOld === last.isOld) continue;
+      const segment = keepNews(this.readSegment(steps, agent, k), band.at(-1));
+      if (segment === null) continue;
       place = Math.max(place, this.endOfLabel(band));
       band.push(segment);
     }
@@ -98,13 +106,21 @@ export class Spacing {
   readSegment(steps, agent, step) {
     const history = steps.histories[agent];
     const { state, status, recordedIn } = history[countLeading(history, (entry) => entry.step <= step) - 1];
-    const isReturn = status === "done" && (steps.list[step].isResult || !steps.timed);
+    const isReturn = status === "done" && !steps.timed;
     const name = isReturn ? RETURNED : this.name;
     const text = ["unstarted", "unknown"].includes(status) ? null : state.get(name) ?? "";
     const isOld = recordedIn !== undefined && name !== RETURNED;
-    const value = isOld ? "" : this.shorten(plainText(text ?? "", steps.digitsOf(name)));
+    const write = (/** @type {string} */ key) => this.shorten(plainText(state.get(key) ?? "", steps.digitsOf(key)));
+    const ending = status === "done" && steps.timed ? `returns ${write(RETURNED)}` : "";
+    const value = isOld || text === null || (ending && name === RETURNED) ? "" : write(name);
     const caption = isReturn && value ? `returns ${value}` : value;
-    return { step, name, text, isOld, caption, width: caption ? widthOf(caption) + 2 * PADDING : 0 };
+    return { step, name, text, isOld, caption, ending, width: measureLabel(caption) + measureLabel(ending) };
+  }
+
+  /** @param {Outage} outage */
+  endOfTitle(outage) {
+    const start = this.places[outage.from];
+    return start === undefined ? 0 : start + measureLabel(titleOfOutage(outage)) + DASH;
   }
 
   /** @param {Segment[]} band */
@@ -112,6 +128,27 @@ export class Spacing {
     const last = band.at(-1);
     return last ? this.places[last.step] + last.width : 0;
   }
+}
+
+/**
+ * Return what a segment adds to the last one of its band, or null if it adds nothing.
+ * @param {Segment} segment
+ * @param {Segment | undefined} last
+ * @returns {Segment | null}
+ */
+function keepNews(segment, last) {
+  const hasSameValue = segment.text === last?.text && segment.name === last.name && segment.isOld === last.isOld;
+  if (!hasSameValue) return segment;
+  if (segment.ending === last.ending) return null;
+  return segment.ending ? { ...segment, caption: "", width: measureLabel(segment.ending) } : segment;
+}
+
+/**
+ * Return the pixels that a label takes on a band.
+ * @param {string} text
+ */
+export function measureLabel(text) {
+  return text ? widthOf(text) + 2 * PADDING : 0;
 }
 
 /**

@@ -26,7 +26,7 @@ export const AGENT_OUTAGES = {
 export const LINK_OUTAGES = { cut: "cut", partition: "cut", "broker-kill": "cut", hold: "held" };
 const PRECEDENCE = ["left", "stopped", "down", "paused", "silent"]; // what is known hides what is inferred
 
-// Turn events {time, kind, agents, links, lasts} into outages {from, to, state, agent or link}. One without a
+// Turn events {time, kind, agents, links, lasts} into outages {from, to, state, kind, agent or link}. One without a
 // duration lasts until "back" or "heal".
 export function listOutages(events) {
   const outages = [];
@@ -37,7 +37,7 @@ export function listOutages(events) {
     for (const target of concernsLinks ? links : agents) {
       const key = String(target);
       if (state !== undefined) {
-        const outage = { from: time, to: time + (lasts ?? Infinity), state, [concernsLinks ? "link" : "agent"]: target };
+        const outage = { from: time, to: time + (lasts ?? Infinity), state, kind, [concernsLinks ? "link" : "agent"]: target };
         outages.push(outage);
         if (lasts === null) open.set(key, [...(open.get(key) ?? []), outage]);
       } else if (["back", "join", "heal"].includes(kind)) {
@@ -57,6 +57,11 @@ export function outagesWithin(outages, from, to = from) {
   return { away: new Map(ofAgents.map(({ agent, state }) => [agent, state])), cuts: current.filter(({ link }) => link) };
 }
 
+// Return what the time view calls an outage of an agent.
+export function titleOfOutage({ state, kind }) {
+  return ["crash", "amnesia"].includes(kind) ? "crashed" : STATES[state].title;
+}
+
 // Return whether the error of a failed run begins with the agent of this name, as that of its exception does.
 // For an async agent, the exception's class and the time come first.
 function blames(error, name) {
@@ -64,15 +69,23 @@ function blames(error, name) {
   return [", round ", ": ", " raised ", " in "].some((next) => text.startsWith(`agent ${name}${next}`));
 }
 
+// Return whether a run has ended without a result.
+export function hasBrokenOff({ live, outcome }) {
+  return !live && (outcome === null || outcome.failed !== undefined);
+}
+
+// Return how each agent has ended if the run has broken off, and else null.
+export function listEndStates(sketch, names) {
+  return hasBrokenOff(sketch) ? names.map((name) => (blames(sketch.outcome?.failed ?? "", name) ? "failed" : "aborted")) : null;
+}
+
 // Return every agent's state at a frame. Live statuses from the broker apply only if it is the `newest`.
 export function statesAt(data, sketch, frame, { newest, away, unrecorded, names }) {
-  const error = sketch.outcome?.failed;
-  if (error !== undefined && frame === data.last) {
-    return names.map((name, i) => (blames(error, name) ? "failed" : away.get(i) ?? "aborted"));
-  }
+  const endStates = frame === data.last ? listEndStates(sketch, names) : null;
+  if (endStates) return endStates.map((state, i) => (state === "failed" ? state : away.get(i) ?? state));
   const residuals = data.asOf("residual", frame);
   const times = data.asOf("", frame);
-  const over = !sketch.live && sketch.outcome !== null && error === undefined;
+  const over = !sketch.live && !hasBrokenOff(sketch);
   const ended = over && frame === data.last;
   // If the mechanism has no convergence threshold, the verdict says whether the agents converged.
   const playing = (limited) => (!ended ? "playing" : !data.tick && (limited || !sketch.verdict?.converged) ? "unconverged" : "done");

@@ -6,6 +6,7 @@ import { STATES } from "./states.js";
 
 const ROWS = 20;
 const DIGITS = 5;
+const MAX_EXACT_MEASUREMENT = 2 ** 24; // above this, the last digits of a whole float32 need not be the run's
 
 export class Table {
   constructor(card, run, readings, choose) {
@@ -137,7 +138,8 @@ export class Table {
     this.columns.forEach((column, k) => {
       const cell = row.cells[k];
       const reading = column.text || column.key === "degree" ? undefined : this.values.get(column.key)?.[i];
-      const text = reading ? writeReading(reading, (value) => shown(value, this.digits.get(column.key))) : shown(this.value(i, column));
+      const limit = reading?.isExact ? Number.MAX_SAFE_INTEGER : MAX_EXACT_MEASUREMENT;
+      const text = reading ? writeReading(reading, (value) => shown(value, this.digits.get(column.key), limit)) : shown(this.value(i, column));
       if (column.key === "state") {
         const look = STATES[this.states[i]];
         cell.firstChild.style.borderColor = `var(--${look.variable})`;
@@ -156,8 +158,9 @@ function ownColumns(own) {
   return [...names];
 }
 
-function shown(value, digits = DIGITS) {
-  if (typeof value === "number") return Number.isInteger(value) ? String(value) : number(value, digits);
+// Write a cell. A whole number below the `limit` gets all its digits.
+function shown(value, digits = DIGITS, limit = Number.MAX_SAFE_INTEGER) {
+  if (typeof value === "number") return Number.isInteger(value) && Math.abs(value) < limit ? String(value) : number(value, digits);
   if (Array.isArray(value)) return value.map((entry) => shown(entry)).join("  ");
   if (value !== null && typeof value === "object") return Object.entries(value).map(([k, v]) => `${k} ${shown(v)}`).join(", ");
   return value === undefined || value === null ? "–" : String(value);

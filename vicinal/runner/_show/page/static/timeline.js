@@ -14,6 +14,7 @@ export class Timeline {
     this.canvas = box.querySelector("canvas");
     this.tip = box.querySelector(".tip");
     this.events = [];
+    this.isVirtual = false;
     this.frame = 0;
     this.rates = null;
     onResize(box, () => this.draw());
@@ -40,7 +41,7 @@ export class Timeline {
         const row = document.createElement("li");
         const button = document.createElement("button");
         const when = document.createElement("b");
-        when.textContent = `${(event.time - this.data.began).toFixed(1)} s`;
+        when.textContent = this.writeTime(event);
         button.type = "button";
         button.append(when, event.text);
         button.title = event.text;
@@ -50,6 +51,13 @@ export class Timeline {
       }),
     );
     this.draw();
+  }
+
+  // With virtual time or async agents, the axis is the clock on which faults are planned, to the millisecond.
+  writeTime({ time }) {
+    const seconds = time - this.data.began;
+    const isPlanned = this.isVirtual || this.data.tick;
+    return `${isPlanned ? Number(seconds.toFixed(3)) : seconds.toFixed(1)} s`;
   }
 
   changed() {
@@ -123,7 +131,7 @@ export class Timeline {
     pen.font = "11px system-ui";
     pen.textAlign = "left";
     pen.textBaseline = "top";
-    pen.fillText(this.data.tick ? "faults over the time of the run" : `rounds per second (up to ${number(this.most, 3)}) over wall time`, 0, 1);
+    pen.fillText(this.data.tick ? "faults over the time of the run" : `rounds per second (up to ${number(this.most, 3)}) over ${this.isVirtual ? "virtual" : "wall"} time`, 0, 1);
   }
 
   ticks(pen, width, base, x) {
@@ -168,7 +176,7 @@ export class Timeline {
     const found = this.events.filter((known) => Math.abs(known.time - this.data.began - time) < near).slice(0, 4);
     this.tip.hidden = found.length === 0;
     if (found.length === 0) return;
-    this.tip.textContent = found.map((known) => `${(known.time - this.data.began).toFixed(1)} s  ${known.text}`).join("\n");
+    this.tip.textContent = found.map((known) => `${this.writeTime(known)}  ${known.text}`).join("\n");
     this.tip.style.left = `${Math.min(event.offsetX + 12, Math.max(0, width - 260))}px`;
     this.tip.style.top = "-4px";
   }

@@ -39,6 +39,7 @@ export interface Outage {
   from: number;
   to: number;
   state: string;
+  kind: string; // of the event that began it
   agent?: number;
   link?: [number, number];
 }
@@ -46,6 +47,7 @@ export interface Outage {
 export interface Steps {
   timed: boolean;
   lateAfter: number;
+  failing: number | null;
   list: Step[];
   messages: Message[];
   outages: Outage[];
@@ -63,7 +65,8 @@ export interface Segment {
   text: string | null;
   isOld: boolean; // the agent has given no record in these rounds
   caption: string;
-  width: number;
+  ending: string; // what an async agent returns here, after which its band has ended
+  width: number; // of both texts
 }
 
 /** Where the time view draws: the steps from `first` to `last` are in sight. */
@@ -79,6 +82,14 @@ export interface Sheet {
   last: number;
   x(step: number): number;
   y(agent: number): number;
+}
+
+/** What a saved time view says of its run. `filter` names the agents to which its messages are confined. */
+export interface About {
+  title: string;
+  failure: string;
+  faults: string;
+  filter: string;
 }
 
 /** What the time view draws. `past` has each agent's latest step in the causal past, or -1. */

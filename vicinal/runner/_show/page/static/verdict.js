@@ -8,6 +8,7 @@ const LOOKS = {
   unchecked: ["?", "Finished, not checked"],
   broken: ["✗", "Checks failed"],
   failed: ["✗", "The run failed"],
+  interrupted: ["✗", "The run was interrupted"],
   cut: ["?", "The run did not finish"],
   live: ["…", "The run is in progress"],
   unreachable: ["?", "The server stopped answering before the run ended"],
@@ -16,7 +17,7 @@ const LOOKS = {
 export function stateOf(sketch) {
   if (sketch.live) return sketch.isUnreachable ? "unreachable" : "live";
   if (sketch.outcome === null) return "cut";
-  if (sketch.outcome.failed !== undefined) return "failed";
+  if (sketch.outcome.failed !== undefined) return sketch.outcome.interrupted ? "interrupted" : "failed";
   return sketch.verdict.state;
 }
 
@@ -25,6 +26,7 @@ export function showVerdict(box, sketch) {
   const [sign, title] = LOOKS[state];
   const said = {
     failed: sketch.outcome?.failed,
+    interrupted: sketch.outcome?.failed?.replace(/^interrupted by /, ""),
     cut: "the record is partial and no checks were run",
     live: "the result will be checked when it finishes",
   }[state] ?? sketch.verdict?.details;
