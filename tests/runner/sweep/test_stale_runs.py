@@ -92,6 +92,17 @@ def test_the_spot_check_repeats_only_the_quickest_run_that_did_not_raise(user_mo
     assert capsys.readouterr().out == "seed 2\n" * 2  # once for each agent
 
 
+@pytest.mark.processes
+@pytest.mark.extended("starts workers")
+def test_a_sweep_with_several_jobs_is_checked_too(user_module, monkeypatch):
+    module = user_module(MODEL.format(value=SOURCES["environment"]))
+    options = {"out": "study", "seeds": 2, "jobs": 2}
+    assert sweep(module, **options) == sweep(module, **options)
+    monkeypatch.setenv("LOAD", "2")
+    with pytest.raises(vicinal.UserError, match="now differs in mean"):
+        sweep(module, **options)
+
+
 def test_runs_that_differ_every_time_are_reused(user_module):
     module = user_module(MODEL.format(value="int.from_bytes(os.urandom(6))"))
     assert sweep(module, out="study") == sweep(module, out="study", seeds=2)[:1]

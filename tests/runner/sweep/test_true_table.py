@@ -14,6 +14,8 @@ import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.runner._sweep.options import MECHANISM_METRICS
 from vicinal.runner._sweep.plotting.statistics import MeanEstimate, estimate_mean
+from vicinal.runner._sweep.preparation import choose_default_seeds
+from vicinal.runner._sweep.running.cell import SweepPlan
 
 PAIR = [(0, 1)]
 VALUES = [
@@ -37,6 +39,11 @@ def report_rule(config):
 def invert(config):
     yield vicinal.Say()
     return 1 / config.rules["x"]
+
+
+def diverge(config):
+    yield vicinal.Say()
+    return math.inf if config.seed and config.agent else 1.0
 
 
 def command(*options):
@@ -137,6 +144,20 @@ def test_an_infinite_metric_makes_its_mean_infinite():
     assert estimate_mean(table["delay"].tolist()) == MeanEstimate(2, math.inf)
     assert "diverged" in vicinal.plot_sweep(table, "delay").axes[0].get_ylabel()
     assert "Infinity" not in Path("out/cells.jsonl").read_text()  # which is no JSON
+
+
+def test_an_agent_that_returns_infinity_makes_the_summary_infinite(capsys):
+    Path("own.toml").write_text(
+        f'topology.edges = [[0, 1]]\nmechanism = {{agent = "{__name__}:diverge", expected = 1}}'
+    )
+    assert command("own.toml", "--seeds", "0-1", "--metric", "mean", "--metric", "distance", "--json") == 1
+    (combination,) = json.loads(capsys.readouterr().out)["summary"]
+    assert [(x["runs"], x["mean"]) for x in combination["metrics"].values()] == [(2, "inf")] * 2
+
+
+def test_the_timing_of_the_network_counts_as_random_if_it_is_asked_for():
+    plan = SweepPlan("convex-street-3", (), lockstep=False)
+    assert [len(choose_default_seeds(plan, {}, [name])) for name in ("cost", "virtual_seconds")] == [1, 10]
 
 
 def test_a_function_has_no_columns_of_mechanisms_and_may_use_their_names():

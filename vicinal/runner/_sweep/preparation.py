@@ -29,6 +29,9 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.running.cell import SweepPlan
     from vicinal.runner._sweep.storing.stored_digests import StoredDigests
 
+# These depend on the delays of the virtual network, which the seed sets in any scenario.
+_TIMING_METRICS = frozenset({"virtual_seconds", "seconds", "published", "retransmissions"})
+
 
 def prepare_sweep(
     plan: SweepPlan,
@@ -47,9 +50,14 @@ def prepare_sweep(
         return _prepare_from_snapshot(replace(plan, inputs=inputs), grid, seeds, out, axes, drawn)
 
 
-def choose_default_seeds(plan: SweepPlan, grid: grids.Grid) -> range:
-    """Return ten seeds for a command that names none, or one if they would all give the same runs."""
+def choose_default_seeds(plan: SweepPlan, grid: grids.Grid, shown: Iterable[str]) -> range:
+    """Return ten seeds for a command that names none, or one if they would all give the same runs.
+
+    ``shown`` has the metrics and axes that the user has named.
+    """
     seeds = range(10)
+    if not plan.lockstep and not _TIMING_METRICS.isdisjoint(shown):
+        return seeds
     grids.require_few_runs([*map(len, grid.values())])
     with use_snapshot(), _limits.enforce_limits_on_load(plan._execution, again=True):
         return seeds[:1] if grids.is_known_to_ignore_seeds(plan.source, plan.settings, grid, seeds) else seeds
