@@ -221,6 +221,8 @@ ENCODED = {
     "a byte-order mark": ("utf-8-sig", {}),
     "UTF-16 with a mark": ("utf-16", {}),
     "UTF-16 without": ("utf-16-le", {}),
+    "UTF-16 without, high byte first": ("utf-16-be", {}),
+    "a mark beside an outdated key": ("utf-8-sig", {"encoding": "cp1252"}),
     "a code page that is named": ("cp1252", {"encoding": "cp1252"}),
 }
 
@@ -256,7 +258,7 @@ REFUSED = {
     "an old code page": (
         "g.csv",
         "Łódź,b\nb,c\n".encode("cp1250"),
-        r"line 1: byte 0, 0xa3, is not UTF-8\).*cp1252",
+        r"line 1: the byte 0xa3 is not UTF-8\).*cp1252",
     ),
     "10,000 brackets": ("g.gml", "graph [ " * 10_000, "more than 100 nested brackets"),
     "10,000 elements": ("g.graphml", "<graphml>" * 10_000, "more than 100 nested elements"),
@@ -383,7 +385,7 @@ def test_scenario_is_read_in_every_encoding_with_a_byte_order_mark(tmp_path, enc
 
 def test_a_scenario_in_a_code_page_is_refused_by_its_line(tmp_path):
     (tmp_path / "s.toml").write_bytes("seed = 1\ntitle = 'Köln'\n".encode("cp1252"))
-    with pytest.raises(ScenarioError, match="line 2: byte 19, 0xf6, is not UTF-8; expected a TOML file"):
+    with pytest.raises(ScenarioError, match="line 2: the byte 0xf6 is not UTF-8; expected a TOML file"):
         load_scenario(tmp_path / "s.toml")
 
 

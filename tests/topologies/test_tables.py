@@ -105,25 +105,45 @@ def test_doubtful_numbers_are_refused(a, b, message, tmp_path):
         values(tmp_path / "t.csv", [("a", "b")])
 
 
-def test_a_western_excel_file_is_read_with_a_notice(tmp_path):
+def test_a_table_in_a_code_page_is_read_once_that_is_stated(tmp_path):
     path = tmp_path / "t.csv"
     path.write_text("agent;value;Größe (m³)\r\nKöln;1;\r\nNew York;2;\r\nBonn;3;\r\n", "cp1252")
-    loaded = scenario_from_arguments(
-        TOWNS, utilities={"file": str(path), "columns": ["value"]}, agent=MINIMUM
-    )
+    keys = {"file": str(path), "columns": ["value"]}
+    with pytest.raises(ScenarioError, match=r"line 1: the byte 0xf6 .*CSV UTF-8.*utilities\.encoding"):
+        scenario_from_arguments(TOWNS, utilities=keys, agent=MINIMUM)
+    loaded = scenario_from_arguments(TOWNS, utilities=keys | {"encoding": "cp1252"}, agent=MINIMUM)
     assert loaded.resolved()["environment"]["values"] == dict(zip(IDS, ([1], [2], [3]), strict=True))
-    assert any('read as cp1252; set `encoding` if "Größe" is wrong' in note for note in loaded.notes)
-    path.write_text("São Paulo,Besançon\n", "cp1252")
-    assert 'if "São" is wrong' in reading.read_graph_file("topology", path.name, tmp_path).notes[-1]
+
+
+def test_ballots_in_a_code_page_are_read_once_that_is_stated(tmp_path):
+    path = tmp_path / "t.csv"
     path.write_text("agent,Café,Tea\na,1,2\nb,3,4\n", "cp1252")
-    assert preference_files.read_preference_file(path).names == ("Café", "Tea")
-    assert "cp1252" in preference_files.read_preference_file(path).notes[0]
+    with pytest.raises(Invalid, match=r"CSV UTF-8.*environment\.encoding"):
+        preference_files.read_preference_file(path)
+    assert preference_files.read_preference_file(path, encoding="cp1252").names == ("Café", "Tea")
+
+
+def test_only_a_workbook_with_several_filled_sheets_needs_the_key_sheet(tmp_path):
+    book = pytest.importorskip("openpyxl").Workbook()
+    book.active["A1"].number_format = "0.00"  # a style fills no sheet
+    book.create_sheet("Edges").append(["a", "b"])
+    book.save(tmp_path / "g.xlsx")
+    assert list(reading.read_graph_file("topology", "g.xlsx", tmp_path).nodes) == ["a", "b"]
+    book.create_sheet("Old").append([0, 0])
+    book.save(tmp_path / "g.xlsx")
+    with pytest.raises(Invalid, match="the sheets Edges, Old are filled; name one as `sheet`"):
+        reading.read_graph_file("topology", "g.xlsx", tmp_path)
+    assert list(reading.read_graph_file("topology", "g.xlsx", tmp_path, worksheet="Edges").nodes) == [
+        "a",
+        "b",
+    ]
 
 
 @pytest.mark.parametrize(
     "name",
     [
-        "Wrocław".encode("cp1250"),
+        "Köln".encode("cp1252"),
+        "Plzeň".encode("cp1250"),
         "Москва".encode("cp1251"),
         "Αθήνα".encode("cp1253"),
         "東京".encode("shift_jis"),
@@ -131,7 +151,7 @@ def test_a_western_excel_file_is_read_with_a_notice(tmp_path):
         "Köln".encode("cp1252") + " Süd".encode(),
     ],
 )
-def test_other_code_pages_are_not_guessed(tmp_path, name):
+def test_no_code_page_is_guessed(tmp_path, name):
     (tmp_path / "g.csv").write_bytes(name + b",b\n")
     with pytest.raises(Invalid, match=r"is not UTF-8.*topology\.encoding"):
         reading.read_graph_file("topology", "g.csv", tmp_path)
@@ -332,11 +352,11 @@ def test_a_worksheet_with_too_many_cells_is_refused_before_it_is_parsed(tmp_path
     book.save(tmp_path / "t.xlsx")
     monkeypatch.setattr(table_loading, "MAX_WORKSHEET_CELLS", 10)
     if sheet:
-        assert table_loading.load_table_text(tmp_path / "t.xlsx", [], sheet=sheet) == '"1","2"\n'
+        assert table_loading.load_table_text(tmp_path / "t.xlsx", sheet=sheet) == '"1","2"\n'
         return
     monkeypatch.delattr(openpyxl, "load_workbook")
     with pytest.raises(table_loading.UnreadableFile, match="more than 10 cells"):
-        table_loading.load_table_text(tmp_path / "t.xlsx", [])
+        table_loading.load_table_text(tmp_path / "t.xlsx", sheet="Sheet")
 
 
 def test_the_names_in_a_frame_may_stand_under_an_empty_heading():

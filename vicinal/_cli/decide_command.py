@@ -120,8 +120,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "(repeat it for first and last names; default: detected)",
     )
     add("--decimal", choices=(".", ","), metavar="MARK", help="decimal mark, . or , (default: detected)")
-    add("--encoding", metavar="NAME", help="character encoding, such as cp1250 (default: detected)")
-    add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook (default: the first)")
+    add("--encoding", metavar="NAME", help="encoding of files that are not UTF-8 or UTF-16, such as cp1252")
+    add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook, if several are filled")
     add_set_argument(parser, "override a key of the scenario: --set mechanism.rounds=500 (repeatable)")
     add("--seed", type=int, metavar="S", help="seed of the draw (default: 0)")
     add("--out", type=Path, metavar="DIR", help="run directory (default: runs/<run id>)")
@@ -183,5 +183,5 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
         # The error names keys of a scenario file, but the user gave command-line options. Replace each key
         # with the corresponding option.
         text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
-        raise UserError(text.replace("environment.file: ", "")) from None
+        raise UserError(text.replace("environment.file: ", "").replace("`sheet`", "--sheet")) from None
     return loaded._with_notes((*(with_name("doubtful-file", note) for note in notes), *loaded.notes))

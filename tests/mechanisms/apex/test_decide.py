@@ -158,11 +158,13 @@ def test_hold_keeps_a_bid_that_wins_the_favourite():
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize(("option", "winner"), [("", "Tea"), ("--sheet=May", "Soup")])
+@pytest.mark.parametrize(("option", "winner"), [("--sheet=April", "Tea"), ("--sheet=May", "Soup")])
 def test_a_workbook_gives_the_winner_of_the_chosen_sheet(option, winner, capsys):
     with pd.ExcelWriter("t.xlsx") as book:
         for sheet, tea in (("April", 9.5), ("May", 0.5)):
             pd.DataFrame({"Name": ["Ada", "Ben"], "Tea": tea, "Soup": 4}).to_excel(book, sheet_name=sheet)
+    assert main(["decide", "vote", "t.xlsx"]) == 2
+    assert "the sheets April, May are filled; name one as --sheet" in capsys.readouterr().err
     assert main(f"decide vote t.xlsx {option} --out=run --set=mechanism.rounds=100".split()) == 0
     assert f"winner: {winner}" in capsys.readouterr().out
 

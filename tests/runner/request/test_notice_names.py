@@ -106,12 +106,9 @@ def test_savemat_writes_a_notice_as_its_text():
     assert scipy.io.loadmat("notice.mat")["notice"].tolist() == ["text"]
 
 
-@pytest.mark.parametrize(
-    ("ignored", "encoding", "passes"),
-    [("islands", "utf-8", True), ("doubtful-file", "utf-8", True), ("islands", "cp1252", False)],
-)
-def test_either_name_silences_the_islands_of_a_matrix_unless_more_is_in_doubt(ignored, encoding, passes):
-    Path("g.csv").write_text(",a,b,ü\na,0,2.5,inf\nb,2.5,0,inf\nü,inf,inf,0\n", encoding)
+@pytest.mark.parametrize("ignored", ["islands", "doubtful-file"])
+def test_either_name_silences_the_islands_of_a_matrix(ignored):
+    Path("g.csv").write_text(",a,b,ü\na,0,2.5,inf\nb,2.5,0,inf\nü,inf,inf,0\n", "utf-8")
     overrides = {"notices.ignore": [ignored, "changed-types"], "notices.strict": True}
     overrides["topology.format"] = "matrix"
     given = []
@@ -119,7 +116,8 @@ def test_either_name_silences_the_islands_of_a_matrix_unless_more_is_in_doubt(ig
         "g.csv", agent=send_point, overrides=overrides, lockstep=True, plot=False, warn=given.append
     )
     assert [notice.name for notice in result.notices if "not connected" in notice] == ["doubtful-file"]
-    assert result.passed == (not given) == passes
+    assert result.passed
+    assert not given
 
 
 @pytest.mark.parametrize("ignored", BOTH)

@@ -6,7 +6,7 @@ lists, and refuses what a build cannot reach.
 
 from __future__ import annotations
 
-import codecs
+import json
 import re
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
@@ -75,8 +75,6 @@ def _read_text(path: Path) -> str:
         data = path.read_bytes()
     except OSError as error:
         raise UserError(f"--requirements {path}: {error.strerror}; expected a requirements file") from None
-    # `pip freeze > FILE` writes UTF-16 in Windows PowerShell.
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return data.decode("utf-16", "replace")
-    # Only comments have characters outside ASCII, so their encoding does not matter.
-    return data.decode("utf-8-sig", "replace")
+    # `pip freeze > FILE` writes UTF-16 in Windows PowerShell. Only comments have characters outside ASCII, so
+    # a code page does not matter.
+    return data.decode(json.detect_encoding(data), "replace")
