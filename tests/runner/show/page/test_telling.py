@@ -235,6 +235,7 @@ def test_a_tab_is_live_only_with_a_server_and_gets_the_end_before_that_stops(eye
             page.route("**/events", lambda route: route.abort())
             eyes.open(next(line.split()[1] for line in script.stderr if line.startswith("page: http")))
             eyes.until("document.querySelector('#badge').textContent === 'no connection'")
+            eyes.until("document.querySelector('.table tbody').textContent.includes('not known')")
             notice = page.locator("#problem").bounding_box()
             assert notice["y"] + notice["height"] <= page.locator("#watch").bounding_box()["y"]
             page.unroute("**/events")

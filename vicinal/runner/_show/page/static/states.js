@@ -11,6 +11,7 @@ export const STATES = {
   unconverged: { title: "ended, not converged", variable: "setup", hollow: false },
   failed: { title: "failed", variable: "down", hollow: false },
   aborted: { title: "ended", variable: "unknown", hollow: false },
+  unheard: { title: "not known", variable: "unknown", hollow: true },
   left: { title: "left", variable: "unknown", hollow: true, sign: "–" },
   stopped: { title: "stopped", variable: "down", hollow: true, sign: "cross" },
   down: { title: "down", variable: "down", hollow: true, sign: "cross" },
@@ -81,6 +82,7 @@ export function listEndStates(sketch, names) {
 
 // Return every agent's state at a frame. Live statuses from the broker apply only if it is the `newest`.
 export function statesAt(data, sketch, frame, { newest, away, unrecorded, names }) {
+  if (newest && sketch.isUnreachable) return names.map(() => "unheard"); // the run may have ended with its server
   const endStates = frame === data.last ? listEndStates(sketch, names) : null;
   if (endStates) return endStates.map((state, i) => (state === "failed" ? state : away.get(i) ?? state));
   const residuals = data.asOf("residual", frame);
