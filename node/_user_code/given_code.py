@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
@@ -28,11 +29,13 @@ class GivenCode:
     Attributes:
         objects: its functions and classes, by ``module:name``.
         message_classes: the declared classes that it has sent or copied, by their names in messages.
+        modules: the modules in which it has looked up names. The calls within it share this table.
     """
 
     def __init__(self, outer: GivenCode | None = None) -> None:
         self.objects: dict[str, Any] = dict(outer.objects) if outer else {}
         self.message_classes: dict[str, type] = dict(outer.message_classes) if outer else {}
+        self.modules: dict[str, object] = outer.modules if outer else {}
 
     def __reduce__(self) -> tuple[type[GivenCode], tuple[()]]:
         """Leave the code out of the pickle of a result, since most of it has no name in another process."""
@@ -44,11 +47,25 @@ class GivenCode:
 
 
 GIVEN_CODE: ContextVar[GivenCode | None] = ContextVar("given_code", default=None)
+_calls_under_way: set[GivenCode] = set()
 
 
-def keep_given_code() -> AbstractContextManager[None]:
+@contextmanager
+def keep_given_code() -> Iterator[None]:
     """Return the context of a new call."""
-    return GivenCode(GIVEN_CODE.get()).use()
+    code = GivenCode(GIVEN_CODE.get())
+    try:
+        _calls_under_way.add(code)
+        with code.use():
+            yield
+    finally:
+        _calls_under_way.discard(code)
+
+
+def has_other_calls_under_way() -> bool:
+    """Return whether another thread or task is in a call, apart from those that the current one lies in."""
+    own = get_imported_modules()
+    return any(code.modules is not own for code in list(_calls_under_way))
 
 
 def keeps_given_code(function: Callable[_Arguments, _Returned]) -> Callable[_Arguments, _Returned]:
@@ -67,3 +84,9 @@ def get_given_objects() -> dict[str, Any]:
     """Return the ``objects`` of the current call. Outside a call, return a new, empty table."""
     code = GIVEN_CODE.get()
     return {} if code is None else code.objects
+
+
+def get_imported_modules() -> dict[str, object]:
+    """Return the ``modules`` of the current call. Outside a call, return a new, empty table."""
+    code = GIVEN_CODE.get()
+    return {} if code is None else code.modules

@@ -1,10 +1,12 @@
 """Test when a module that a script has imported and configured is run again."""
 
 import importlib
+import importlib.util
 import os
 import py_compile
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -61,11 +63,103 @@ def test_a_quick_edit_that_python_has_missed_takes_effect(source):
     assert run_step() == 3
 
 
-def test_writing_to_the_modules_log_is_no_edit(source):
-    edit(source, SOURCE + "LOG = open(__file__.replace('stepping.py', 'log.txt'), 'a')", LONG_AGO + 60)
+def test_an_edited_function_takes_effect_where_python_writes_no_bytecode(source):
+    Path(importlib.util.cache_from_source(source)).unlink()
+    importlib.import_module("stepping")
+    edit(source, SOURCE.replace("return STEP", "return 3 * STEP"), time.time())
+    assert run_step() == 3
+
+
+def test_a_file_that_the_module_writes_causes_no_reload(source):
+    writing = "    __import__('pathlib').Path(__file__).with_name('steps.log').write_text(str(STEP))\n"
+    edit(source, SOURCE.replace("    return", f"{writing}    return"), LONG_AGO + 60)
     module = importlib.import_module("stepping")
+    for step in (2, 3, 4, 5):
+        module.STEP = step
+        assert run_step() == step
+
+
+@pytest.mark.parametrize(
+    ("default", "is_before_first_run"), [("1", True), ("1", False), ("abs(-1)", False)], ids=str
+)
+def test_an_edit_that_would_lose_an_assigned_value_is_refused_with_advice_that_works(
+    source, default, is_before_first_run
+):
+    text = SOURCE.replace("= 1", f"= {default}")
+    edit(source, text, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    if is_before_first_run:
+        module.STEP = 2
+    run_step()
     module.STEP = 2
-    with module.LOG:
-        assert run_step() == 2
-        os.utime(module.LOG.name, (LONG_AGO, LONG_AGO))
-        assert run_step() == 2
+    edit(source, text.replace("return STEP", "return 10 * STEP"), time.time())
+    for _ in range(2):
+        with pytest.raises(vicinal.ScenarioError, match=r"stepping\.STEP.*importlib\.reload\(stepping\)"):
+            run_step()
+    assert module.STEP == 2
+    importlib.reload(module)
+    module.STEP = 2
+    assert [run_step(), run_step()] == [20, 20]
+
+
+def test_variables_that_the_module_changes_itself_allow_a_reload(source):
+    own = """
+SEEN = [0]
+READY = False
+def prepare():
+    global READY
+    READY = True
+    SEEN.append(1)
+"""
+    edit(source, SOURCE + own, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    run_step()
+    module.prepare()
+    edit(source, SOURCE.replace("= 1", "= 3") + own, time.time())
+    assert (run_step(), module.STEP) == (3, 3)
+
+
+@pytest.mark.parametrize("mistake", ["(22", "1 / 0"])
+def test_a_module_with_an_error_stays_as_it_was_until_it_is_mended(source, mistake):
+    module = importlib.import_module("stepping")
+    run_step()
+    edit(source, SOURCE.replace("= 1", f"= {mistake}"), time.time())
+    for _ in range(2):
+        with pytest.raises(vicinal.ScenarioError, match="importing it raised"):
+            run_step()
+    assert module.STEP == 1
+    edit(source, SOURCE.replace("= 1", "= 333"), time.time())
+    assert vicinal.run([(0, 1)], module.step, lockstep=True).values[0] == 333
+    assert importlib.reload(module).STEP == 333
+
+
+WAITING = """
+import threading
+import vicinal
+STEP = 1
+halfway, go_on = threading.Event(), threading.Event()
+def step(config):
+    yield vicinal.Say()
+    if config.rules.get("waits"):
+        halfway.set()
+        assert go_on.wait(200)
+    return STEP
+"""
+
+
+def test_a_call_keeps_its_code_while_another_one_uses_the_edited_module(source):
+    edit(source, WAITING, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(vicinal.run, [(0, 1)], module.step, rules={"waits": True}, lockstep=True)
+        go_on = module.go_on
+        try:
+            assert module.halfway.wait(200)
+            edit(source, WAITING.replace("= 1", "= 100"), time.time())
+            assert vicinal.run([(0, 1)], module.step, lockstep=True).values[0] == 100
+        finally:
+            go_on.set()
+        assert first.result().values == {0: 1, 1: 1}
+    assert (run_step(), module.STEP) == (100, 100)
+    module.STEP = 7
+    assert run_step() == 7
