@@ -50,8 +50,9 @@ export function addCaption(drawing, about, scene, sheet) {
  */
 function explain(drawing, { filter }, { steps, step, name, past }, { first, last }) {
   const hasLosses = steps.messages.some(({ fate, leaves, ends }) => fate === "lost" && leaves <= last && ends >= first);
+  const end = Number.isFinite(steps.list[last].at) ? steps.nameStep(last) : "the end";
   return [
-    `Time runs to the right, not to scale, from ${steps.nameStep(first)} to ${steps.nameStep(last)}.`,
+    `Time runs to the right, not to scale, from ${steps.nameStep(first)} to ${end}.`,
     `Each band is an agent${steps.values.has(name) ? `, and shows its value of "${name}"` : ""}.`,
     `Arrows are ${filter ? `the messages of ${filter}` : "messages"}${hasLosses ? ", and a cross ends a lost one" : ""}.`,
     ...Object.entries(KEY).filter(([selector]) => drawing.querySelector(selector)).map(([, sentence]) => sentence),
