@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from vicinal.broker import topics
 from vicinal.broker.cluster import cluster_section, mqtt_section, server_name, tls_section
-from vicinal.broker.transport import PACKET_LIMIT, BrokerError
+from vicinal.broker.transport import PACKET_LIMIT, BrokerError, join_host_and_port
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 
 if TYPE_CHECKING:
@@ -240,7 +240,7 @@ def nats_config(
     return f"""\
 server_name: {server_name(member)}
 listen: "127.0.0.1:-1"
-mqtt {{ listen: "{host}:{port}"{tls_section(files)}{replicas} }}
+mqtt {{ listen: "{join_host_and_port(host, port)}"{tls_section(files)}{replicas} }}
 {cluster_settings}\
 jetstream {{ store_dir: {_quote_for_nats(store_dir)}, max_memory_store: 64MB, max_file_store: 1GB }}
 {limits}{nats_users(grants)}"""

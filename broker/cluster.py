@@ -11,6 +11,8 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from vicinal.broker.transport import join_host_and_port
+
 # The maximum number of replicas of retained messages. The number is set explicitly. Otherwise NATS would
 # choose it when the first client connects, possibly before all servers are up.
 _MAX_REPLICAS = 3
@@ -84,7 +86,7 @@ def cluster_section(member: ClusterServer, files: tuple[str, str] | None, ca: st
     host, port = member.places[member.number]
     others = [address for k, address in enumerate(member.places) if k != member.number]
     routes = [
-        f"nats://route:{member.password}@{_bracket_ipv6_host(peer_host)}:{peer_port}"
+        f"nats://route:{member.password}@{join_host_and_port(peer_host, peer_port)}"
         for peer_host, peer_port in others
     ]
     tls = ""
@@ -97,12 +99,8 @@ def cluster_section(member: ClusterServer, files: tuple[str, str] | None, ca: st
     return f"""\
 cluster {{
   name: vicinal
-  listen: "{_bracket_ipv6_host(host)}:{port}"
+  listen: "{join_host_and_port(host, port)}"
   authorization {{ user: route, password: {json.dumps(member.password)}, timeout: {HANDSHAKE_TIMEOUT} }}
   routes: {json.dumps(routes)}
 {tls}}}
 """
-
-
-def _bracket_ipv6_host(host: str) -> str:
-    return f"[{host}]" if ":" in host else host

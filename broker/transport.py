@@ -63,6 +63,11 @@ class NotPermitted(BrokerError):
     """
 
 
+def join_host_and_port(host: str, port: int) -> str:
+    """Return ``host:port`` as a URL spells it, where an IPv6 address stands in brackets."""
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
 @dataclass(frozen=True, slots=True)
 class Address:
     """A broker's address, with credentials and TLS settings.
@@ -91,7 +96,7 @@ class Address:
     _is_login_decoded: bool = field(default=False, repr=False, compare=False)
 
     def __str__(self) -> str:
-        return f"{'mqtts' if self.tls else 'mqtt'}://{self.host}:{self.port}"
+        return f"{'mqtts' if self.tls else 'mqtt'}://{join_host_and_port(self.host, self.port)}"
 
     def _describe_refusal(self, reason: object) -> str:
         """Return the error message for a refused connection. It shows no part of the password."""

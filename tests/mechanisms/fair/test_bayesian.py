@@ -7,6 +7,7 @@ import math
 import random
 
 import pytest
+import scipy.optimize
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -37,7 +38,11 @@ from vicinal.mechanisms.fair._protocol.interim import (
 )
 from vicinal.mechanisms.fair._protocol.outcome_rules import clarke_outcome, posted_price_outcome
 from vicinal.mechanisms.fair._protocol.reports import InvalidTaxTable
-from vicinal.mechanisms.fair._protocol.tax_program import TypeProfileGame, tabulate_type_profiles
+from vicinal.mechanisms.fair._protocol.tax_program import (
+    TaxProgramUnsolved,
+    TypeProfileGame,
+    tabulate_type_profiles,
+)
 from vicinal.node.protocol import lockstep
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
@@ -416,3 +421,11 @@ def test_unimplementable_allocation_is_refused_naming_the_types(tmp_path):
     expected_ = r"mechanism\.eps: got 16: not implementable: no taxes .* for types 0\.75 and 1: one of them"
     with pytest.raises(UserError, match=expected_):
         run("fair-linear-50", overrides=[fair], lockstep=True, out=tmp_path / "run")
+
+
+def test_a_faulty_linear_program_does_not_prove_condition_b(monkeypatch):
+    faulty = scipy.optimize.linprog([1], A_eq=[[1e16]], b_eq=[1])
+    assert faulty.status == 2  # as for an infeasible one
+    monkeypatch.setattr(scipy.optimize, "linprog", lambda *arguments, **options: faulty)
+    with pytest.raises(TaxProgramUnsolved, match="not decided"):
+        joint(2, [0.1, 0.2, 0.3, 0.4]).satisfies_condition_b()

@@ -136,6 +136,14 @@ def test_a_run_raises_the_limit_as_far_as_it_may(monkeypatch: pytest.MonkeyPatch
         open_files.raise_open_file_limit(80, 31)
 
 
+@pytest.mark.parametrize("processes", [2, 31])
+def test_a_run_with_two_hosts_is_not_advised_to_use_two(processes, monkeypatch):
+    monkeypatch.setattr(resource, "getrlimit", lambda which: (50, 100))
+    with pytest.raises(UserError, match=r"broker\.connections") as refusal:
+        open_files.raise_open_file_limit(80, processes)
+    assert ("hosts" in str(refusal.value)) == (processes > 2)
+
+
 def test_connections_of_hosts_need_fewer_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource, "getrlimit", lambda which: (200, 200))
     assert machine_checks.check_open_file_limit(1000, 2).verdict == "broken"

@@ -105,3 +105,15 @@ def test_the_commissioned_number_of_periods_suffices_for_every_schedule(turn):
         steps = [(time, x) for time, (x,) in limits.build_schedule_steps(900, 30, number)]
         longest = max(longest, len(profiles.convert_steps(steps, wiring, 900 * (number - 1))))
     assert count_future_steps(turn, 900) - 3 <= longest <= count_future_steps(turn, 900)
+
+
+@pytest.mark.parametrize("location", ["EV", "Cable", "Body"])
+def test_another_meter_does_not_replace_that_of_the_outlet(location):
+    samples = [{"value": "5000", "location": "Outlet"}, {"value": "900", "location": location}]
+    (reading,) = parse_meter_values([{"sampled_value": samples}], volts=230, now=0)
+    assert reading.register == 5
+
+
+def test_a_time_may_end_in_a_small_z():
+    entry = {"timestamp": "1970-01-01t00:01:00z", "sampled_value": [{"value": "5000"}]}
+    assert parse_meter_values([entry], volts=230, now=0)[0].time == 60

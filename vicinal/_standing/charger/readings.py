@@ -20,6 +20,8 @@ _FACTORS = {
     CURRENT: {"": 1.0, "a": 1.0},
 }
 _PHASES = ("L1", "L2", "L3")
+# These locations measure the car, the cable and the charger's own body, and not what the outlet delivers.
+_OTHER_METERS = ("ev", "cable", "body")
 # A car counts as charging above this power in kW. One phase at 6 A and 120 V gives 0.72 kW.
 CHARGING_KILOWATTS = 0.5
 
@@ -53,7 +55,7 @@ def longest_silence(sample_seconds: float) -> float:
 def parse_timestamp(text: object) -> float | None:
     """Return the Unix time of an OCPP timestamp, or None if it is invalid. The default zone is UTC."""
     try:
-        time = datetime.fromisoformat(str(text).strip())
+        time = datetime.fromisoformat(str(text).strip().upper())
         return (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp()
     except (ValueError, OverflowError):
         return None
@@ -89,7 +91,7 @@ def parse_meter_values(
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The samples of one time that may be needed. ``outlet`` holds those of all locations but ``Inlet``."""
+    """The samples of one time that may be needed. Those without a location count for the ``outlet``."""
 
     time: float
     outlet: list[_Sample]
@@ -110,8 +112,9 @@ def _split_entry(entry: Any, now: float) -> _Entry:
             continue
         if sample.get("context") == "Transaction.Begin":  # some chargers repeat it beside the present value
             continue
-        is_inlet = sample.get("location", "").lower() == "inlet"
-        (split.inlet if is_inlet else split.outlet).append(sample)
+        location = sample.get("location", "").lower()
+        if location not in _OTHER_METERS:
+            (split.inlet if location == "inlet" else split.outlet).append(sample)
     return split
 
 

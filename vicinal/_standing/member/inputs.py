@@ -83,7 +83,7 @@ def _parse_time(value: object) -> float:
     )
     if isinstance(value, str):
         try:
-            value = datetime.fromisoformat(value)
+            value = datetime.fromisoformat(value.upper())
         except ValueError:
             raise error from None
     if isinstance(value, datetime) and value.tzinfo is not None:

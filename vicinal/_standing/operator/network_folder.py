@@ -171,7 +171,6 @@ class NetworkFolder:
         certificate, key = (str(directory / Path(name).name) for name in (CERTIFICATE_FILE, KEY_FILE))
         tls = (certificate, key) if self.address.tls else None
         if program == "nats":
-            host = f"[{host}]" if ":" in host else host
             return {"nats.conf": access.nats_config(grants, host, port, str(directory), files=tls)}
         text = access.mosquitto_config(host, port, str(directory / "acl"), str(directory / "passwords"))
         # Do not use the user name as the client id. Client ids must be unique, but an owner connects several

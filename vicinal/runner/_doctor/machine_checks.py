@@ -18,6 +18,7 @@ from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
 from vicinal.runner._doctor.diagnosis import Diagnosis
 from vicinal.runner._launch.launchers import open_files, platform_support
+from vicinal.runner._request.sharing_advice import advise_sharing
 from vicinal.runner._threads.blocking import run_blocking
 from vicinal.runner.errors import UserError
 
@@ -58,7 +59,7 @@ def check_open_file_limit(connections: int, processes: int) -> Diagnosis:
         return Diagnosis("open files", "ok", observed)
     if open_files.limit_allows(hard, needed):
         return Diagnosis("open files", "ok", f"{observed}; a run raises the limit automatically")
-    remedy = f'the hard limit is {hard:,}: use --hosts 2 with broker.connections = "group"'
+    remedy = f"the hard limit is {hard:,}: use {advise_sharing(processes)}"
     return Diagnosis("open files", "broken", observed, remedy)
 
 
@@ -72,7 +73,8 @@ def check_process_limit(count: int) -> Diagnosis:
         soft, _ = resource.getrlimit(resource.RLIMIT_NPROC)
         observed += f"; limit {_limit(soft)}"
         if soft != resource.RLIM_INFINITY and soft < count + 8:
-            return Diagnosis("processes", "broken", observed, f"ulimit -u {count + 64}, or --hosts {cores}")
+            fewer = f", or --hosts {cores}" if cores < count else ""
+            return Diagnosis("processes", "broken", observed, f"ulimit -u {count + 64}{fewer}")
     if count > 100 * cores:
         return Diagnosis("processes", "poor", observed, f"expect slow rounds: --hosts {cores}, or --virtual")
     return Diagnosis("processes", "ok", observed)

@@ -44,20 +44,31 @@ def prepare_conic_solver(
     """
     if not square.shape[0]:
         return lambda linear: ClarabelResult(linear, "Solved", np.zeros(len(right)))
-    settings = clarabel.DefaultSettings()
-    settings.verbose = settings.presolve_enable = False
-    settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
-    settings.direct_solve_method = "qdldl"  # this method is single-threaded, so results are reproducible
-    solver = clarabel.DefaultSolver(
-        sparse.csc_matrix(square), np.zeros(square.shape[0]), sparse.csc_matrix(rows), right, cones, settings
-    )
+    square, rows = sparse.csc_matrix(square), sparse.csc_matrix(rows)
+
+    def set_up(linear: Array) -> Any:
+        settings = clarabel.DefaultSettings()
+        settings.verbose = settings.presolve_enable = False
+        settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
+        settings.direct_solve_method = "qdldl"  # this method is single-threaded, so results are reproducible
+        return clarabel.DefaultSolver(square, linear, rows, right, cones, settings)
+
+    reusable = set_up(np.zeros(square.shape[0]))
 
     def solve(linear: Array) -> ClarabelResult:
-        solver.update(q=linear)
-        solution = solver.solve()
-        return ClarabelResult(np.array(solution.x), str(solution.status), np.array(solution.z))
+        reusable.update(q=linear)
+        result = _read_solution(reusable.solve())
+        if result.solved:
+            return result
+        # A solver is scaled for the costs that it was set up with, and can take a large later one for
+        # unbounded.
+        return _read_solution(set_up(linear).solve())
 
     return solve
+
+
+def _read_solution(solution: Any) -> ClarabelResult:
+    return ClarabelResult(np.array(solution.x), str(solution.status), np.array(solution.z))
 
 
 def prepare_quadratic_solver(program: ConvexProgram, square: Array) -> Callable[[Array], ClarabelResult]:

@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 Profile = float | list[float]
 Rows = list[list[float]]
 
+# Clarabel and other solvers take a bound of this size or more for none.
+_NO_BOUND = 1e20
+
 
 def list_devices(device: DeviceData) -> list[DeviceData]:
     """Return the devices of a household, or a list of the single device."""
@@ -27,7 +30,7 @@ def list_devices(device: DeviceData) -> list[DeviceData]:
 
 def build_part_programs(private_input: ClearingInput) -> list[ConvexProgram]:
     """Build the program of each of an agent's devices, without the tariff."""
-    return [
+    programs = [
         DEVICE_BUILDERS[device["device"]](
             private_input["periods"],
             private_input["hours"],
@@ -35,6 +38,14 @@ def build_part_programs(private_input: ClearingInput) -> list[ConvexProgram]:
         )
         for device in list_devices(private_input["device"])
     ]
+    return [_drop_infinite_bounds(program) for program in programs]
+
+
+def _drop_infinite_bounds(program: ConvexProgram) -> ConvexProgram:
+    """Remove the inequalities whose bound stands for none, since it would set the scale of the program."""
+    is_kept = program.h < _NO_BOUND
+    is_kept[program.linear_row_count :] = True
+    return program if is_kept.all() else replace(program, G=program.G[is_kept], h=program.h[is_kept])
 
 
 def split_variables(private_input: ClearingInput, z: Array) -> list[tuple[ConvexProgram, Array]]:

@@ -238,7 +238,9 @@ class TypeProfileGame:
                 b_eq=[0.0] * len(differences) + [1.0],
                 method="highs",
             )
-            if solution.status not in (0, 2):
+            # SciPy gives a faulty model the same status as an infeasible one.
+            is_infeasible = solution.status == 2 and "infeasible" in solution.message
+            if solution.status != 0 and not is_infeasible:
                 raise TaxProgramUnsolved(f"condition (B) was not decided: {solution.message}")
             if solution.status == 0 and -solution.fun > PROBABILITY_TOLERANCE:
                 return False

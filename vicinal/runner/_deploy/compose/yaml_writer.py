@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
 from vicinal.broker._system.installation import install_extra_command
 from vicinal.runner.errors import UserError
+
+# The numbers of YAML 1.2, such as 089 and 1e3. Go's readers, which Compose and Kubernetes use, also allow
+# underscores and capital prefixes, and take y and n for truth values.
+_NO_TEXT_TO_OTHER_READERS = re.compile(
+    r"([-+]?(0[xob][0-9a-f_]+|(\.[0-9_]+|[0-9][0-9_]*(\.[0-9_]*)?)(e[-+]?[0-9_]+)?)|[yn])\Z", re.IGNORECASE
+)
 
 
 class AnchoredMapping(dict[str, Any]):
@@ -62,6 +69,8 @@ def dump_yaml(document: Mapping[str, object], comment: str) -> str:
             dumper.represented_objects[id(table)] = node
         return node
 
+    # PyYAML quotes a text only if YAML 1.1 reads it as something else.
+    Dumper.add_implicit_resolver("tag:yaml.org,2002:float", _NO_TEXT_TO_OTHER_READERS, None)
     Dumper.add_representer(AnchoredMapping, represent)
     text: str = yaml.dump(document, Dumper=Dumper, sort_keys=False, width=110, allow_unicode=True)
     return "".join(f"# {line}".rstrip() + "\n" for line in comment.splitlines()) + "\n" + text

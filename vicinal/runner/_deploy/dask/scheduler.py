@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 
 from vicinal.broker._spelling import spell_option
 from vicinal.broker._system.installation import install_extra_command
+from vicinal.broker.transport import join_host_and_port
 from vicinal.node._build import build_id
 from vicinal.runner.errors import RunFailed, UserError
 
@@ -58,7 +59,7 @@ class DaskScheduler:
         self._distributed: Any = distributed
         self.url = url
         self._warn = warn
-        self._address = f"{SCHEMES[parts.scheme]}://{f'[{host}]' if ':' in host else host}:{port}"
+        self._address = f"{SCHEMES[parts.scheme]}://{join_host_and_port(host, port)}"
         self._client: Any = None
 
     async def __aenter__(self) -> Self:

@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
 from vicinal.broker.cluster import ClusterServer, TlsCredentials
 from vicinal.broker.embedded import EmbeddedBroker
-from vicinal.broker.transport import BrokerError
+from vicinal.broker.transport import BrokerError, join_host_and_port
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.runner._launch.launchers import open_files
 
@@ -289,7 +289,7 @@ def _describe_unreachable_broker(broker_settings: Mapping[str, Any]) -> str:
             socket.create_connection((host, port), CONNECT_TIMEOUT).close()
         except OSError as error:
             reason = error.strerror or error
-            problems.append(f"it cannot reach the broker at {host}:{port} ({reason})")
+            problems.append(f"it cannot reach the broker at {join_host_and_port(host, port)} ({reason})")
         else:
             return ""
     return f"{problems[0]}; see --listen and --broker"

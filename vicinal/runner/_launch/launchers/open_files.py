@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 
-from vicinal.broker._spelling import spell_option
 from vicinal.broker._system.portability import is_posix
+from vicinal.runner._request.sharing_advice import advise_sharing
 from vicinal.runner.errors import UserError
 
 # The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
@@ -46,8 +46,7 @@ def raise_open_file_limit(connections: int, processes: int) -> None:
     if not limit_allows(hard, wanted):
         raise UserError(
             f"{processes:,} processes with {connections:,} connections need {wanted:,} open files, and the "
-            f"hard limit is {hard:,}; use fewer processes: {spell_option('hosts', 2)}, "
-            'with broker.connections = "group"'
+            f"hard limit is {hard:,}; share connections with {advise_sharing(processes)}"
         )
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
