@@ -14,6 +14,8 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.node._async.agent_function import ONE_AGENT_FOR_ALL, is_async_agent
 from vicinal.node._async.conditions import require_conditions
 from vicinal.node._async.linearizability import list_history_checks
+from vicinal.topologies._sections.key_paths import look_up
+from vicinal.topologies._sections.merging import merge
 from vicinal.topologies._sections.overrides import to_builtin_types
 
 if TYPE_CHECKING:
@@ -93,7 +95,8 @@ def list_conditions(arguments: Mapping[str, Any]) -> dict[str, tuple[Condition, 
 def write_keys(data: dict[str, Any], arguments: Mapping[str, Any]) -> dict[str, str]:
     """Write the arguments of ``KEY_PATHS`` into a scenario's sections. Return dotted key -> its argument.
 
-    The caller must keep the conditions, because a lambda's name lasts only as long as the lambda.
+    Conditions add to the scenario's. The caller must keep them, because a lambda's name lasts only as long
+    as the lambda.
     """
     values = {name: arguments[name] for name in KEY_PATHS if arguments.get(name) is not None}
     if not isinstance(trace := values.get("trace", 0), Integral) or int(trace) < 0:
@@ -107,7 +110,10 @@ def write_keys(data: dict[str, Any], arguments: Mapping[str, Any]) -> dict[str, 
     if is_function_agent(arguments.get("agent")):
         _write_key(data, ("synchrony", "exact"), True)
     for name, value in values.items():
-        _write_key(data, KEY_PATHS[name], to_builtin_types(value))
+        stated, given = look_up(data, KEY_PATHS[name]), to_builtin_types(value)
+        if name in CONDITION_ARGUMENTS and isinstance(stated, list):
+            given = [*stated, *(condition for condition in given if condition not in stated)]
+        _write_key(data, KEY_PATHS[name], merge(stated, given))
     return {".".join(KEY_PATHS[name]): f"{name}=" for name in values}
 
 

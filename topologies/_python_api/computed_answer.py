@@ -12,7 +12,7 @@ from vicinal.topologies._files.array_files import read_array_files
 from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._loading.function_inputs import complete_function_inputs
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
-from vicinal.topologies._sections.dropped_entries import look_up
+from vicinal.topologies._sections.key_paths import look_up
 from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies.scenario import as_scenario_errors
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from vicinal.interface.errors import ScenarioError, format_key_path
@@ -13,6 +14,8 @@ _SEGMENT = re.compile(r"""\s*(?:"([^"]*)"|'([^']*)')((?:\[-?\d+\])*)\s*(?=\.|\Z)
 _INDEXED = re.compile(r"(.+?)((?:\[-?\d{1,18}\])+)")
 _INDEX = re.compile(r"-?\d{1,18}")
 _MAX_SEGMENTS = 256  # validation refuses deeper tables anyway
+
+KeyPath = tuple[str | int, ...]
 
 
 class Place(NamedTuple):
@@ -25,12 +28,29 @@ class Place(NamedTuple):
     """
 
     container: Any
-    path: tuple[str | int, ...]
+    path: KeyPath
     known: int
 
     @property
     def exists(self) -> bool:
         return self.known == len(self.path)
+
+
+def look_up(data: Any, path: Iterable[str | int]) -> Any:
+    """Return the entry of nested tables under these keys, or None."""
+    for key in path:
+        data = data.get(key) if isinstance(data, Mapping) else None
+    return data
+
+
+def list_enclosing_keys(key: str) -> list[str]:
+    """Return the dotted keys of the tables and lists in which a key lies."""
+    return [key[: mark.start()] for mark in re.finditer(r"[.\[]", key)]
+
+
+def is_overridden(key: str, overridden: Collection[str]) -> bool:
+    """Return whether a dotted key is among the ``overridden`` ones, or lies within one of them."""
+    return any(other in overridden for other in (key, *list_enclosing_keys(key)))
 
 
 def split_key(dotted: str) -> list[str]:
