@@ -186,16 +186,12 @@ def test_a_scenarios_own_class_keeps_its_settings_in_a_comparison(caplog):
     assert not caplog.text
 
 
-@pytest.mark.extended(but=["entry0"])
-@pytest.mark.parametrize("entry", [{"name": authored.PostedPrice}, authored.RefusesSeven])
-def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp_path):
+@pytest.mark.parametrize(
+    ("entry", "payments"), [({"name": authored.PostedPrice}, 4), (authored.RefusesSeven, 0)]
+)
+def test_only_the_scenarios_own_mechanism_inherits_its_settings(entry, payments):
     scenario = two_bidders("PostedPrice", price=2.0)
-    assert list(vicinal.compare(scenario, {"other": entry}, lockstep=True)["payments"]) == [0.0]
-    assert caplog.text.count("runs without price = 2") == 1
-    for settings, count in (({}, 1), ({"overrides": {"mechanism.price": 3.0}}, 0)):
-        caplog.clear()
-        vicinal.run(scenario, agent=entry, lockstep=True, out=tmp_path / str(count), **settings)
-        assert caplog.text.count("runs without price = 2") == count
+    assert list(vicinal.compare(scenario, {"other": entry}, lockstep=True)["payments"]) == [payments]
 
 
 @pytest.mark.extended("draws figures")

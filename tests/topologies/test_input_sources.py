@@ -393,8 +393,8 @@ def test_compared_mechanisms_do_not_inherit_the_settings_of_the_first():
     problem = {"utilities": SQUARES, "environment": {"capacities": [9]}}
     entries = {"vcg": {"name": "summary", "payments": "vcg"}, "market": "summary"}
     rows = vicinal.compare(PAIR, entries, **problem).set_index("mechanism")
-    assert rows.tax_sum["market"] == pytest.approx(0, abs=1e-5)
-    assert abs(rows.tax_sum["vcg"]) > 0.1
+    assert rows.payments["market"] == pytest.approx(0, abs=1e-5)
+    assert abs(rows.payments["vcg"]) > 0.1
 
 
 def test_an_agent_beside_a_table_is_planned_with_the_others():
