@@ -226,7 +226,7 @@ def test_a_mechanism_that_an_override_names_keeps_its_own_keys(key, is_whole):
         "environment": {"kind": "private-inputs", "values": {"a": 1.0, "b": 2.0}},
     }
     if is_whole:
-        scenario["mechanism"] = {"function": "replaced:function"}
+        scenario["mechanism"] = {"agent": "replaced:function"}
     naming = {"mechanism": {"name": name}} if is_whole else {"mechanism.name": name}
     loaded = scenario_from_arguments(scenario, overrides={**naming, f"mechanism.{key}": "mine"})
     assert getattr(loaded.spec.mechanism, key) == "mine"
