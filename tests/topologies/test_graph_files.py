@@ -253,7 +253,6 @@ def test_xml_encoding_declaration_is_honoured(tmp_path):
 
 REFUSED = {
     "an unknown header": ("g.csv", "line,p,q\n1,2,3\n2,3,1\n", "unknown header line, p, q; set columns"),
-    "a mixing matrix": ("g.csv", "0.5,0.5,0\n0.5,0,0.5\n0,0.5,0.5\n", 'format = "matrix"'),
     "equally many neighbours": ("g.txt", "1 2 4\n2 1 3\n3 2 4\n4 1 3\n", "weights or neighbours"),
     "an old code page": (
         "g.csv",
@@ -293,7 +292,7 @@ REFUSED = {
         "two names and a number or, between tabs, two names",
     ),
     "elements that are none": ("g.json", '{"elements": {"nodes": 1}}', "neither a list nor a table"),
-    "a comment or a name": ("g.csv", "a,#1\n#1,b\nb,a\n", "line 2: '#1,b' can be a comment or a name"),
+    "a comment or a name": ("g.csv", "a,#1\n#1,b\nb,a\n", "line 2: '#1' can be a comment or a cell"),
     "a hyperedge": ("g.graphml", graphml("<hyperedge/>"), "a hyperedge"),
     "one line only of a quote": ("g.csv", 'a,"b\nb,c\n', "line 2: unexpected end of data"),
 }

@@ -154,7 +154,7 @@ def has_lost_labels(source, **options):
     [
         ("0,1,1\n1,0,0\n1,0,0\n", True),
         (",1,2\n1,0,1\n2,1,0\n", False),
-        ("source,target\n1.0,2.0\n", True),
+        ("source,target\n1.0,2.0\n", False),
         (f"source,target\n1,{2**63}\n", True),
         ("source,target\n1.10,2.5\n", False),
         ("source,target\n1,2\n", False),

@@ -3,7 +3,6 @@
 import pytest
 
 import vicinal
-from vicinal.topologies._files import numbered_rows
 
 NUMBERED = "#,from,to\n1,7,8\n2,8,9\n3,9,7\n"
 TRIANGLE = {7: [8, 9], 8: [7, 9], 9: [7, 8]}
@@ -32,9 +31,7 @@ def test_a_first_column_headed_hash_is_read_like_one_headed_number(read, mark, a
     assert result.values == TRIANGLE
     numbered = read(table.replace(f"#{mark}", f"No.{mark}"))
     assert numbered.values == TRIANGLE
-    line = above.count("\n") + 1
-    assert f"Line {line} is taken for the header" in result.notices[-1]
-    assert [notice.replace("No.", "#") for notice in numbered.notices] == list(result.notices[:-1])
+    assert not result.notices or above.startswith("Lines")
 
 
 # Each form has the lines above the rows, and the form of a row.
@@ -51,34 +48,21 @@ NUMBERED_FORMS = {
 
 
 @pytest.mark.parametrize("name", NUMBERED_FORMS)
-def test_a_header_that_is_taken_for_a_comment_is_named_and_can_be_stated(read, name):
+def test_a_header_that_begins_like_a_comment_is_read_unless_other_columns_are_stated(read, name):
     top, row = NUMBERED_FORMS[name]
     text = "\n".join([top, row.format(1, 7, 8), row.format(2, 8, 9), row.format(3, 9, 7)])
-    first_two_columns = {1: [7], 7: [1], 2: [8], 8: [2], 3: [9], 9: [3]}
-    result = read(text, name)
-    assert result.values == first_two_columns
-    (notice,) = [notice for notice in result.notices if notice.name == "doubtful-file"]
-    line = top.count("\n") + 1
-    assert f'Line {line} is taken for a comment; if it is the header, set columns = ["from", "to"]' in notice
-    for columns, values in ((["from", "to"], TRIANGLE), (["#", "from"], first_two_columns)):
-        stated = read(text, name, columns=columns)
-        assert stated.values == values
-        assert "is taken for" not in " ".join(stated.notices)
+    assert read(text, name).values == read(text, name, columns=["from", "to"]).values == TRIANGLE
+    assert read(text, name, columns=["#", "from"]).values == {1: [7], 7: [1], 2: [8], 8: [2], 3: [9], 9: [3]}
 
 
-def test_a_comment_that_is_taken_for_the_header_is_named_beside_what_was_left_out(read):
-    ring = "#,from,to\n0,1,1\n1,2,1\n2,3,1\n3,0,1\n"
-    loop, doubt = read(ring).notices
-    assert loop.name == "unused-input"
-    assert doubt.name == "doubtful-file"
-    assert 'Line 1 is taken for the header; if it is a comment, set columns = ["#", "from"]' in doubt
-    assert read(ring, columns=["#", "from"]).values == {0: [1, 3], 1: [0, 2], 2: [1, 3], 3: [0, 2]}
-
-
-def test_the_refusal_of_a_disconnected_graph_names_the_comment(tmp_path):
-    (tmp_path / "lines.csv").write_text("#id,from,to\n1,7,8\n2,8,9\n3,9,7\n")
-    with pytest.raises(vicinal.ScenarioError, match="Line 1 is taken for a comment"):
-        vicinal.run(tmp_path / "lines.csv", "consensus", lockstep=True, out=False)
+@pytest.mark.parametrize(
+    "text", ["#,from,to\n0,1,1\n1,2,1\n2,3,1\n3,0,1\n", "# from to\n0 1 2\n1 2 0\n2 3 1\n3 0 1\n"]
+)
+def test_a_line_that_can_be_the_header_or_a_comment_is_refused(read, text):
+    with pytest.raises(vicinal.ScenarioError, match=r'line 1 can be the header.*"from", "to".*"#", "from"'):
+        read(text)
+    assert read(text, columns=["#", "from"]).values == {0: [1, 3], 1: [0, 2], 2: [1, 3], 3: [0, 2]}
+    assert read(text, columns=["from", "to"]).values[1] == [0, 2, 3]
 
 
 @pytest.mark.parametrize("top", ["# u v", "# u v weight", "# FromNodeId ToNodeId"])
@@ -87,19 +71,18 @@ def test_columns_may_name_the_words_of_a_comment_on_the_first_two(read, top):
     assert read(text, "lines.txt", columns=top.split()[1:3]).values == TRIANGLE
 
 
-def test_unknown_headings_get_a_notice_whose_advice_works(read):
-    table = "#,here,there\n1,0,1\n2,1,2\n3,2,0\n"
-    (notice,) = read(table).notices
-    assert "Line 1 is taken for a comment" in notice
-    named = read(table, columns=["here", "there"])
-    assert list(map(len, named.values.values())) == [2, 2, 2]
+def test_two_unknown_headings_beside_the_numbers_are_the_ends(read):
+    assert read(NUMBERED.replace("from,to", "here,there")).values == TRIANGLE
 
 
 @pytest.mark.parametrize(
     ("name", "text"),
     [
         ("lines.txt", "# u v\n7 8 1\n8 9 1\n9 7 1\n"),
-        ("lines.edges", "#\tfrom\tto\tweight\n7\t8\t1\t5\n8\t9\t1\t5\n9\t7\t1\t5\n"),
+        ("lines.edges", "#\tfrom\tto\tweight\n7\t8\t1\t5\n8\t9\t1\t5\n7\t9\t1\t5\n"),
+        ("lines.txt", "# from to\n7 8 3\n8 9 4\n9 7 5\n"),
+        ("lines.txt", "# edges go from here to there\n7 8 3\n8 9 4\n9 7 5\n"),
+        ("lines.csv", "#,source,target\n7,8,1\n7,9,1\n8,9,1\n"),
         ("lines.txt", "# tail head\n7 8\n8 9\n9 7\n"),
         ("lines.csv", "#,from,to,weight\n1,7,8,1\n2,8,9,1\n3,9,7,1\n"),
         ("lines.csv", "#,from,to\n7,8,9\n8,9,7\n9,7,8\n"),
@@ -113,6 +96,9 @@ def test_unknown_headings_get_a_notice_whose_advice_works(read):
     ids=[
         "u-v",
         "weight",
+        "from-to",
+        "sentence",
+        "repeated-number",
         "tail",
         "header",
         "same-edges",
@@ -130,29 +116,28 @@ def test_a_line_with_hash_that_leaves_no_doubt_gets_no_notice(read, name, text):
     assert "comment" not in " ".join(result.notices)
 
 
-@pytest.mark.parametrize(
-    "rows",
-    [
-        "8,7,2.5\n9,8,1\n7,9,7\n",
-        "7,8,1\n7,9,1\n8,9,1\n",
-        "7,8,1.0\n8,9,1.0\n9,7,1.0\n",
-        "7,8,3\n8,9,4\n9,7,5\n",
-    ],
-)
-def test_a_comment_on_the_ends_of_weighted_edges_stays_one_with_a_notice(read, rows):
-    result = read("#,source,target\n" + rows)
-    assert result.values == TRIANGLE
-    (notice,) = result.notices
-    assert "Line 1 is taken for a comment" in notice
+@pytest.mark.parametrize("rows", ["8,7,2.5\n9,8,1\n7,9,7\n", "7,8,3\n8,9,4\n9,7,5\n"])
+def test_a_comment_on_the_ends_of_weighted_edges_can_be_stated(read, rows):
+    with pytest.raises(vicinal.ScenarioError, match="can be the header or a comment"):
+        read("#,source,target\n" + rows)
+    assert read("#,source,target\n" + rows, columns=["#", "source"]).values == TRIANGLE
 
 
 def test_a_numbered_star_keeps_its_header(read):
     assert read("#,from,to\n1,1,2\n2,1,3\n3,1,4\n").values[1] == [2, 3, 4]
 
 
-def test_such_a_line_among_the_rows_is_refused(read):
-    with pytest.raises(vicinal.ScenarioError, match=r"line 3: .* can be a comment"):
-        read("from,to,w\na,b,1\n#,from,to\nb,c,2\n")
+@pytest.mark.parametrize("row", ["#c,b", "c,#d", "%c,b", "c, #d"])
+def test_below_the_header_a_comment_must_move_and_a_cell_needs_quotes(read, row):
+    with pytest.raises(vicinal.ScenarioError, match=r"line 3: .* can be a comment or a cell"):
+        read(f"from,to\na,b\n{row}\n")
+    quoted = ",".join(f'"{cell.strip()}"' for cell in row.split(","))
+    assert set(read(f"from,to\na,b\n{quoted}\n").values) == {"a", "b", *row.replace(" ", "").split(",")}
+    assert read(f"# {row}\nfrom,to\na,b\n").values == {"a": ["b"], "b": ["a"]}
+
+
+def test_a_quoted_cell_may_have_a_line_that_begins_with_hash(read):
+    assert read('from,to,note\n7,8,"first\n# second,#third"\n8,9,5%\n9,7,x\n').values == TRIANGLE
 
 
 def test_names_with_hash_are_refused_until_they_are_quoted(read):
@@ -162,14 +147,6 @@ def test_names_with_hash_are_refused_until_they_are_quoted(read):
 
 
 COMMENTS = "".join(f"# bus {k} is in the north\n" for k in range(1000))
-
-
-def test_only_the_comments_near_the_edges_are_tried_as_a_header_for_a_notice(read, monkeypatch):
-    tried = []
-    locate = numbered_rows._locate_ends
-    monkeypatch.setattr(numbered_rows, "_locate_ends", lambda cells: tried.append(cells) or locate(cells))
-    assert read(COMMENTS + "7 8\n8 9\n9 7\n", "lines.txt").values == TRIANGLE
-    assert {int(cells[1]) for cells in tried} == set(range(900, 1000))
 
 
 def test_columns_finds_its_names_above_any_number_of_comments(read):

@@ -48,7 +48,7 @@ def test_a_single_column_of_numbers_gets_no_notice(load):
     assert load("agent,load\na,1.5\nb,2\n") == (1.5, [])
 
 
-@pytest.mark.parametrize("cell", ["#DIV/0!", "unknown", "1.5 kW"])
+@pytest.mark.parametrize("cell", ["n/a", "unknown", "1.5 kW"])
 def test_text_among_numbers_is_named_and_stays_text(cell, load):
     value, (notice,) = load(TABLE.replace("1.5", cell), {"utilities.columns": ["load", "note"]})
     assert value == [cell, "first floor"]

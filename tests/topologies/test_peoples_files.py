@@ -124,12 +124,10 @@ def test_a_name_with_a_non_joiner_is_found_in_the_graph_that_it_names():
 NEIGHBOURS = "# 6\n0 3 1 \n1 2 4 \n2 0 5 \n3 4 1 \n4 5 2 \n5 0 3 \n"
 
 
-def test_lines_with_two_neighbours_get_a_notice_whose_remedy_works():
-    result = run(write("peers.txt", NEIGHBOURS))
-    (notice,) = result.notices
-    assert 'format = "adjacency"' in notice
-    assert result.passed
-    assert result.values[0] == [2, 3, 5]
+def test_lines_with_two_neighbours_are_refused_until_their_format_is_stated():
+    with pytest.raises(vicinal.ScenarioError, match='format = "edges" or "adjacency"'):
+        run(write("peers.txt", NEIGHBOURS))
+    assert run("peers.txt", overrides={"topology.format": "edges"}).values[0] == [2, 3, 5]
     assert run("peers.txt", overrides={"topology.format": "adjacency"}).values[0] == [1, 2, 3, 5]
 
 
@@ -156,7 +154,7 @@ def test_a_message_of_any_excessive_depth_is_called_too_deep(depth):
         run([(0, 1)], send_chain)
 
 
-BROKEN = "a,b,1.5\nb,c,#REF!\nc,a,2\n"
+BROKEN = 'a,b,1.5\nb,c,"#REF!"\nc,a,2\n'  # a workbook's cells count as quoted
 
 
 @pytest.mark.parametrize("separator", [",", "\t", " "])
@@ -183,7 +181,7 @@ def test_a_spreadsheets_error_in_another_column_stays_text_and_hides_no_weight()
         yield vicinal.Say(0)
         return [dict(edge) for edge in config.in_edges.values()]
 
-    file = write("edges.txt", "source target cost weight\na b 3 1\nb c #DIV/0! 2\n")
+    file = write("edges.txt", 'source target cost weight\na b 3 1\nb c "#DIV/0!" 2\n')
     assert run(file, list_edges).values["c"] == [{"cost": "#DIV/0!", "weight": 2}]
 
 

@@ -44,7 +44,7 @@ def test_a_matrix_of_networkx_gets_a_notice_and_its_transpose_is_the_graph(caplo
     ("text", "names"),
     [
         (",a,b\na,0,0.3\nb,0.30000000000000004,0\n", []),
-        ("Source,Target,Weight\na,b,5\n", ["edge-attributes"]),
+        ("Source,Target,Weight\na,b,5\n", []),
         ("from,to,weight\na,b,n/a\nb,c,7\n", ["edge-attributes"]),
         ("from,to,weight,road,code\na,b,1,A1,007\nb,c,7,B2,008\nc,a,2,66,009\n", []),
         ("# Undirected graph\na,b\nb,c\n", []),
@@ -61,12 +61,45 @@ def test_a_matrix_that_is_stated_to_be_directed_keeps_each_entry():
     assert result.values == {"a": [1], "b": [2]}
 
 
-@pytest.mark.parametrize("comment", ["# Directed graph", "% asym posweighted", None])
-def test_a_sign_of_directions_gets_a_notice_until_they_are_stated(comment):
-    rows = [{"Source": a, "Target": b, "Type": "Directed"} for a, b in ("ab", "bc", "ca")]
-    source = save("g.txt", f"{comment}\na b\nb c\nc a\n") if comment else rows
+def test_a_sign_of_directions_gets_a_notice_until_they_are_stated():
+    source = [{"Source": a, "Target": b, "Type": "Directed"} for a, b in ("ab", "bc", "ca")]
     assert list_notices(source) == ["one-way-edges"]
     assert list_notices(source, directed=True) == list_notices(source, directed=False) == []
+
+
+def list_senders(config):
+    yield vicinal.Say(0)
+    return "".join(sorted(config.in_edges))
+
+
+ONE_WAY, MIXED, TWO_WAY = ["c", "a", "b"], ["c", "ac", "b"], ["bc", "ac", "ab"]
+
+
+@pytest.mark.parametrize(
+    ("text", "senders"),
+    [
+        ("# Directed graph\na b\nb c\nc a\n", ONE_WAY),
+        ("% asym posweighted\na b\nb c\nc a\n", ONE_WAY),
+        ("# directed: false\na b\nb c\nc a\n", TWO_WAY),
+        ("from,to,bidirectional\na,b,false\nb,c,TRUE\nc,a,0\n", MIXED),
+        ("from,to,type,oneway\na,b,road,yes\nb,c,lane,\nc,a,road,yes\n", MIXED),
+        ("from,to,bidirectional\na,b,\nb,c,\nc,a,\n", TWO_WAY),
+    ],
+)
+def test_a_file_decides_its_directions_unless_they_are_stated(text, senders):
+    assert run(save("g.txt", text), list_senders).values == dict(zip("abc", senders, strict=True))
+    stated = run("g.txt", list_senders, overrides={"topology.directed": False})
+    assert stated.values == dict(zip("abc", TWO_WAY, strict=True))
+
+
+def test_an_unknown_direction_is_refused():
+    with pytest.raises(ScenarioError, match="line 3: oneway is '-1'; write true or false, or rename"):
+        run(save("g.csv", "from,to,oneway\na,b,1\nb,c,-1\n"))
+
+
+def test_the_weight_of_gephi_is_the_weight():
+    source = save("g.csv", "Source,Target,Weight\na,b,2\na,b,3\n")
+    assert run(source, read_weights, overrides={"topology.parallel.Weight": "sum"}).values["a"] == [5]
 
 
 def test_lengths_that_are_text_are_quoted():
@@ -121,23 +154,26 @@ def test_repeated_sparse_entries_add_up_as_in_scipy():
 
 
 @pytest.mark.parametrize(
-    ("separator", "cell", "other", "weight", "names"),
+    ("separator", "cell", "other", "weight"),
     [
-        ("\t", "1,250", "0,5", 1.25, []),
-        ("\t", "1,250", "0.5", 1250, []),
-        (";", "1.250", "0,5", 1250, []),
-        ("\t", "1.250", "0,5", 1.25, ["doubtful-file"]),
-        (",", "1.250", '"4,7"', 1.25, ["doubtful-file"]),
+        ("\t", "1,250", "0,5", 1.25),
+        ("\t", "1,250", "0.5", 1250),
+        (";", "1.250", "0,5", 1250),
+        ("\t", "1.2500", "0,5", 1.25),
+        (",", "1250", '"4,7"', 1250),
     ],
 )
-def test_another_column_settles_only_an_unclear_decimal_mark(separator, cell, other, weight, names):
+def test_another_column_settles_an_unclear_decimal_mark(separator, cell, other, weight):
     text = f"from to weight other\na b {cell} {other}\n".replace(" ", separator)
-    result = run(save("g.csv", text), read_weights, overrides={"notices.strict": True})
-    assert (result.values["a"], [x.name for x in result.notices], result.passed) == (
-        [weight],
-        names,
-        not names,
-    )
+    result = run(save("g.csv", text), read_weights)
+    assert (result.values["a"], list(result.notices)) == ([weight], [])
+
+
+@pytest.mark.parametrize(("separator", "other"), [("\t", "0,5"), (",", '"4,7"')])
+def test_a_point_beside_decimal_commas_fails_the_code_that_uses_it(separator, other):
+    text = f"from to weight other\na b 1.250 {other}\n".replace(" ", separator)
+    with pytest.raises(vicinal.RunFailed, match=r"1\.250 can be read in two ways.*write 1250 or 1\.2500"):
+        run(save("g.csv", text), read_weights)
 
 
 def test_a_matrix_that_cannot_fit_is_refused_before_it_is_converted(monkeypatch):

@@ -15,8 +15,8 @@ async def halve_weights(node):
 
 
 @pytest.mark.parametrize(("agent", "mode"), [(add_weights, "lockstep"), (halve_weights, "virtual")])
-@pytest.mark.parametrize("text", ["a b 1\nb c #N/A\n", "a,b,1\nb,c,#N/A\n"])
+@pytest.mark.parametrize("text", ["a b 1\nb c n/a\n", "a,b,1\nb,c,n/a\n"])
 def test_the_error_quotes_the_cell(tmp_path, text, agent, mode):
     (tmp_path / "edges.txt").write_text(text)
-    with pytest.raises(vicinal.RunFailed, match="the text '#N/A' as its 'weight'"):
+    with pytest.raises(vicinal.RunFailed, match="the text 'n/a' as its 'weight'"):
         vicinal.run(tmp_path / "edges.txt", agent, out=False, **{mode: True})

@@ -4,63 +4,112 @@ from __future__ import annotations
 
 import csv
 import re
-from collections.abc import Callable, Sequence
-from itertools import takewhile
+from collections.abc import Sequence
+from statistics import mode
 
 from vicinal.topologies._files.graph_data import UnreadableFile
-from vicinal.topologies._files.spreadsheet_errors import is_certain_error, split_into_words
+from vicinal.topologies._files.spreadsheet_errors import ERROR_VALUE, explain_error_value, is_error_value
 
 # Each row is a pair of its line number and its cells, which are stripped of surrounding spaces.
 Rows = list[tuple[int, list[str]]]
+_Lines = list[tuple[int, str]]  # each with its number
 
 SEPARATOR_NAMES = {"\t": "tabs", ";": "semicolons", "|": "bars", ",": "commas", " ": "blanks"}
-# The error values that are refused at the start of any row, and that fail on use as a weight. Released
-# programs may rely on the others, such as #N/A, being a comment or a text there.
-FORMULA_ERROR = re.compile(r"#(DIV/0!|REF!|VALUE!|NAME\?|NUM!|NULL!)")
-_LEADING_ERROR = re.compile(rf"^[ \t]*({FORMULA_ERROR.pattern})(?![^\s,;|]).*", re.MULTILINE)
+SAMPLED_ROWS = 100  # So many rows show a table's form, by plain choice.
+_ERROR_AS_COMMENT = re.compile(rf"(?=#)({ERROR_VALUE.pattern})(?![^\s,;|])")
 _ENDS_AND_WEIGHT = 3
+_HASH_HEADING = re.compile(r"#\w*[,;\t]")
 _WORD = re.compile(r'"((?:[^"]|"")*)"|(\S+)')
 _SEPARATOR_DECLARATION = re.compile(
     r"sep=([^\"])\s*\Z"
 )  # Excel's optional first line, which declares the separator
 
 
-def split_into_rows(text: str, *, blanks: bool) -> tuple[Rows, str]:
+def split_into_rows(text: str, *, blanks: bool, hash_headings: bool = False) -> tuple[Rows, str]:
     """Split text into rows of cells. Return the non-empty rows and the detected cell separator, which is a
     key of ``SEPARATOR_NAMES``.
+
+    A line that begins with # or % is a comment. Unless blanks separate the cells, it must stand above the
+    header.
 
     Args:
         text: the file's content.
         blanks: whether to split at spaces if the first two words of each line contain no other separator.
             This suits networkx edge lists, in which arbitrary text may follow the two nodes.
+        hash_headings: whether a line such as ``#,Name`` or ``#id,load`` is a row, and no comment.
 
     Raises:
         UnreadableFile: naming an ambiguous line or an unclosed quotation mark.
     """
-    lines = [
-        (k, line)
-        for k, line in enumerate(text.split("\n"), 1)
-        if line.strip() and not line.lstrip().startswith(("#", "%"))
-    ]
-    declaration = _SEPARATOR_DECLARATION.match(lines[0][1]) if lines else None
-    if declaration is not None:
-        separator, lines = declaration[1], lines[1:]
+    lines = [(k, line) for k, line in enumerate(text.split("\n"), 1) if line.strip()]
+    plain = [(k, line) for k, line in lines if not line.lstrip().startswith(("#", "%"))]
+    if plain and (declaration := _SEPARATOR_DECLARATION.match(plain[0][1])):
+        separator = declaration[1]
+        lines.remove(plain.pop(0))
     else:
-        separator = _detect_separator([line for _, line in lines], blanks=blanks)
+        separator = _detect_separator([line for _, line in plain], blanks=blanks)
     if separator == " ":
-        rows = [(k, _split_at_spaces(line)) for k, line in lines]
-        return _restore_error_cells(rows, text) if "#" in text else rows, separator
-    _refuse_leading_errors(text, lambda line: sum(map(bool, line.strip().split(separator))) > 1)
-    for k, line in enumerate(text.split("\n"), 1) if "\n#" in text else ():
-        if line.startswith("#") and separator in line and lines and k > lines[0][0]:
-            if is_certain_error(cell := line.partition(separator)[0].strip()):
-                raise build_error_for_cell(k, cell)
-            raise UnreadableFile(
-                f"line {k}: {line[:40]!r} can be a comment or a name that begins with #; quote the name"
-            )
+        rows = [(k, _split_at_spaces(line)) for k, line in plain]
+        if "#" in text:
+            _refuse_errors_as_comments(lines, " ", max([_ENDS_AND_WEIGHT, *(len(x) for _, x in rows)]))
+        return rows, separator
+    if "#" in text or "%" in text:
+        plain = _drop_comments_above_header(lines, plain, separator, hash_headings=hash_headings)
     if separator == "\t":
-        _reject_ambiguous_tabs(lines)
-    return _split_at_separator(lines, separator), separator
+        _reject_ambiguous_tabs(plain)
+    return _split_at_separator(plain, separator), separator
+
+
+def _drop_comments_above_header(
+    lines: _Lines, plain: _Lines, separator: str, *, hash_headings: bool
+) -> _Lines:
+    """Return the lines of a separated table without its comments. ``plain`` are those that look like none."""
+    sample = [(k, _blank_out_quotes_and_attributes(x).split(separator)) for k, x in plain[:SAMPLED_ROWS]]
+    headings = [(k, line) for k, line in lines if hash_headings and _HASH_HEADING.match(line)][:1]
+    top = next((k for k, cells in sample if any(map(str.strip, cells[1:]))), None)
+    if top is None:
+        return plain
+    above = [(k, line) for k, line in lines if k < top]
+    comments = [(k, line) for k, line in above if line.lstrip().startswith("#")]
+    _refuse_errors_as_comments(comments, separator, max(len(cells) for _, cells in sample))
+    # A title can have several cells too, but fewer than most rows have.
+    filled = {k: sum(bool(cell.strip()) for cell in cells) for k, cells in sample}
+    usual = mode(filled.values())
+    header = next(k for k, count in filled.items() if count >= usual)
+    titles = sorted(line for line in (*plain, *headings) if line[0] < top)
+    if any(k < top for k, _ in headings):
+        header = 0
+    _refuse_comments_in_table(lines[len(above) :], separator, header)
+    return titles + lines[len(above) :]
+
+
+def _refuse_comments_in_table(lines: _Lines, separator: str, header: int) -> None:
+    """Refuse a row that begins with # or %, and an unquoted cell with # below the line ``header``."""
+    mark = re.escape(separator)
+    quoted = r'"[^"]*(?:""[^"]*)*"'
+    pattern = rf"^ *([#%][^{mark}\n]*)|(?:^|{mark}) *(?:{quoted}|(?!{mark})(#[^{mark}\n]*))"
+    text = "\n".join(line for _, line in lines)
+    for match in re.finditer(pattern, text, re.MULTILINE):
+        if cell := (match[1] or match[2] or "").strip():
+            k = lines[text.count("\n", 0, match.start())][0]
+            if match[2] and k <= header:
+                continue
+            if is_error_value(cell):
+                raise explain_error_value(k, cell)
+            raise UnreadableFile(
+                f"line {k}: {cell[:40]!r} can be a comment or a cell that begins with {cell[0]}; move a "
+                "comment above the header, and put a cell in double quotes"
+            )
+
+
+def _refuse_errors_as_comments(lines: _Lines, separator: str, width: int) -> None:
+    """Refuse a cell such as #REF! where it would begin a comment, in a line that can be a row of a table."""
+    for k, line in lines:
+        start = line.find("#")
+        if start >= 0 and '"' not in line[:start] and (error := _ERROR_AS_COMMENT.match(line, start)):
+            cells = _ERROR_AS_COMMENT.sub("#", line).split(separator.strip() or None)
+            if 1 < sum(bool(cell.strip()) for cell in cells) <= width:
+                raise explain_error_value(k, error[1], ", or put a blank after the # of a comment")
 
 
 def _detect_separator(lines: Sequence[str], *, blanks: bool) -> str:
@@ -115,46 +164,6 @@ def _split_at_spaces(line: str) -> list[str]:
     if '"' not in line:
         return line.partition("#")[0].split()
     return [quoted.replace('""', '"') or unquoted for quoted, unquoted in _WORD.findall(line)]
-
-
-def _restore_error_cells(rows: Rows, text: str) -> Rows:
-    """Return rows that were split at spaces, with the cells such as #REF! that have passed for comments.
-
-    What would reach beyond the table's columns stays a comment.
-    """
-    width = max([2, *(len(cells) for _, cells in rows)])
-    _refuse_leading_errors(text, lambda line: len(line.split()) <= max(width, _ENDS_AND_WEIGHT))
-    lines = text.split("\n")
-    return [(k, _extend_cells(cells, lines[k - 1], width)) for k, cells in rows]
-
-
-def _extend_cells(cells: list[str], line: str, width: int) -> list[str]:
-    """Return a line's cells with those that follow from a spreadsheet's error on, up to a true comment."""
-    if "#" not in line or '"' in line:  # it has no comment
-        return cells
-    rest = split_into_words(line)[len(cells) :]
-    if not rest or not is_certain_error(rest[0]):
-        return cells
-    if rest[0] == "#N/A" or FORMULA_ERROR.fullmatch(rest[0]):  # too common to be a remark on an edge
-        width = max(width, _ENDS_AND_WEIGHT)
-    return [*cells, *takewhile(_is_cell, rest)] if len(cells) < width else cells
-
-
-def _is_cell(word: str) -> bool:
-    return "#" not in word or is_certain_error(word)
-
-
-def _refuse_leading_errors(text: str, is_row: Callable[[str], bool]) -> None:
-    """Refuse a row that begins with a spreadsheet's error, and would therefore pass for a comment."""
-    for error in _LEADING_ERROR.finditer(text) if "#" in text else ():
-        if is_row(error[0]):
-            k = text.count("\n", 0, error.start()) + 1
-            raise build_error_for_cell(k, error[1])
-
-
-def build_error_for_cell(line: int, cell: str) -> UnreadableFile:
-    """Return the refusal of a cell with a spreadsheet's error."""
-    return UnreadableFile(f"line {line}: {cell!r} is a spreadsheet's error; correct that cell")
 
 
 def _reject_ambiguous_tabs(lines: Sequence[tuple[int, str]]) -> None:

@@ -169,7 +169,7 @@ def test_the_first_notice_says_how_the_file_was_read():
         (TWICE.format("1/2/26", "1/1/26", "2/1/26"), "--keep-last", "lines 2 and 4.*day and month"),
         ("Name,Email,Choice 1\nAl,a@x,Art\nAl,b@x,Band\n", "--keep-last", "different email addresses"),
         ("Class,Choice 1\n7a,Art\n7a,Band\n", "--keep-last", "no column that names people"),
-        (CHOICES.replace("Chess", "#REF!"), "", 'line 3: got "#REF!"'),
+        (CHOICES.replace("Chess", '"#REF!"'), "", 'line 3: got "#REF!"'),
         (CHOICES, "--capacity Chesss=2", "did you mean Chess"),
         (CHOICES, "--capacity Chess=-1", "N >= 0"),
     ],

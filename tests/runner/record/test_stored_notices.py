@@ -1,7 +1,6 @@
 """A notice has the same case when it is given, passed on, and read from a stored text."""
 
 import pickle
-from pathlib import Path
 
 import pytest
 
@@ -34,13 +33,3 @@ def test_a_case_survives_rewording_pickling_and_storing(notice, case):
 def test_a_stored_verdict_is_no_gap_if_only_results_are_missing(lacks_only_results, case):
     verdict = VerdictSummary("partial", "efficiency", lacks_only_results)
     assert read_stored_notice(str(verdict), "not-checked").case == case
-
-
-@pytest.mark.extended("takes over a quarter of a second")
-def test_a_stored_run_still_knows_the_islands_of_a_matrix(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    Path("g.csv").write_text(",a,b,c\na,0,2.5,inf\nb,2.5,0,inf\nc,inf,inf,0\n")
-    overrides = {"topology.format": "matrix"}
-    result = vicinal.run("g.csv", be_silent, overrides=overrides, lockstep=True)
-    for run in (result, vicinal.open_run(result.run_dir)):
-        assert [notice.case for notice in run.notices] == ["matrix-islands"]

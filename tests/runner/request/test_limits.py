@@ -86,9 +86,7 @@ def test_a_full_matrix_is_refused_before_it_is_parsed(monkeypatch):
     monkeypatch.setattr(graph_tables, "MAX_EDGES", 1000)
     path = "".join(" ".join(str(int(abs(i - j) == 1)) for j in range(60)) + "\n" for i in range(60))
     assert len(graph_tables.read_graph_table(path).links) == 118
-    monkeypatch.setattr(
-        graph_tables, "split_graph_table", lambda *_, **__: pytest.fail("the table was parsed")
-    )
+    monkeypatch.setattr(graph_tables, "split_into_rows", lambda *_, **__: pytest.fail("the table was parsed"))
     with pytest.raises(UnreadableFile, match="more than 1000 edges"):
         graph_tables.read_graph_table(("0.5," * 59 + "2\n") * 60)
 

@@ -106,16 +106,15 @@ def test_savemat_writes_a_notice_as_its_text():
     assert scipy.io.loadmat("notice.mat")["notice"].tolist() == ["text"]
 
 
-@pytest.mark.parametrize("ignored", ["islands", "doubtful-file"])
-def test_either_name_silences_the_islands_of_a_matrix(ignored):
+def test_the_islands_of_a_matrix_can_be_ignored():
     Path("g.csv").write_text(",a,b,ü\na,0,2.5,inf\nb,2.5,0,inf\nü,inf,inf,0\n", "utf-8")
-    overrides = {"notices.ignore": [ignored, "changed-types"], "notices.strict": True}
+    overrides = {"notices.ignore": ["islands", "changed-types"], "notices.strict": True}
     overrides["topology.format"] = "matrix"
     given = []
     result = vicinal.run(
         "g.csv", agent=send_point, overrides=overrides, lockstep=True, plot=False, warn=given.append
     )
-    assert [notice.name for notice in result.notices if "not connected" in notice] == ["doubtful-file"]
+    assert [notice.name for notice in result.notices if "not connected" in notice] == ["islands"]
     assert result.passed
     assert not given
 

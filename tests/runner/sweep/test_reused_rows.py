@@ -85,7 +85,7 @@ def test_text_that_no_file_can_be_named_is_not_taken_for_a_path():
 def test_the_notices_of_every_value_of_the_grid_are_given_once(caller, capsys, caplog):
     Path("elsewhere").mkdir()
     Path("extras/shared").symlink_to("../elsewhere")
-    Path("mixed.csv").write_text(Path("values.csv").read_text().replace(",7", ",#DIV/0!"))
+    Path("mixed.csv").write_text(Path("values.csv").read_text().replace(",7", ",unknown"))
     grid = {"utilities.file": ["values.csv", "mixed.csv"]}
     if caller == "command":
         options = ["--set", "mechanism.expected=1", "--seeds", "0", "--jobs", "1", "--lockstep"]

@@ -10,10 +10,6 @@ from typing import Any
 
 from vicinal.node._notice import Notice, NoticeCase
 
-_MATRIX_ISLANDS = re.compile(
-    r"""the graph is not connected: .*was read as format = "matrix", [^;]*; '[^']*' is read as no edge$""",
-    re.DOTALL,
-)
 _FAILED_RECORD = re.compile(
     r"the recorder (failed|ended with code|did not end|never became ready)"
     r"|the record is incomplete: .*; (the run goes on unrecorded|buffers overflowed)",
@@ -37,6 +33,4 @@ def _find_case(text: str, name: str | None) -> NoticeCase | None:
         return "gap"
     if text.startswith("the agents changed"):
         return "changed-variables"
-    if _FAILED_RECORD.match(text):
-        return "failed-record"
-    return "matrix-islands" if _MATRIX_ISLANDS.search(text) else None
+    return "failed-record" if _FAILED_RECORD.match(text) else None

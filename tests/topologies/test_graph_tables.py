@@ -1,4 +1,4 @@
-"""Test what a graph's table says about how it was read, and follow each piece of advice."""
+"""Test that a graph's table is read in its one way or refused, and follow each way on."""
 
 import json
 from pathlib import Path
@@ -9,7 +9,7 @@ import pandas as pd
 import pytest
 
 from vicinal.mechanisms import Say
-from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
@@ -24,6 +24,13 @@ def read(text, name="g.txt", **keys):
     loaded = scenario_from_arguments(name, agent=silent, overrides=overrides)
     edges = {" ".join(sorted(loaded.labels.get(i, i) for i in edge)) for edge in loaded.graph.edges}
     return edges, "\n".join(note for note in loaded.notes if note.name != "lost-labels")
+
+
+def refuse(text, name="g.txt", **keys):
+    """Return the error that reading must raise."""
+    with pytest.raises(ScenarioError) as caught:
+        read(text, name, **keys)
+    return str(caught.value)
 
 
 @pytest.fixture(autouse=True)
@@ -42,6 +49,15 @@ def empty_folder(tmp_path, monkeypatch):
         ("0 1 5#first\n1 2 7\n2 3 9\n", "g.txt"),
         ("source,target\n0,1\n1,2\n2,3\n", "g.csv"),
         ("line;source;target;km\nA;0;1;5\nB;1;2;6\nC;2;3;7\n", "g.csv"),
+        ("id_1,id_2\n0,1\n1,2\n2,3\n", "g.csv"),
+        (",0,1\n0,0,1\n1,1,2\n2,2,3\n", "g.csv"),
+        ('"from" "to"\n"1" 0 1\n"2" 1 2\n"3" 2 3\n', "g.txt"),
+        ("".join(f"{k:.18e} {k + 1:.18e}\n" for k in range(3)), "g.txt"),
+        ("0;1;1,5\n1;2;2\n2;3;4\n", "g.csv"),
+        ("0;1;5\n1;2;2\n2;3;4\n", "g.csv"),
+        ("1 0 7\n1 2\n2 3 1\n", "g.txt"),
+        ("1 0 1 1700000000\n1 2 1 1700000005\n2 3 1 1700000009\n", "g.txt"),
+        ("from,to,status\n0,1,1\n1,2,1\n2,3,1\n", "g.csv"),
         ("0|1\n1|2\n2|3\n", "g.txt"),
         ("0 1 0.019 0.057\n1 2 0.045 0.165\n2 3 0.057 0.173\n", "g.txt"),
         ("0 1\n1 0\n1 2\n2 1\n2 3\n3 2\n", "g.txt"),
@@ -51,9 +67,23 @@ def test_a_clean_edge_list_gets_no_notice(text, name):
     assert read(text, name) == ({"0 1", "1 2", "2 3"}, "")
 
 
-def test_a_lone_name_and_columns_under_a_known_header_are_no_ignored_cells():
-    assert "other cells" not in read("a b 1\nb c 2\nd\n")[1]
-    assert "other cells" not in read("from,to,km,year\na,b,1,2020\nb,c,2,\n", "g.csv")[1]
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        ("a b 1\nb c 2\nd\n", "g.txt"),
+        ("a b red\nb c red\n", "g.txt"),
+        ("a;b;1,5\nb;c\n", "g.csv"),
+        ("from,to,km,year\na,b,1,2020\nb,c,2,\n", "g.csv"),
+    ],
+)
+def test_cells_that_can_be_no_nodes_leave_one_reading(text, name):
+    assert read(text, name)[0] == {"a b", "b c"}
+
+
+def test_a_first_edge_may_be_an_island_if_it_can_be_no_header():
+    assert read("x y\na b\nb c\n", "g.edgelist")[0] == {"x y", "a b", "b c"}
+    assert read("x y 2\na b 1\nb c 1\n")[0] == {"x y", "a b", "b c"}
+    assert read("8 9\n1 2\n2 3\n")[0] == {"8 9", "1 2", "2 3"}
 
 
 @pytest.mark.parametrize("prefix", ["10.0.0.", "192.168.100.20"])
@@ -66,25 +96,24 @@ def test_an_adjacency_list_of_addresses_is_read_as_one_of_names(prefix, size):
 
 def test_addresses_under_an_unknown_header_are_no_weights():
     log = "time,client,server\n0.5,10.0.0.1,10.0.0.2\n0.7,10.0.0.1,10.0.0.3\n"
-    notices = read(log, "g.csv")[1]
-    assert (
-        "in the columns 'time' and 'client', split at commas. Its other columns are not read: server"
-        in notices
-    )
-    assert "topology.columns" in notices
+    assert "topology.columns" in refuse(log, "g.csv")
     edges, notices = read(log, "g.csv", columns=["client", "server"])
     assert edges == {"10.0.0.1 10.0.0.2", "10.0.0.1 10.0.0.3"}
     assert notices == ""
 
 
 @pytest.mark.parametrize("name", ["g.txt", "g.edgelist"])
-def test_uneven_lines_get_a_notice_that_either_format_silences(name):
+def test_uneven_lines_need_either_format(name):
     text = "2 5\n1 2 3 4\n"
-    edges, notices = read(text, name)
-    assert edges == {"1 2", "2 5"}
-    assert 'Line 2, "1 2 3 4", is read as the edge 1 -- 2' in notices
-    assert read(text, name, format="edges") == (edges, "")
+    assert 'Line 2, "1 2 3 4", can be the edge 1 -- 2 with further data, or the node 1' in refuse(text, name)
+    assert read(text, name, format="edges") == ({"1 2", "2 5"}, "")
     assert read(text, name, format="adjacency") == ({"1 2", "1 3", "1 4", "2 5"}, "")
+
+
+def test_a_tree_with_two_children_each_is_no_list_of_labelled_edges():
+    text = "a b c\nb d e\n"
+    assert 'format = "edges" or "adjacency"' in refuse(text)
+    assert read(text, format="adjacency")[0] == {"a b", "a c", "b d", "b e"}
 
 
 @pytest.mark.parametrize(
@@ -95,8 +124,8 @@ def test_uneven_lines_get_a_notice_that_either_format_silences(name):
     ],
 )
 def test_columns_that_pass_for_an_adjacency_list_are_named(text, header, ends):
-    assert "and its neighbours. If that is right" in read(text)[1]
-    assert "neighbours" not in read(text, format="adjacency")[1]
+    assert "add a header line, and name the columns" in refuse(text)
+    assert read(text, format="adjacency")[0] > {" ".join(sorted(text.split()[:2]))}
     assert read(f"{header}\n{text}", columns=ends)[0] == {"a b", "a c", "b c"}
 
 
@@ -105,7 +134,7 @@ def test_a_file_that_is_named_as_an_adjacency_list_is_not_doubted():
 
 
 def test_two_long_rows_are_to_be_transposed():
-    assert "transpose the table" in read("0,1,2,3\n1,2,3,4\n", "g.csv")[1]
+    assert "transpose the table" in refuse("0,1,2,3\n1,2,3,4\n", "g.csv")
     assert read("0,1\n1,2\n2,3\n3,4\n", "g.csv") == ({"0 1", "1 2", "2 3", "3 4"}, "")
 
 
@@ -130,6 +159,11 @@ MATRICES = {
     "no header, numbers": (path_matrix(4, 7, names=range(1, 5)).to_csv(header=False), NUMBERS),
     "two headers": ("site,n,n,s,s\n" + path_matrix(4).to_csv(index_label="node"), LETTERS),
     "two headers of pandas": (with_two_headers(path_matrix(4)).to_csv(), LETTERS),
+    "names last": (path_matrix(4).assign(node=list("abcd")).to_csv(index=False), LETTERS),
+    "names second": ("a,,b,c\n0,a,1,0\n1,b,0,1\n0,c,1,0\n", {"a b", "b c"}),
+    "numbers last": ("1,2,3,bus\n0,1,0,1\n1,0,1,2\n0,1,0,3\n", {"1 2", "2 3"}),
+    "names last, no header": ("0,1,0,a\n1,0,1,b\n0,1,0,c\n", {"a b", "b c"}),
+    "a row of units": ("node,a,b,c\n,km,km,km\na,0,4,0\nb,4,0,2\nc,0,2,0\n", {"a b", "b c"}),
     "fractions": (path_matrix(4, "1/3").to_csv(**BARE), NUMBERS),
     "distances": (path_matrix(4, 5, np.inf).to_csv(**BARE), NUMBERS),
     "truth values": (path_matrix(4, True, False).to_csv(**BARE), NUMBERS),
@@ -137,13 +171,22 @@ MATRICES = {
 }
 
 
+@pytest.mark.parametrize("keys", [{}, {"format": "matrix"}])
 @pytest.mark.parametrize("layout", MATRICES)
-def test_a_matrix_that_is_not_detected_gets_the_advice_to_state_it(layout):
+def test_a_matrix_is_read_however_it_is_labelled(layout, keys):
     text, expected = MATRICES[layout]
-    assert 'topology.format = "matrix"' in read(text, "g.csv")[1]
-    edges, notices = read(text, "g.csv", format="matrix")
-    assert edges == expected
-    assert notices.endswith("; 'inf' is read as no edge") if layout == "distances" else not notices
+    assert read(text, "g.csv", **keys) == (expected, "")
+
+
+def test_a_mixing_matrix_is_read():
+    assert read("0.5,0.5,0\n0.5,0,0.5\n0,0.5,0.5\n", "g.csv")[0] == {"1 2", "2 3"}
+
+
+def test_a_square_that_can_be_a_list_needs_its_format():
+    text = "0 4 5\n2 0 7\n4 2 0\n"
+    assert 'topology.format = "matrix" or "edges"' in refuse(text)
+    assert read(text, format="edges")[0] == {"0 4", "0 2", "2 4"}
+    assert read(text, format="matrix", rows="senders")[0] == {"1 2", "1 3", "2 3"}
 
 
 @pytest.mark.parametrize("text", ["a,b,c\n0,?,0\n1,0,1\n0,1,0\n", "a,0,?,0\nb,1,0,1\nc,0,1,0\n"])
@@ -166,14 +209,14 @@ def test_a_bare_matrix_whose_first_row_and_column_could_be_names_keeps_them():
     ],
 )
 def test_a_first_line_of_counts_is_named(text):
-    assert "equals the numbers of nodes and edges" in read(text, format="edges")[1]
+    assert "equals the numbers of nodes and edges" in refuse(text, format="edges")
     assert "equals" not in read("#" + text)[1]
     first, *others = text.splitlines()
     assert "equals" not in read("\n".join([*others, first]), format="edges")[1]
 
 
 def test_the_counts_of_a_metis_file_are_named():
-    assert "METIS" in read("4 3\n2\n1 3\n2 4\n3\n", format="adjacency")[1]
+    assert "METIS" in refuse("4 3\n2\n1 3\n2 4\n3\n", format="adjacency")
     assert read("1 2\n2 1 3\n3 2 4\n4 3\n", format="adjacency") == (NUMBERS, "")
 
 
@@ -189,7 +232,7 @@ GRID = nx.grid_2d_graph(2, 2)
     ],
 )
 def test_pieces_of_python_objects_are_named(name, lines, piece):
-    assert f"{piece} is read as a name" in read("\n".join(lines), name)[1]
+    assert f"{piece} can be a name, or a piece" in refuse("\n".join(lines), name)
 
 
 def test_tuples_are_read_in_quotes_and_from_graphml():
@@ -199,34 +242,35 @@ def test_tuples_are_read_in_quotes_and_from_graphml():
 
 
 def test_a_name_that_is_cut_at_a_hash_is_named():
-    assert """line 1, "host#1" is read as "host\"""" in read("sw host#1\nsw host#2\n")[1]
+    assert 'line 1, "host#1" can be a name, or end in a comment' in refuse("sw host#1\nsw host#2\n")
     assert read('sw "host#1"\nsw "host#2"\n') == ({"host#1 sw", "host#2 sw"}, "")
     assert read("sw host #1\n") == ({"host sw"}, "")
 
 
 def test_keys_with_colons_are_named():
-    assert "If the colons only separate cells, delete them" in read("a: b c\nb: a c\nc: a b\n")[1]
+    assert "Delete the colons, or put each name in double quotes" in refuse("a: b c\nb: a c\nc: a b\n")
+    assert "Separate the names with commas alone" in refuse("a: b, c\nb: a, c\nc: a, b\n")
+    assert read('"a:" b\nb a\n')[0] == {"a: b", "a b"}
     assert read("a b c\nb a c\nc a b\n") == ({"a b", "a c", "b c"}, "")
 
 
-def test_a_header_that_became_an_island_is_to_be_named():
+def test_a_first_line_that_can_be_a_header_is_refused():
     text = "src_ip,dst_ip\n10.0.0.1,10.0.0.2\n10.0.0.2,10.0.0.3\n"
-    (notice,) = read(text, "g.csv")[1].splitlines()
-    assert "2 islands {dst_ip, src_ip}" in notice
-    assert 'g.csv was read as format = "edges", with the ends in columns 1 and 2' in notice
-    assert "may be a header: name the columns" in notice
-    assert 'topology.columns = ["src_ip", "dst_ip"]' in notice
+    assert 'topology.columns = ["src_ip", "dst_ip"]' in refuse(text, "g.csv")
+    assert "dst_ip src_ip" in read(f"source,target\n{text}", "g.csv")[0]
     expected = ({"10.0.0.1 10.0.0.2", "10.0.0.2 10.0.0.3"}, "")
     assert read(text, "g.csv", columns=["src_ip", "dst_ip"]) == expected
 
 
-def test_a_scenario_and_a_refusal_say_how_the_file_was_read():
-    Path("g.txt").write_text("3\n0 1\n1 2\n")
-    function = f"{__name__}:silent"
-    Path("s.toml").write_text(f'topology.file = "g.txt"\nmechanism = {{agent = "{function}"}}')
-    (notice,) = load_scenario("s.toml").notes
-    assert notice.endswith("Line 1 forms an island, so it may be a header: keep only the lines of edges")
-    with pytest.raises(ScenarioError, match="Line 1 forms an island"):
+@pytest.mark.parametrize(("first", "other"), [("3", "the number of nodes"), ("Lines", "a title")])
+def test_a_lone_first_word_is_a_node_only_further_down(first, other):
+    assert f"If it is {other}, delete it; if it is a node, move it down" in refuse(f"{first}\n0 1\n1 2\n")
+    assert f"{{{first}}}" in read(f"0 1\n1 2\n{first}\n")[1]
+
+
+def test_the_refusal_of_islands_says_how_the_file_was_read():
+    Path("g.txt").write_text("0 1\n1 2\n3 4\n")
+    with pytest.raises(ScenarioError, match=r'g\.txt was read as format = "edges"'):
         scenario_from_arguments("g.txt", capacities=[1.0])
 
 
@@ -251,25 +295,25 @@ def test_nodes_without_ids_are_identified_by_the_key_that_the_links_use():
         read(json.dumps({"nodes": nodes, "links": [["0a", "0c"]]}), "g.json")
 
 
-@pytest.mark.parametrize("keys", [{}, {"format": "matrix"}])
-@pytest.mark.parametrize("placeholder", ["999", "-1", "1e9"])
-def test_a_placeholder_for_a_missing_edge_is_named(placeholder, keys):
+@pytest.mark.parametrize(("placeholder", "weight"), [("999", "999.0"), ("-1", "-1.0"), ("1e9", "1e9")])
+def test_a_placeholder_for_a_missing_edge_is_refused(placeholder, weight):
     matrix = "0 1 {0}\n1 0 2\n{0} 2 0\n"
-    assert f"If {placeholder} means no edge, replace it with 0" in read(matrix.format(placeholder), **keys)[1]
-    assert read(matrix.format(0), **keys) == ({"1 2", "2 3"}, "")
+    assert f"If {placeholder} means no edge, replace it with 0" in refuse(matrix.format(placeholder))
+    if weight != placeholder:
+        assert f"if it is a weight, write {weight}" in refuse(matrix.format(placeholder), format="matrix")
+    assert read(matrix.format(0)) == ({"1 2", "2 3"}, "")
+    assert read(matrix.format(weight), format="matrix") == ({"1 2", "1 3", "2 3"}, "")
 
 
-def test_a_full_matrix_gets_a_notice_only_if_its_largest_entry_recurs():
-    recurring = "0 3 9 9\n3 0 4 9\n9 4 0 5\n9 9 5 0\n"
-    assert 'otherwise set topology.format = "matrix"' in read(recurring)[1]
-    assert read(recurring, format="matrix")[1] == ""
-    assert read("0 3 5\n3 0 4\n5 4 0\n")[1] == read("0 1 1\n1 0 1\n1 1 0\n")[1] == ""
+@pytest.mark.parametrize("text", ["0 3 5\n3 0 5\n5 5 0\n", "0 1 1\n1 0 1\n1 1 0\n"])
+def test_a_full_matrix_of_usual_numbers_is_read(text):
+    assert read(text) == ({"1 2", "1 3", "2 3"}, "")
 
 
 @pytest.mark.parametrize("keys", [{}, {"format": "adjacency"}])
 def test_names_that_hold_the_separator_are_named(keys):
     lines = "{0}h,1{0} {0}h,2{0}\n{0}h,2{0} {0}h,3{0}\n"
-    assert "put each name in double quotes" in read(lines.format(""), **keys)[1]
+    assert "Put each name in double quotes" in refuse(lines.format(""), **keys)
     edges, notices = read(lines.format('"'), **keys)
     assert edges == {"h,1 h,2", "h,2 h,3"}
     assert "double quotes" not in notices
@@ -277,7 +321,7 @@ def test_names_that_hold_the_separator_are_named(keys):
 
 @pytest.mark.parametrize("twin", ["Köln.", "\uff2b\u00f6ln"])
 def test_names_that_only_look_alike_are_doubted(twin):
-    assert "but are two nodes" in read(f"Köln Bonn\nBonn {twin}\n")[1]
+    assert "differ only in letter case or form" in refuse(f"Köln Bonn\nBonn {twin}\n")
 
 
 def test_names_with_blanks_between_commas_get_no_notice():
@@ -300,15 +344,15 @@ def test_a_known_header_settles_names_with_blanks(keys):
     ],
 )
 def test_neither_a_format_nor_a_header_settles_the_separator(text):
-    assert "do not separate the names, put each name in double quotes" in read(text, format="edges")[1]
+    assert "several cells. Put each name in double quotes" in refuse(text, format="edges")
 
 
 @pytest.mark.parametrize("first", ["3 2", "#3 2", "% 3 2"])
 def test_a_section_of_nodes_is_named_even_if_its_counts_are_a_comment(first):
     edges = "0 1 19\n0 2 42\n"
-    notice = read(f"{first}\n0 560 240\n1 450 400\n2 980 210\n{edges}")[1]
-    assert "may count 3 lines of nodes" in notice
-    assert notice.endswith("Keep only the lines of edges")
+    text = f"{first}\n0 560 240\n1 450 400\n2 980 210\n{edges}"
+    assert "may count 3 lines of nodes" in refuse(text)
+    assert "0 560" in read(f"source target\n{text}")[0]
     assert read(edges) == ({"0 1", "0 2"}, "")
 
 
@@ -316,35 +360,42 @@ PIPES = "P1,North,Mid,100\nP2,Mid,South,200\n"
 
 
 @pytest.mark.parametrize(
-    ("text", "remedy"),
+    ("header", "rows", "edges"),
     [
-        ("pipe,up,down,km\n" + PIPES, "topology.columns"),
-        ("1,1,2,0.5\n2,1,3,0.7\n3,3,4,0.1\n", "topology.columns"),
-        ("1;1;2\n2;1;3\n3;3;4\n4;4;5\n", "topology.columns"),
-        ("from,to,status\na,b,1\nb,c,0\n", "topology.columns"),
-        ("from,to,start,end\n8,9,a,b\n9,10,b,c\n", "topology.columns"),
-        ("1,2,3,4\n2,5,6,7\n3,8,9,10\n", 'topology.format = "adjacency"'),
-        ("0,0.5,0.25\n1,0.75,0.5\n0,1\n", "keep only the lines of edges"),
+        ("", "1,1,2,0.5\n2,1,3,0.7\n3,3,4,0.1\n", {"1 2", "1 3", "3 4"}),
+        ("", "1,1,2\n2,1,3\n3,3,4\n4,4,5\n", {"1 2", "1 3", "3 4", "4 5"}),
+        ("", "1,hub,a\n2,hub,b\n", {"a hub", "b hub"}),
+        ("", "L1,a,b\nL2,b,c\nL3,c,d\n", LETTERS),
+        ("pipe,up,down\n", "1,1,2\n2,1,3\n", {"1 2", "1 3"}),
+        ("pipe,up,down\n", "L1,a,b\nL2,b,c\nL3,c,d\n", LETTERS),
     ],
 )
-def test_a_doubtful_table_gets_one_remedy(text, remedy):
-    (notice,) = read(text, "g.csv")[1].splitlines()
-    remedies = ["topology.columns", '"adjacency"', '"matrix"', "keep only the lines", "put #"]
-    assert remedy in notice
-    assert sum(other in notice for other in remedies) == 1
+def test_ends_in_later_columns_need_their_headings(header, rows, edges):
+    assert "topology.columns" in refuse(header + rows, "g.csv")
+    assert read(f"pipe,up,down,km\n{rows}", "g.csv", columns=["up", "down"]) == (edges, "")
 
 
-@pytest.mark.parametrize(
-    ("text", "name"),
-    [("a b\nc d\n", "islands"), ("a b\nb c\nc c\n", "unused-input"), ("1 2 3 4\n5 6\n", "doubtful-file")],
-)
-def test_ignoring_islands_or_unused_input_hides_no_other_doubt(text, name):
+def test_two_pairs_of_usual_headings_need_a_choice():
+    text = "from,to,start,end\n8,9,a,b\n9,10,b,c\n"
+    assert "topology.columns" in refuse(text, "g.csv")
+    assert read(text, "g.csv", columns=["start", "end"]) == ({"a b", "b c"}, "")
+
+
+def test_a_column_that_may_switch_edges_off_is_refused():
+    text = "fbus,tbus,status\n1,2,1\n2,3,1\n3,1,0\n"
+    assert "call it in_service or directed; otherwise name the columns" in refuse(text, "g.csv")
+    assert read(text.replace("status", "in_service"), "g.csv")[0] == {"1 2", "2 3"}
+    assert read(text, "g.csv", columns=["fbus", "tbus"]) == ({"1 2", "2 3", "1 3"}, "")
+
+
+@pytest.mark.parametrize(("text", "name"), [("1 2\n3 4\n", "islands"), ("a b\nb c\nc c\n", "unused-input")])
+def test_a_file_gets_one_notice_on_its_islands_or_on_what_was_left_out(text, name):
     Path("g.txt").write_text(text)
     assert [notice.name for notice in scenario_from_arguments("g.txt", agent=silent).notes] == [name]
 
 
 def test_a_row_that_is_longer_than_a_known_header_is_named():
-    assert 'Line 2, "L1 Bus 0 Bus 1", has more cells' in read("line from to\nL1 Bus 0 Bus 1\n")[1]
+    assert 'Line 2, "L1 Bus 0 Bus 1", has more cells' in refuse("line from to\nL1 Bus 0 Bus 1\n")
     assert read('line from to\nL1 "Bus 0" "Bus 1"\n') == ({"Bus 0 Bus 1"}, "")
 
 
@@ -373,9 +424,11 @@ def test_a_table_of_edges_that_is_refused_as_a_matrix_is_to_name_its_columns():
     ],
 )
 def test_names_that_differ_only_in_case_are_doubted_unless_the_file_means_both(edges, is_doubtful, gap):
-    found, notice = read("\n".join(edge.replace(" ", gap) for edge in edges.split(", ")))
-    assert len(found) == edges.count(",") + 1
-    assert ('"East" and "EAST" differ only in letter case' in notice) if is_doubtful else not notice
+    text = "\n".join(edge.replace(" ", gap) for edge in edges.split(", "))
+    if is_doubtful:
+        assert '"East" and "EAST" differ only in letter case' in refuse(text)
+    found, notice = read(text, **({"names": "ids"} if is_doubtful else {}))
+    assert (len(found), notice) == (edges.count(",") + 1, "")
 
 
 @pytest.mark.parametrize("gap", [",", " "])
@@ -384,17 +437,8 @@ def test_a_line_of_too_many_cells_is_refused(gap):
         read(f"1{gap}" * 300_000 + "\n1\n")
 
 
-@pytest.mark.parametrize("keys", [{}, {"format": "edges"}])
-@pytest.mark.parametrize("mark", ";|")
-def test_only_a_header_settles_further_cells_between_semicolons_or_bars(mark, keys):
-    text = "1;0;1;18;0.26\n2;0;2;10;0.73\n3;0;6;1;0.44\n".replace(";", mark)
-    edges, notice = read(text, **keys)
-    assert f'add the header "source{mark}target"' in notice
-    assert read(f"source{mark}target\n{text}", **keys) == (edges, "")
-
-
 def test_a_table_with_the_index_of_pandas_gets_the_advice_to_name_its_columns():
     table = {"name": ["north", "quay"], "type": None, "hv_bus": [10, 11], "lv_bus": [11, 12], "mva": 0.63}
     text = pd.DataFrame(table).to_csv()
-    assert "may be a header: name the columns of the ends, as in topology.columns" in read(text, "g.csv")[1]
+    assert "unknown header name, type, hv_bus, lv_bus, mva; set columns" in refuse(text, "g.csv")
     assert read(text, "g.csv", columns=["hv_bus", "lv_bus"]) == ({"10 11", "11 12"}, "")
