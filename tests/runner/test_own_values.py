@@ -188,9 +188,9 @@ def test_a_sweep_varies_an_entry(given):
     assert list(sweep({"mechanism.rules.x[1]": [3, 5]}, given)["mean"]) == [2, 3]
 
 
-def test_a_sweep_labels_its_values_without_tags():
+def test_a_sweep_shows_its_values_without_tags():
     frame = sweep({"mechanism.rules.x": [(1, 2), [1, 2], np.ones(2), {3: inf}]}, 0)
-    assert list(frame["mechanism.rules.x"]) == ["[1, 2] (value 1)", "[1, 2]", "[1.0, 1.0]", "{ 3 = inf }"]
+    assert list(frame["mechanism.rules.x"]) == [(1, 2), [1, 2], "[1.0, 1.0]", {3: inf}]
 
 
 def test_dates_arrays_of_text_and_masked_arrays_become_plain_data():
