@@ -1,4 +1,4 @@
-"""Test the notices about a table whose cells reach a protocol function."""
+"""Test how the cells of a table reach a protocol function."""
 
 import pytest
 
@@ -71,43 +71,78 @@ def test_an_address_is_text_if_that_or_the_decimal_point_is_known(table, keys, l
     assert load(table, BOTH | keys) == (["192.168.100.200", 1.5], [])
 
 
-def test_a_cell_that_can_be_either_stays_a_number_and_is_named(load):
-    value, (notice,) = load(BILLIONS, BOTH)
-    assert value == [192_168_100_200, 1500]
-    assert "line 2, column 'ip': 192.168.100.200 can be an address or a number" in notice
-    assert 'utilities.types = { "ip" = "text" }' in notice
-    assert load(BILLIONS, BOTH | {"utilities.types.ip": "number"}) == (value, [])
+def test_a_cell_that_can_be_an_address_or_a_number_needs_its_type(load):
+    with pytest.raises(ScenarioError, match=r"line 2, column 'ip': 192.168.100.200 can be an address.*types"):
+        load(BILLIONS, BOTH)
+    assert load(BILLIONS, BOTH | {"utilities.types.ip": "number"}) == ([192_168_100_200, 1500], [])
 
 
 def test_an_address_among_addresses_does_not_choose_the_decimal_mark(load):
-    value, (notice,) = load(BILLIONS.replace("100.201", "1.7"), BOTH)
-    assert value == ["192.168.100.200", 1.5]
-    assert "192.168.100.200 can be an address or a number. It is read as an address" in notice
+    assert load(BILLIONS.replace("100.201", "1.7"), BOTH) == (["192.168.100.200", 1.5], [])
+
+
+@pytest.mark.parametrize("cells", [("FALSE", "TRUE"), ("False", "False"), ("FALSCH", "WAHR")])
+def test_a_column_of_true_and_false_holds_truth_values(cells, load):
+    table = "agent,X\na,{}\nb,{}\n".format(*cells)
+    value, notices = load(table)
+    assert (value is False, notices) == (True, [])
+    assert load(table, {"utilities.types.x": "text"}) == (cells[0], [])
 
 
 @pytest.mark.parametrize(
-    ("cells", "default", "reason", "kind", "stated"),
+    ("cells", "reason", "kind", "value"),
     [
-        (("False", "True"), "False", "truth values such as False", "bool", False),
-        (("no", "yes"), "no", "truth values such as no", "bool", False),
-        (("3.10", "3.1"), 3.1, "3.10 and 3.1 become equal", "text", "3.10"),
-        (("007", "0100"), 7, "007 becomes 7", "text", "007"),
-        (("0011223344e5", "001122334455"), 1122334400000.0, "0011223344e5 becomes", "text", "0011223344e5"),
-        (("101 102", "103 104"), 101102, "101 102 becomes", "text", "101 102"),
+        (("no", "yes"), "no, which can be a text or a truth value", "bool", False),
+        (("false", "1"), "false, which can be a text or a truth value", "bool", False),
+        (("3.10", "3.1"), "3.10 and 3.1 become equal", "number", 3.1),
+        (("007", "0100"), "007 becomes 7", "number", 7),
+        (("0011223344e5", "001122334455"), "0011223344e5 becomes", "number", 1122334400000.0),
+        (("101 102", "103 104"), "101 102 becomes", "number", 101102.0),
     ],
 )
-def test_a_column_that_changes_its_meaning_is_named_and_can_be_typed(
-    cells, default, reason, kind, stated, load
-):
+def test_a_column_with_two_meanings_needs_its_type(cells, reason, kind, value, load):
     table = "agent,X\na,{}\nb,{}\n".format(*cells)
-    value, (notice,) = load(table)
-    assert value == default
-    assert reason in notice
-    setting = f'utilities.types = {{ "X" = "{kind}" }}'
-    assert setting in notice
-    value, notices = load(table, [setting])
-    assert (value, type(value), notices) == (stated, type(stated), [])
-    assert load(table, {"utilities.types.x": "text" if kind == "bool" else "number"}) == (default, [])
+    as_text = 'utilities.types = { "X" = "text" }'
+    with pytest.raises(ScenarioError, match=f'{reason}.*{as_text}, or "{kind}"'):
+        load(table)
+    assert load(table, [as_text]) == (cells[0], [])
+    assert repr(load(table, {"utilities.types.x": kind})) == repr((value, []))
+
+
+def list_agents(folder, rows, **sections):
+    (folder / "t.csv").write_text(f"agent;x;y\n{rows}")
+    mechanism = {"agent": "tests.runner.arrays.agents:echo"}
+    scenario = {"utilities": {"file": str(folder / "t.csv")}, "mechanism": mechanism}
+    return set(scenario_from_arguments(scenario | sections).agents)
+
+
+ROWS = "a;1;4\nb;2;5,5\nc;4;1\n"
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        ROWS + "Total;7;10,5\nMean;2,33;3,5\n",
+        ROWS + "Suma;7;\n",
+        "a;1;4\nSubtotal;1;4\nb;2;5\nc;4;1\nSubtotal;6;6\nTotal;7;10\n",
+        "a;1;10\nb;2;20\nc;3;30\n",
+    ],
+)
+def test_a_row_is_a_total_if_its_name_and_its_numbers_say_so(rows, tmp_path):
+    assert list_agents(tmp_path, rows) == {"a", "b", "c"}
+
+
+def test_an_agent_that_is_named_like_a_total_needs_a_graph(tmp_path):
+    rows = "a;1;4\nSuma;2;5\n"
+    with pytest.raises(ScenarioError, match=r'line 3 \("Suma"\) is named like a total.*a graph with it'):
+        list_agents(tmp_path, rows)
+    assert list_agents(tmp_path, rows, topology={"edges": [["a", "Suma"]]}) == {"a", "Suma"}
+
+
+def test_sums_under_another_name_are_refused_in_the_last_row(tmp_path):
+    with pytest.raises(ScenarioError, match=r'line 5 \("All"\) can be an agent, or the sums.*higher up'):
+        list_agents(tmp_path, ROWS + "All;7;10,5\n")
+    assert list_agents(tmp_path, "All;7;10,5\n" + ROWS) == {"All", "a", "b", "c"}
 
 
 @pytest.mark.parametrize("cells", [("1", "1.0"), ("-0.0", "0.0"), ("0", "0.00")])

@@ -29,6 +29,7 @@ from vicinal.topologies._tables.table_file import (
     find_column,
     read_cells,
 )
+from vicinal.topologies._tables.total_rows import refuse_unlabelled_sums, require_summary
 
 AGENT_COLUMN = "agent"  # the column that identifies the agent
 _INDEX = "Unnamed: index"  # A pandas frame's index is treated as an extra column with this name.
@@ -400,7 +401,11 @@ def build_agent_rows(
     """Convert a table's rows to ``AgentRow`` objects, taking each agent's name from ``column``. Skip rows of
     totals, footnotes and columns without a header.
     """
-    rows, unnamed = [], False
+    rows: list[AgentRow] = []
+    agents_cells: list[dict[str, Any]] = []
+    unnamed, group_start = False, 0
+    # A graph tells agents from totals, unless its nodes take their names from this table.
+    has_nodes = any(normalise_name(str(restore_node_name(row.get(column)))) in names for _, row in records)
     for place, row in records:
         first = next(iter(row.values()), "")
         agent = row.pop(column, None)
@@ -410,13 +415,21 @@ def build_agent_rows(
         label = str(first if agent is None else restore_node_name(agent))
         footnote = not values and (agent is None or (bool(names) and " " in label))
         if normalise_name(label) not in names and (SUMMARY_LABEL_PATTERN.fullmatch(label) or footnote):
-            notes.append(f"{place} ({format_for_error(label)}) is left out")
+            named = f"{place} ({format_for_error(label)})"
+            if agent is not None and not has_nodes:
+                require_summary(named, values, agents_cells, group_start, key)
+            notes.append(f"{named} is left out")
+            group_start = len(rows)
         elif agent is None:
             raise invalid(key, f"{place} has no {column!r}", "a name in every row")
         else:
             rows.append(AgentRow(place, agent, values))
+            agents_cells.append(values)
     if not rows:
         raise invalid(key, "got only totals and remarks", "rows of data")
+    if not has_nodes:
+        last = f"{rows[-1].place} ({format_for_error(rows[-1].agent)})"
+        refuse_unlabelled_sums(last, agents_cells, key)
     if unnamed:
         notes.append("columns without a name are not read")
     return rows

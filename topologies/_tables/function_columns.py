@@ -46,7 +46,7 @@ def match_columns_to_signature(
             "a column for each parameter, or no other columns, since one may be misspelt",
         )
     text = f"columns that are not read for {name}: {format_name_list(unused)}"
-    notes.append(Notice("doubtful-file", text))
+    notes.append(Notice("unused-input", text))
     for row in rows:
         for column in [column for column in row if column.partition(".")[0] in unused]:
             del row[column]
