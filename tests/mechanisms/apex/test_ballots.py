@@ -113,6 +113,13 @@ def test_voters_are_assigned_to_agents_and_sampled_if_too_many(tmp_path):
     assert load_scenario(tmp_path / "resolved.json").hash == loaded.hash
 
 
+def test_rows_that_may_be_ranks_are_scores_only_if_the_scenario_says_so(tmp_path):
+    (tmp_path / "t.csv").write_text("x,y\n1,2\n2,1\n1,2\n")
+    with pytest.raises(ScenarioError, match=r'ranks or scores; expected environment.columns = ."x", "y". if'):
+        scenario(tmp_path, "t.csv")
+    assert scenario(tmp_path, "t.csv", 'columns = ["x", "y"]').utilities["a00"]["scores"] == [1.0, 2.0]
+
+
 def test_table_rows_are_assigned_by_name_or_distributed(tmp_path):
     (tmp_path / "named.csv").write_text("agent,Noodles,Soup\na01,1,2\na00,3,4\na02,5,6\n")
     (tmp_path / "plain.csv").write_text("Noodles,Soup\n1,2\n3,4\n5,6\n")
@@ -134,9 +141,9 @@ def test_table_rows_are_assigned_by_name_or_distributed(tmp_path):
 )
 def test_a_file_that_does_not_fit_the_scenario_is_refused(tmp_path, file, more, said):
     written(tmp_path, ".soc", "5: 1,2,3,4")
-    (tmp_path / "few.csv").write_text("x,y\n1,2\n3,4\n")
+    (tmp_path / "few.csv").write_text("x,y\n5,2\n3,4\n")
     (tmp_path / "bad.csv").write_text("x,y\n1,2\n3,x\n5,6\n")
-    (tmp_path / "strange.csv").write_text("agent,x,y\nb00,1,2\na00,1,2\na01,3,4\na02,5,6\n")
+    (tmp_path / "strange.csv").write_text("agent,x,y\nb00,5,2\na00,1,2\na01,3,4\na02,5,6\n")
     with pytest.raises(ScenarioError) as caught:
         scenario(tmp_path, file, more)
     assert said in str(caught.value)

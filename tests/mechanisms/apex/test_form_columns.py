@@ -94,19 +94,27 @@ def test_doubtful_columns_are_refused(text, options, message):
     [
         (table("Zeit,Name,Fach,Wunschtermin", STAMPS, NAMES, SUBJECTS, FIRST), "", "to decide on its dates"),
         (table("Aika,Nimi,Aine,Päivä", STAMPS, NAMES, SUBJECTS, FIRST), "", "to decide on its dates"),
-        (table("Name,Aine,Eka,Toka", NAMES, SUBJECTS, FIRST, SECOND), "--cells choices", '"Aine" shares no'),
-        (table("Matrikel,Projekt", IDS, "121"), "", "may hold voters' numbers"),
     ],
 )
-def test_a_doubtful_form_that_version_0_3_read_gets_a_notice(text, options, notice):
+def test_an_unread_column_of_dates_is_named(text, options, notice):
     assert notice in " ".join(load(text, options).notes)
 
 
 def test_doubtful_columns_of_a_readable_table_get_a_notice():
     assert "to decide on its dates" in str(load(table("Name,Fach,Datum", NAMES, SUBJECTS, FIRST)).notes)
-    assert '"x" shares no' in str(
-        load(table("Name,x,y,z", NAMES, "aaa", "bcb", "cbc"), "--cells choices").notes
-    )
+
+
+def test_a_column_that_shares_no_choice_needs_a_selection():
+    text = table("Name,x,y,z", NAMES, "aaa", "bcb", "cbc")
+    with pytest.raises(UserError, match=r'"x" shares no answer.*--columns'):
+        load(text, "--cells choices")
+    assert load(text, "--cells choices --columns y z").spec.environment.items == ("b", "c")
+    assert load(text, "--cells choices --columns x y z").spec.environment.items == ("a", "b", "c")
+
+
+def test_one_of_two_columns_that_may_hold_the_voters_numbers_is_refused():
+    with pytest.raises(UserError, match=r"may hold voters' numbers.*--columns"):
+        load(table("Matrikel,Projekt", IDS, "121"))
 
 
 @pytest.mark.parametrize("header", ["Code,Title,Places", "Project,Title,Places", "Kürzel,Thema,Plätze"])

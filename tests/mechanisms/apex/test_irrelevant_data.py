@@ -161,14 +161,9 @@ def test_the_suggested_options_give_the_same_reading(text, options, tmp_path):
         (",Mon,Tue\nAda,1,2\nBen,1,1\nCem,2,2\nCount,2,1\n", "--cells 1=1,2=0", "Ada Ben Cem"),
         (",Mon,Tue\nAda,1,2\nBen,2,3\nCem,1,1\nCount,3,2\n", "--cells 1=1,2=0.5,3=0", "Ada Ben Cem"),
         ("Name,Mon,Tue\nAda,1,0\nBen,0,1\nCem,1,1\n", "--cells scores", "Ada Ben Cem"),
-        ("Name,Mon,Tue\nAda,1,2\nBen,2,3\nCem,3,5\n", "--cells scores", "Ada Ben Cem"),
         ("Name,Mon,Tue\nAda,1,2\nBen,2,3\nTotal points,3,5\n", "--cells scores", "Ada Ben"),
         ("Name,Mon,Tue\nAda,Yes,No\nBen,Yes,Yes\nTotal points,2,1\n", "", "Ada Ben"),
         ("Name,Choice 1,Choice 2\nAda,Art,Band\nBen,Band,Art\n,,\nCem,,\n", "", "Ada Ben Cem"),
-        ("Name,Mon,Tue\nAda,1,0\nBen,1,1\nCem,1,0\nDora,3,1\n", "--cells scores", "Ada Ben Cem Dora"),
-        ("Name,Mon,Tue\nAda,1,0\nBen,0,1\nSuma Rao,1,1\n", "--cells scores", "Ada Ben Suma Rao"),
-        ("Name,Mon,Tue\nAda,3,1\nBen,1,4\n\nAnna van Dijk,,\n", "", "Ada Ben Anna van Dijk"),
-        ("Choice 1,Choice 2\nArt,Band\n,\nThe school play,\n", "", "voter-1 voter-2"),
         (",Mon,Tue\nAda,2,0\nBen,1,1\nCount,2,1\n", "--cells 2=1,1=0.5", "Ada Ben"),
         (",Mon,Tue,Guests\nAda,OK,,3\nBen,OK,OK,0\nCem,,(OK),1\nCount,2,1,\n", "--cells OK=1", "Ada Ben Cem"),
         ("Student,Name,Mon,Tue\ns1,Al,5,0\ns2,Al,0,4\n", "", "s1 s2"),
@@ -224,14 +219,40 @@ def test_a_column_of_mostly_zeros_is_an_alternative_only_if_the_options_say_so(t
         assert list(read(tmp_path, text, options)[0]["Ada"]) == ["Guests", "Hill", "Lake"]
 
 
-def test_a_voter_who_may_be_a_total_gets_a_notice(tmp_path):
-    notes = read(tmp_path, "Name,Mon,Tue\nAda,1,2\nBen,2,3\nPoints,3,5\n", "--cells scores")[1]
-    assert "line 4 (Points) equals the sums" in notes[-1]
+SCORES = "Name,Tea,Gin,Ale\nA,5,1,0\nB,4,2,0\nC,0,2,3\nD,0,3,1\n"
 
 
-def test_a_last_row_of_numbers_that_is_read_as_a_voter_gets_a_notice(tmp_path):
-    notes = read(tmp_path, ",Mon,Tue\nAda,2,1\nBen,0,2\nCem,2,0\n", "--cells 2=1,1=0.5")[1]
-    assert "t.csv: line 4 (Cem) is read as a voter; if it holds counts, delete it" in notes
+@pytest.mark.parametrize(
+    ("above", "last", "options", "other"),
+    [
+        (SCORES, "Points,9,8,4\n", "", "the sums"),
+        (SCORES, "Moyenne,2.25,2,1\n", "", "the means"),
+        ("Name,Mon,Tue\nAda,1,0\nBen,0,1\n", "Suma Rao,1,1\n", "--cells scores", "the sums"),
+        (",Mon,Tue\nAda,2,1\nBen,0,2\n", "Cem,1,1\n", "--cells 2=1,1=0.5", "counts"),
+        ("Name,Mon,Tue\nAda,3,1\nBen,1,4\n\n", "Anna van Dijk,,\n", "", "a footnote"),
+        ("Choice 1,Choice 2\nArt,Band\n,\n", "The school play,\n", "", "a footnote"),
+    ],
+)
+def test_a_last_row_that_can_be_a_voter_or_none_must_go_or_move_up(above, last, options, other, tmp_path):
+    with pytest.raises(Invalid, match=f"line {above.count(chr(10)) + 1} .* can be a voter or {other}"):
+        read(tmp_path, above + last, options)
+    moved = above.replace("\n", f"\n{last}", 1)
+    assert len(read(tmp_path, moved, options)[0]) == len(read(tmp_path, above, options)[0]) + 1
+
+
+def test_a_last_voter_called_suma_is_not_left_out(tmp_path):
+    with pytest.raises(Invalid, match=r"line 6 \(Suma\) is named like a sum.*add a surname"):
+        read(tmp_path, SCORES + "Suma,0,5,2\n")
+    assert list(read(tmp_path, SCORES + "Suma Rao,0,5,2\n")[0]) == [*"ABCD", "Suma Rao"]
+    assert list(read(tmp_path, SCORES + "Suma,9,8,4\n")[0]) == [*"ABCD"]
+
+
+def test_a_last_column_of_sums_is_an_alternative_only_if_it_is_selected(tmp_path):
+    text = "Name,Tea,Gin,Points\nA,5,1,6\nB,4,2,6\nC,0,2,2\n"
+    with pytest.raises(Invalid, match=r'"Points" can be an alternative, or the sums.*columns'):
+        read(tmp_path, text)
+    for columns in ("Gin Tea", "Gin Points Tea"):
+        assert sorted(read(tmp_path, text, f"--columns {columns}")[0]["A"]) == columns.split()
 
 
 @pytest.mark.parametrize(

@@ -87,10 +87,13 @@ def test_a_status_of_ok_does_not_become_an_alternative(tmp_path):
     assert read(tmp_path, "Name,A,B,Status\nAda,x,,OK\nBen,x,x,OK\n")[0]["Ada"] == {"A": 1, "B": 0}
 
 
-def test_scores_that_could_be_ranks_with_ties_get_a_notice(tmp_path):
-    scores, notes = read(tmp_path, "Name,Park,School,Pool\nAda,3,1,1\nBen,1,3,2\nCem,2,2,3\n")
-    assert scores["Ada"] == {"Park": 3, "School": 1, "Pool": 1}
-    assert "--cells ranks" in notes[-1]
+def test_scores_that_could_be_ranks_with_ties_need_the_option_cells(tmp_path):
+    text = "Name,Park,School,Pool\nAda,3,1,1\nBen,1,3,2\nCem,2,2,3\n"
+    with pytest.raises(Invalid, match="--cells ranks if 1 is best, or --cells scores"):
+        read(tmp_path, text)
+    assert read(tmp_path, text, "--cells scores")[0]["Ada"] == {"Park": 3, "School": 1, "Pool": 1}
+    ranked = read(tmp_path, text, "--cells ranks")[0]["Ada"]
+    assert ranked["Park"] < ranked["School"] == ranked["Pool"]
 
 
 def test_ticked_boxes_are_counted_even_if_somebody_ticks_all(tmp_path, monkeypatch, capsys):
@@ -194,5 +197,8 @@ def test_a_poll_with_marks_for_one_date_does_not_elect_a_mark(rows, decide):
     )
 
 
-def test_a_voter_in_the_place_of_the_header_gets_a_notice(tmp_path):
-    assert "header is also an answer" in " ".join(read(tmp_path, "Ada,Yes\nBen,No\nCem,Yes\n")[1])
+def test_a_voter_in_the_place_of_the_header_is_refused(tmp_path):
+    rows = "Ada,Yes\nBen,No\nCem,Yes\n"
+    with pytest.raises(Invalid, match=r'the answer "Yes" in the header.*such as Name,Choice'):
+        read(tmp_path, rows)
+    assert list(read(tmp_path, f"Name,Choice\n{rows}")[0]) == ["Ada", "Ben", "Cem"]

@@ -89,24 +89,20 @@ def _recur(cells: Sequence[str]) -> bool:
     return len(set(cells)) <= 0.75 * len(cells)
 
 
-def check_choice_columns(
-    file: str, header: Sequence[str], columns: Mapping[int, Sequence[str]], notes: list[str]
-) -> None:
+def check_choice_columns(file: str, header: Sequence[str], columns: Mapping[int, Sequence[str]]) -> None:
     """Check columns that are taken for a first, second and later choice only because they are filled.
 
-    Such columns share their answers. One that does not gets a notice.
-
     Raises:
-        Invalid: if the header is a response.
+        Invalid: if the header is a response, or a column shares no answer with the others.
     """
     cells = {k: cell_words.drop_blanks(column) for k, column in columns.items()}
     spread = Counter(cell for column in cells.values() for cell in set(column))
     if all(spread[header[k]] > (header[k] in cells[k]) and not header[k].isdecimal() for k in cells):
         got = f"{file}: got the answer {format_for_error(header[min(cells)])} in the header"
         raise table_error(got, "a line above the first response, such as Name,Choice 1,Choice 2")
-    notes += [
-        f"column {format_for_error(header[k])} shares no answer with the other columns; if it is another "
-        "question, select the choices with --columns"
-        for k, column in cells.items()
-        if column and all(spread[cell] == 1 for cell in column)
-    ]
+    for k, column in cells.items():
+        if column and all(spread[cell] == 1 for cell in column):
+            got = f"{file}: column {format_for_error(header[k])} shares no answer with the other columns"
+            raise table_error(
+                f"{got}, so it may be another question", "the columns of the choices as --columns"
+            )

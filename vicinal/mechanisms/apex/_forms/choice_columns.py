@@ -286,7 +286,7 @@ def _find_unlabelled_columns(table: AnswerTable, notes: list[str]) -> list[int]:
         return _find_only_question(table, filled)
     used = _exclude_voter_names(table, filled)
     if not table.selected and len(used) > 1:
-        check_choice_columns(table.file, table.header, {k: table.columns[k] for k in used}, notes)
+        check_choice_columns(table.file, table.header, {k: table.columns[k] for k in used})
     return used
 
 
