@@ -120,15 +120,15 @@ def plan_a_street(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver
     sun = (np.cos(2 * np.pi * t / PERIODS).clip(0) * rng.uniform(3, 8, (agents, 1))).round(2)[::3]
     energy, arrive, depart = (rng.integers(*span, agents) for span in ((10, 35), (18, 32), (70, 80)))
     series = {
-        "meters": (names, load),
-        "solar": (names[::3], sun),
+        "meters": ([f"{name} (kW)" for name in names], load),
+        "solar": ([f"{name} (kW)" for name in names[::3]], sun),
         "prices": (["price (EUR/kWh)"], price[None]),
     }
     files = {
         f"{name}.csv": [
             ",".join(map(str, row))
             for row in zip(
-                ["time", *times],
+                ["start", *times],
                 *([head, *x] for head, x in zip(heads, values.tolist(), strict=True)),
                 strict=True,
             )

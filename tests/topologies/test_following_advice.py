@@ -113,10 +113,9 @@ FILES = {
     "czech.csv": "agent,value,\u0165\na00,1,\na01,2,\na02,4,\n".encode("cp1250"),
     "czech-ballots.csv": "x,\u0165\n5,0\n0,7\n4,1\n".encode("cp1250"),
     "unnamed.csv": b"value,who,neighbour\n1,a00,a01\n2,a01,a02\n4,a02,a00\n",
-    "meter.csv": b"time,kW\n2027-01-05 18:00,1\n2027-01-05 19:00,2\n",
-    "dates.csv": b"time,kW\n05/01/2027 18:00,1\n05/01/2027 19:00,2\n",
-    "ends.csv": b"time,kWh\n%b2027-01-06 00:00,2\n"
-    % b"".join(b"2027-01-05 %02d:00,1\n" % h for h in range(1, 24)),
+    "meter.csv": b"start,kW\n2027-01-05 18:00,1\n2027-01-05 19:00,2\n",
+    "dates.csv": b"start,kW\n05/01/2027 18:00,1\n05/01/2027 19:00,2\n",
+    "ends.csv": b"time,kWh\n2027-01-05 18:00,1\n2027-01-05 19:00,2\n",
 }
 POWER = "environment.agents.b.power"
 # A scenario, the advice in its error or notice, and the key and value that follow it.
@@ -143,7 +142,7 @@ SCENARIO_ADVICE = [
     (MEANS + 'utilities.file = "czech.csv"', "utilities.encoding", "utilities.encoding", "cp1250"),
     (MEANS + 'utilities.file = "unnamed.csv"', "utilities.agent", "utilities.agent", "who"),
     (METERED.replace("meter", "dates"), "day_first = true or", f"{POWER}.day_first", True),
-    (METERED.replace("meter", "ends"), 'set stamps = "end"', f"{POWER}.stamps", "end"),
+    (METERED.replace("meter", "ends"), 'stamps = "start" or "end"', f"{POWER}.stamps", "end"),
     (
         METERED + 'start = "2027-01-05T18:00:00"\nend = "22:00"',
         "power.repeat = true",

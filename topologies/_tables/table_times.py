@@ -50,6 +50,15 @@ class TimeError(ValueError):
         self.expected = expected
 
 
+class DayOrderError(TimeError):
+    """The date in the quoted ``cell`` can begin with the day or the month."""
+
+    def __init__(self, cell: str) -> None:
+        expected = f"a date such as 2027-01-05{_DAY_FIRST_HINT}"
+        super().__init__(f"{cell} can begin with the day or the month", expected)
+        self.cell = cell
+
+
 @dataclass(frozen=True, slots=True)
 class WrittenTime:
     """A time as written in a table cell, which may lack a date or a time zone.
@@ -197,8 +206,7 @@ def _parse_date(text: str, cell: str, day_first: bool | None) -> date:
     candidates = [(text, form) for form in formats] if len(re.findall(r"\w+", text)) >= 3 else []
     if match := _SLASHED.fullmatch(text):
         if day_first is None and int(match[1]) != int(match[2]):
-            expected = f"a date such as 2027-01-05{_DAY_FIRST_HINT}"
-            raise TimeError(f"{format_for_error(cell)} can begin with the day or the month", expected)
+            raise DayOrderError(format_for_error(cell))
         form = f"{'%d %m' if day_first else '%m %d'} {'%Y' if len(match[3]) == 4 else '%y'}"
         candidates = [(" ".join(match.groups()), form)]
     for written, form in candidates:

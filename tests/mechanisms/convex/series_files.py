@@ -1,8 +1,12 @@
 """Write small meter and price files, and read them as a scenario does."""
 
+import re
 import tomllib
 from pathlib import Path
 
+import pytest
+
+from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 EVENING = {"timezone": "Europe/Berlin", "start": "2027-01-05 18:00", "end": "21:00", "hours": 1}
@@ -18,12 +22,14 @@ def load(power=1, **keys):
 
 
 def read(text, plan=EVENING, *, price=False, **keys):
-    """Return the values that a file gives in the plan, and the notices."""
+    """Return the values that a file gives in the plan, and the notices and readings."""
     Path("meter.csv").write_text(text, encoding="utf-8")
     series = {"file": "meter.csv", **keys}
     loaded = load(tariff=series, **plan) if price else load(series, **plan)
     section = loaded.spec.environment
-    return section.tariff if price else section.agents["flat"].power, "\n".join(loaded.notes)
+    return section.tariff if price else section.agents["flat"].power, "\n".join(
+        [*loaded.notes, *loaded.readings]
+    )
 
 
 def table(header, row, hours=HOURS):
@@ -31,8 +37,12 @@ def table(header, row, hours=HOURS):
     return "\n".join([header, *rows]) + "\n"
 
 
-def suggested_keys(notes):
-    return tomllib.loads("keys = " + notes.split("to keep this reading: ")[1])["keys"]
+def open_keys(text, plan=EVENING, **keys):
+    """Return name -> choices for the keys that the refusal of a file asks for."""
+    with pytest.raises(ScenarioError, match="can be read in several ways") as refusal:
+        read(text, plan, **keys)
+    lines = re.findall(r"(?m)^    (\w+) = (.*?)  # ", str(refusal.value))
+    return {name: tomllib.loads(f"x = [{choices.replace(' or ', ', ')}]")["x"] for name, choices in lines}
 
 
 PLAIN = table("start,kWh", "2027-01-05 {h}:00,{value}")

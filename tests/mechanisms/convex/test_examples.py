@@ -80,7 +80,7 @@ def read_street(folder):
         name = device.pop("household")
         for key, cell in device.items():
             if str(cell).endswith(".csv"):
-                device[key] = pd.read_csv(folder / cell)[name].tolist()
+                device[key] = pd.read_csv(folder / cell)[f"{name} (kW)"].tolist()
             elif key in ("arrive", "depart"):
                 device[key] = (cell.hour - 12) % 24 * 4 + cell.minute // 15
         households.setdefault(name, []).append(device)

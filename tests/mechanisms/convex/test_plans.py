@@ -193,12 +193,19 @@ def test_energy_sold_above_the_tariff_is_billed_at_its_true_price():
     assert main(["check", "run"]) == 0
 
 
-@pytest.mark.extended(only=["keys1-0"])
-@pytest.mark.parametrize(("keys", "count"), [({}, 1), ({"export_price": 0.3}, 0), ({"tariff": 0.0}, 0)])
-def test_selling_at_the_full_tariff_gets_a_notice(keys, count):
-    agents = {"house": LOAD, "roof": {"device": "generator", "high": 3}}
-    notices = run(instances.scenario(street(agents, 1, **keys))).notices
-    assert sum("roof is sold at the full tariff" in notice for notice in notices) == count
+@pytest.mark.parametrize("fee", [{"add": 0.18}, {"scale": 2.8}])
+def test_a_seller_does_not_earn_the_fees_of_the_tariff(fee):
+    tariff = {"values": [0.1], "start": "2027-01-05 12:00", "every": 3600, **fee}
+    roof = {"device": "generator", "high": 0.75}
+
+    def bill(agents, **keys):
+        return totals(run(instances.scenario(street(agents, 1, tariff=tariff, **keys))))
+
+    for seller in (roof, BATTERY, {"device": "load", "power": -1}):
+        with pytest.raises(ScenarioError, match=r"export_price: missing, but b can sell"):
+            bill({"a": LOAD, "b": seller})
+    assert bill({"a": LOAD, "b": roof}, export_price=0.1) == pytest.approx({"a": 0.28, "b": -0.075}, abs=1e-6)
+    assert bill({"a": LOAD, "b": [LOAD, roof]}) == pytest.approx({"a": 0.28, "b": 0.07}, abs=1e-6)
 
 
 @pytest.mark.extended(

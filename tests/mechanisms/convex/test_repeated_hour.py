@@ -8,10 +8,10 @@ from tests.mechanisms.convex.series_files import read
 
 NIGHT = {"timezone": "Europe/Berlin", "start": "2027-10-31 00:00", "periods": 5, "hours": 1}
 CLOCKS = ["00:00", "01:00", "02:00", "02:00", "03:00"]
-STATED = {"time": "time", "every": 3600, "column": "kWh", "unit": "kWh", "gaps": "zero"}
+STATED = {"time": "start", "every": 3600, "column": "kWh", "unit": "kWh", "gaps": "zero"}
 
 
-def read_exports(rows, header="time,Register,kWh", **where):
+def read_exports(rows, header="start,Register,kWh", **where):
     text = "\n".join([header, *(f"2027-10-31 {row}" for row in rows)])
     return read(text, NIGHT, where={**where, "Register": "Export"}, **STATED)[0]
 
@@ -31,7 +31,7 @@ def test_each_pattern_of_import_and_export_keeps_its_hours(direction):
 
 def test_another_meter_s_rows_do_not_hide_the_order():
     rows = [f"{row},{meter}" for row in list_alternating_rows([0, 0, 0, 1, 1]) for meter in ("M1", "M2")]
-    assert read_exports(rows, "time,Register,kWh,Meter", Meter="M2") == pytest.approx([0, 0, 0, 4, 5])
+    assert read_exports(rows, "start,Register,kWh,Meter", Meter="M2") == pytest.approx([0, 0, 0, 4, 5])
 
 
 def test_registers_that_share_their_times_have_summer_time_first():
@@ -48,3 +48,15 @@ def test_a_flaw_in_a_row_that_is_left_out_causes_no_refusal():
     rows = list_alternating_rows([0, 0, 0, 1, 1])
     rows.insert(1, "25:61,Import,broken")
     assert read_exports(rows) == pytest.approx([0, 0, 0, 4, 5])
+
+
+@pytest.mark.parametrize("direction", [1, -1], ids=["oldest first", "newest first"])
+@pytest.mark.parametrize("hour", [2, 3])
+def test_a_full_register_shows_the_pass_of_a_sparse_one(hour, direction):
+    rows = [
+        f"{clock},{kind},7"
+        for k, clock in enumerate(CLOCKS)
+        for kind in ("Import", "Export")
+        if kind == "Import" or k in (0, hour)
+    ]
+    assert read_exports(rows[::direction]) == [7 * (k in (0, hour)) for k in range(5)]

@@ -1,7 +1,5 @@
-"""Test the keys that state how to read a series, and the notice that suggests them."""
+"""Test the keys that state how to read a series, and what they leave to the file."""
 
-import re
-import tomllib
 import zoneinfo
 from datetime import datetime
 from pathlib import Path
@@ -9,33 +7,12 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from tests.mechanisms.convex.series_files import EVENING, HOURS, PLAIN, load, read, suggested_keys, table
+from tests.mechanisms.convex.series_files import EVENING, HOURS, PLAIN, load, read, table
 from vicinal._standing.files.network import load_network
 from vicinal.interface.errors import Invalid
 from vicinal.mechanisms.convex._standing.horizon import Horizon, parse_time_series
 from vicinal.topologies import ScenarioError
-from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._tables.time_zones import read_zone
-
-
-def test_pasting_the_suggested_keys_keeps_the_notice_that_times_resemble_ends():
-    times = pd.date_range("2027-01-05 01:00", periods=24, freq="h")
-    text = pd.DataFrame({"time": times, "kWh": [1, 2] * 12}).to_csv(index=False)
-    keys = suggested_keys(read(text)[1])
-    assert "probably ends" in read(text, **keys)[1]
-    power, notes = read(text, **keys, stamps="end")
-    assert power == [1, 2, 1]
-    assert "probably ends" not in notes
-
-
-def test_cumulative_readings_get_advice_that_gives_the_use():
-    times = pd.date_range("2027-01-05 18:00", periods=4, freq="h", name="time")
-    readings = pd.Series([8350, 8354, 8355, 8357], times, name="Import kWh")
-    advice = "replace each by the next one minus itself"
-    with pytest.raises(ScenarioError, match=advice):
-        read(readings.to_csv())
-    assert advice in read(readings.to_csv(), unit="kWh")[1]
-    assert read((-readings.diff(-1)).to_csv())[0] == [4, 1, 2]
 
 
 @pytest.mark.parametrize(
@@ -48,15 +25,15 @@ def test_cumulative_readings_get_advice_that_gives_the_use():
         ),
         (
             table("Period,kWh", "2027-01-05 {h}:00 to 2027-01-05 {next}:00,{value}"),
-            {"time": "Period", "time_format": "%Y-%m-%d %H:%M"},
+            {"time": "Period", "time_format": "%Y-%m-%d %H:%M", "stamps": "start"},
         ),
         (
-            table("Site: roof\n\ntime,kW", "20270105:{h}00,{value}") + "\nP: power, in kW, as measured\n",
-            {"time": "time", "time_format": "%Y%m%d:%H%M"},
+            table("Site: roof\n\nstart,kW", "20270105:{h}00,{value}") + "\nP: power, in kW, as measured\n",
+            {"time": "start", "time_format": "%Y%m%d:%H%M"},
         ),
         (
             table("Dato,kW", "2027-01-05 Kl. {h}-{next},{value}"),
-            {"time": "Dato", "time_format": "%Y-%m-%d Kl. %H"},
+            {"time": "Dato", "time_format": "%Y-%m-%d Kl. %H", "stamps": "start"},
         ),
         (
             table("Y,M,D,H,kW", "2027,1,5,{next},{value}", HOURS | {22: 1, 23: 1}),
@@ -72,7 +49,7 @@ def test_cumulative_readings_get_advice_that_gives_the_use():
             {"time": "Start", "column": "kWh"},
         ),
         (table("End,kWh", "2027-01-05 {next}:00,{value}"), {"time": "end"}),
-        (table("time,Use (W)", "2027-01-05 {h}:00,{value}"), {"time": "time", "unit": "kW"}),
+        (table("start,Use (W)", "2027-01-05 {h}:00,{value}"), {"time": "start", "unit": "kW"}),
     ],
 )
 def test_the_keys_read_times_in_any_place_and_form(text, keys):
@@ -84,14 +61,6 @@ def test_the_key_time_chooses_the_times_and_the_zone_of_a_frame():
     frame = pd.DataFrame({"sent": times.tz_localize("Asia/Tokyo"), "start": times, "kW": [2, 4, 8]})
     loaded = load({"data": frame, "time": "start"}, **EVENING)
     assert loaded.spec.environment.agents["flat"].power == [2, 4, 8]
-
-
-def test_a_unit_or_zone_that_time_cuts_away_gets_a_notice():
-    text = table("Times in UTC\nstart,Value,Unit", "2027-01-05 {h}:00,{value},Wh")
-    power, notes = read(text, time="start")
-    assert power == [2, 4, 8]
-    assert 'add unit = "Wh"' in notes
-    assert 'add timezone = "UTC"' in notes
 
 
 @pytest.mark.parametrize(
@@ -122,7 +91,7 @@ def test_a_wrong_key_is_refused_by_name(text, keys, message):
 @pytest.mark.parametrize(
     "text",
     [
-        table("Site: roof\ntime,kW", "20270105:{h}00,{value}"),
+        table("Site: roof\nstart,kW", "20270105:{h}00,{value}"),
         PLAIN.partition("\n")[2],
         PLAIN.replace("2027-01-05 19:00", "19 o'clock"),
         PLAIN.replace("19:00", "18:00"),
@@ -134,49 +103,23 @@ def test_each_refusal_about_times_names_the_keys(text):
         read(text)
 
 
-def test_an_overlap_among_times_that_resemble_ends_names_stamps():
+def test_a_day_of_ends_may_have_25_hours():
     hours = [1, 2, 3, *range(3, 25)]
     text = "date;time;kWh\n" + "".join(f"31/10/2027;{hour}:00;{k}\n" for k, hour in enumerate(hours))
     plan = {"timezone": "Europe/Madrid", "start": "2027-10-31"}
-    with pytest.raises(ScenarioError, match=r'overlaps.*stamps = "end"'):
-        read(text, plan)
-    assert read(text, plan, stamps="end")[0] == list(range(25))
-
-
-def test_the_notice_names_the_column_of_times_and_its_rivals():
-    _, notes = read(table("created,start,kWh", "2027-01-05 {next}:00,2027-01-05 {h}:00,{value}"))
-    assert 'times from "created" (assumed; time can name "start" instead)' in notes
+    assert read(text, plan, cumulative=False)[0] == list(range(25))
 
 
 @pytest.mark.parametrize(
-    ("text", "keys"),
+    ("text", "time"),
     [
-        (table("All times in UTC\nVon;Bis;Wert;Einheit", "5.1.2027 {h}:00;5.1.2027 {h}:59;{value},5;Wh"), {}),
-        (table(",Reading [kWh],Status,Status", "2027-01-05 {h}:00,{value},a,b"), {"scale": -1}),
-        (table("Date,Hours,Use\n,,W", "2027-01-05,{h} - {next},{value}"), {}),
-        (table("time,kW,tz", "2027-01-05 {h}:00,{value},+01:00") + "2027-06-01 00:00,1,+02:00\n", {}),
-        (
-            table("end,way,kWh", "2027-01-05 {h}:00,in,{value}\n2027-01-05 {h}:00,out,9"),
-            {"where": {"way": "in"}},
-        ),
-        (
-            table("time,Day (kWh),Night (kWh)", "2027-01-05 {h}:00,{value}", {18: ",1", 19: "2,", 20: ",3"}),
-            {"column": "Day"},
-        ),
-        (
-            table("time,rate,kWh", "2027-01-05 {h}:00,{value}", {18: "N,1", 19: "D,2", 20: "N,3"}),
-            {"where": {"rate": "D"}},
-        ),
-        (table("time,kWh", "2027-01-05 {h}:00,{value}", {18: 1, 19: "n/e", 20: 3}), {}),
+        (table("All times in UTC\nstart,Value,Unit", "2027-01-05 {h}:00,{value}000,Wh"), "start"),
+        (table("Date,From,Use\n,,W", "2027-01-05,{next}:00,{value}000"), ["Date", "From"]),
+        (table("start,kW,tz", "2027-01-05 {h}:00,{value},+00:00") + "2027-06-01 00:00,1,+01:00\n", "start"),
     ],
 )
-def test_the_keys_of_the_notice_give_the_same_numbers_without_an_assumption(text, keys):
-    guessed, notes = read(text, **keys)
-    assert "the following keys" not in notes
-    stated, notes = read(text, **suggested_keys(notes))
-    assert stated == guessed
-    assert "assumed" not in notes
-    assert "to keep" not in notes
+def test_the_key_time_leaves_the_unit_and_the_zone_to_the_file(text, time):
+    assert read(text, time=time)[0] == read(text)[0] == [1, 2, 4]
 
 
 @pytest.mark.parametrize(
@@ -201,9 +144,13 @@ def test_the_row_that_is_carried_into_the_start_counts_as_used():
     row = "2027-01-05 {h}:00,{value}"
     hours = {14: 1, 15: 1, 16: "Error", 19: 4, 20: 8}
     with pytest.raises(ScenarioError, match='got "Error"'):
-        read(table("start,kW", row, hours))
+        read(table("start,kW", row, hours), gaps="previous")
     assert read(table("start,kW", row, hours), gaps="zero")[0] == [0, 4, 8]
-    assert read(table("start,kW", row, dict(sorted((hours | {17: 2}).items()))))[0] == [2, 4, 8]
+    assert read(table("start,kW", row, dict(sorted((hours | {17: 2}).items()))), gaps="previous")[0] == [
+        2,
+        4,
+        8,
+    ]
 
 
 def test_a_standing_network_refuses_any_flaw():
@@ -251,49 +198,16 @@ def test_a_system_without_a_database_of_zones_is_told_what_to_install(name, monk
 
 
 @pytest.mark.parametrize(
-    ("text", "keys", "time"),
+    "text",
     [
-        (
-            table(
-                "time,Day (kWh),Night (kWh)",
-                "2027-01-05 {h}:00,{value}",
-                {16: ",1", 17: ",1", 18: "2,", 20: "2,", 21: "2,", 22: ",1"},
-            ),
-            {"column": "Day"},
-            "19:00",
-        ),
-        (
-            table("time,kind,kW", "2027-01-05 {h}:00,use,{value}", dict.fromkeys(range(12, 22), 1))
-            + "2027-01-05 11:53,door,1\n",
-            {"where": {"kind": "use"}, "gaps": "zero"},
-            "11:53",
-        ),
-        (PLAIN + "2027-01-05 19:30,\n", {}, "19:00"),
+        "meter,start,kWh\n17,2027-01-05 17:00,16\n\n" + PLAIN,
+        table("meter,start,kWh", "A,2027-01-05 {h}:00,{value}") + "Total,2027-01-05 22:00,16\n",
     ],
-    ids=["missing reading", "earlier event", "blank row"],
+    ids=["summary above", "dated total"],
 )
-def test_the_notice_says_where_its_keys_would_give_other_values(text, keys, time):
-    plan = {"timezone": "Europe/Berlin"}
-    power, notes = read(text, plan, **keys)
-    assert read(text, plan, **suggested_keys(notes))[0] != power
-    assert f"the following keys give other values, first at 2027-01-05 {time}+01:00" in notes
-
-
-@pytest.mark.parametrize(
-    ("text", "keys"),
-    [
-        ("meter,start,kWh\n17,2027-01-05 17:00,16\n\n" + PLAIN, {}),
-        (table("meter,start,kWh", "A,2027-01-05 {h}:00,{value}") + "Total,2027-01-05 22:00,16\n", {}),
-        (
-            table("time,rate,kWh", "{h}:00,{value}", {h: "D,2" if 6 <= h < 22 else "N,1" for h in range(24)}),
-            {"where": {"rate": "D"}},
-        ),
-    ],
-    ids=["summary above", "dated total", "clock times"],
-)
-def test_the_keys_of_the_notice_give_the_same_periods(text, keys):
-    power, notes = read(text, {}, **keys)
-    assert read(text, {}, **suggested_keys(notes))[0] == power
+@pytest.mark.parametrize("keys", [{}, {"time": "start"}])
+def test_a_summary_is_no_period_with_or_without_the_key_time(text, keys):
+    assert read(text, {}, column="kWh", **keys)[0] == list(HOURS.values())
 
 
 def test_with_time_a_channel_may_be_called_total():
@@ -305,20 +219,22 @@ def test_another_sensors_rows_do_not_confuse_the_hour_that_the_clocks_repeat(row
     hours = [0, 1, 2, *range(2, 24)]
     text = "".join(rows.format(time=f"2027-10-31 {hour}:00", value=k) for k, hour in enumerate(hours))
     plan = {"timezone": "Europe/Berlin", "start": "2027-10-31"}
-    assert read("time,kW,Air\n" + text, plan, column="kW", time="time")[0] == list(range(25))
+    assert read("start,kW,Air\n" + text, plan, column="kW", time="start")[0] == list(range(25))
 
 
 def test_rows_without_a_value_still_show_the_order_of_day_and_month():
-    text = table("time,kW,Air", "05/01/2027 {h}:00,{value},\n05/01/2027 {h}:00,,4") + "13/01/2027 10:00,,4\n"
-    assert read(text, column="kW", time="time")[0] == [2, 4, 8]
+    text = table("start,kW,Air", "05/01/2027 {h}:00,{value},\n05/01/2027 {h}:00,,4") + "13/01/2027 10:00,,4\n"
+    assert read(text, column="kW", time="start")[0] == [2, 4, 8]
 
 
 def test_blank_rows_help_to_suggest_where_although_time_is_given():
     day = "2027-01-05 {h}:00,In Day,1\n2027-01-05 {h}:00,Out Day,{value}"
     night = "2027-01-05 {h}:00,In Night,{value}\n2027-01-05 {h}:00,Out Night,1"
     hours = dict.fromkeys(range(12), "")
-    text = table("time,way,kW", night, hours | {3: 2}) + table("", day, {h + 12: "" for h in hours} | {14: 2})
-    assert 'where = { "way" = "In" } or { "way" = "Out" } selects rows;' in read(text, time="time")[1]
+    text = table("start,way,kW", night, hours | {3: 2}) + table(
+        "", day, {h + 12: "" for h in hours} | {14: 2}
+    )
+    assert 'where = { "way" = "In" } or { "way" = "Out" } selects rows;' in read(text, time="start")[1]
 
 
 def test_a_refusal_of_blank_nights_names_the_key_that_makes_them_zero():
@@ -333,50 +249,10 @@ def test_a_refusal_of_mixed_decimal_marks_names_the_column():
         read(table("start;Use", "2027-01-05 {h}:00;{value}", {18: "1.5", 19: "2,5", 20: "3"}))
 
 
-def test_the_notice_says_if_its_keys_would_be_refused():
-    text = (
-        table("end,kW", "{h}:00,{value}", {h: 2 if h % 10 == 1 else "" for h in range(1, 24)}) + "23:30,2\n"
-    )
-    notes = read(text)[1]
-    assert "the following keys are not enough" in notes
-    with pytest.raises(ScenarioError, match="span more than a day"):
-        read(text, **suggested_keys(notes))
-
-
-def test_series_of_one_file_that_are_read_differently_get_their_own_keys():
-    cells = {h: "1,,500,2" if h % 6 < 3 else ",1,500,2" for h in range(24)}
-    Path("meter.csv").write_text(
-        table("time,Day (kWh),Night (kWh),Sun (W),Car (kW)", "2027-01-05 {h}:00,{value}", cells)
-    )
-    columns = ["Day (kWh)", "Night (kWh)", "Sun (W)", "Car (kW)"]
-
-    def load_house(keys):
-        loads = [{"device": "load", "power": {"file": "meter.csv", "column": x, **keys[x]}} for x in columns]
-        utilities = {"flat": loads, "shop": {"device": "load", "power": 1}}
-        environment = {"kind": "convex", "limits": {"grid": {"upper": 1e6}}, **EVENING}
-        return scenario_from_arguments([("flat", "shop")], utilities=utilities, environment=environment)
-
-    guessed = load_house({column: {} for column in columns})
-    groups = re.findall(r"(\{.*?\}) for ([^{]*)", guessed.notes[-1])
-    keys = {x: tomllib.loads(f"k = {text}")["k"] for text, names in groups for x in columns if x in names}
-    assert len(groups) == 3
-    assert load_house(keys).spec.environment.agents == guessed.spec.environment.agents
-
-
-def test_a_data_frame_gets_the_notice_of_a_guess_about_blank_rows():
-    times = pd.date_range("2027-01-05 18:00", periods=6, freq="30min")
-    log = pd.DataFrame({"power": [2, None] * 3, "temperature": [None, 5] * 3}, index=times)
-    guessed = load({"data": log, "column": "power"}, tariff=0.3, **EVENING)
-    assert "zero while another register counts" in " ".join(guessed.notes)
-    stated = load({"data": log, "column": "power", "time": "index"}, tariff=0.3, **EVENING)
-    assert stated.spec.environment.agents["flat"].power == pytest.approx([2, 2, 2])
-    assert "assumed" not in " ".join(stated.notes)
-
-
 def test_a_table_without_a_year_is_told_a_way_on():
     keys = {"time": ["Month", "Day", "Hour"], "time_format": "%m %d %H", "column": "kW"}
     with pytest.raises(ScenarioError, match="add a column with one and name it in time, or give the numbers"):
         read("Month,Day,Hour,kW\n1,5,18,2\n", **keys)
-    keys |= {"time": ["Year", *keys["time"]], "time_format": "%Y %m %d %H"}
+    keys |= {"time": ["Year", *keys["time"]], "time_format": "%Y %m %d %H", "stamps": "start"}
     rows = table("Year,Month,Day,Hour,kW", "2027,1,5,{h},{value}")
     assert read(rows, **keys)[0] == pytest.approx([2, 4, 8])

@@ -5,9 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
-
-from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
 from vicinal.mechanisms.convex._protocol.device_programs import bound_temperatures, list_devices
@@ -35,16 +32,6 @@ def list_notices(
         for i, private_input in private.items()
         for device in list_devices(private_input["device"])
     ]
-    sellers = dict.fromkeys(
-        name
-        for name, device in devices
-        if device["device"] in ("generator", "battery") or np.min(device.get("power", 0.0)) < 0
-    )
-    if sellers and "export_price" not in common and tariff.any():
-        yield (
-            f"energy from {format_name_list(list(sellers))} is sold at the full tariff, including any fees "
-            "in it; environment.export_price changes that"
-        )
     if (above_tariff := broadcast_to_vector(common.get("export_price", tariff), periods) > tariff).any():
         yield (
             f"export_price exceeds the tariff {locate(above_tariff)}; the plan counts energy sold then at "

@@ -6,14 +6,14 @@ import itertools
 import math
 import statistics
 from collections import Counter
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_got, invalid
-from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS
-from vicinal.mechanisms.convex._series.time_series import TimeSeries, format_time
+from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, MAX_PERIODS
+from vicinal.mechanisms.convex._series.time_series import FIRST_DATED_TIME, TimeSeries, format_time
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
     TimeError,
@@ -24,10 +24,6 @@ from vicinal.topologies._tables.table_times import (
 
 if TYPE_CHECKING:
     from datetime import tzinfo
-
-
-# A time within this fraction of a period from the period's edge counts as on it, because `hours` is rounded.
-EDGE_TOLERANCE = 1e-4
 
 
 @dataclass(frozen=True)
@@ -46,10 +42,20 @@ class Periods:
     def edge(self, period: int) -> float:
         return round((self.start or 0.0) + period * self.step, 3)
 
+    def localise(self, series: TimeSeries) -> TimeSeries:
+        """Return a series by the periods' clocks, unless it has a zone of its own and they have a date."""
+        return (
+            series.with_default_zone(self.zone) if self.edge(0) >= FIRST_DATED_TIME else series.without_zone()
+        )
+
     def describe(self) -> str:
         return (
             f"from {format_time(self.edge(0), self.zone)} to {format_time(self.edge(self.count), self.zone)}"
         )
+
+
+# Takes a plan as one period, and the step of its first series. Returns the step that all inputs need.
+Refinement = Callable[[Periods, float], float]
 
 
 def states_whole_plan(section: Mapping[str, Any]) -> bool:
@@ -61,32 +67,49 @@ def states_whole_plan(section: Mapping[str, Any]) -> bool:
 
 
 def choose_periods(
-    section: dict[str, Any], series: Mapping[str, TimeSeries], zone: tzinfo | None, notes: list[str]
+    section: dict[str, Any], series: Mapping[str, TimeSeries], zone: tzinfo | None, refine: Refinement
 ) -> Periods:
-    """Determine the periods from the section's keys, or else from its first series, and store them."""
+    """Determine the periods from the section's keys and its series, and store them."""
     leader = next((time_series for time_series in series.values() if not time_series.repeat), None)
     start, end = (_parse_setting(section, name) for name in ("start", "end"))
     if end is not None and "periods" in section:
         raise invalid("environment.end", "given beside environment.periods", "one of them")
     if leader is None and (start is None or start.day is None):
-        return _choose_undated_periods(section, series, start, end)
+        return _choose_undated_periods(section, series, start, end, refine)
     clock = _LocalClock(zone) if zone else _LocalClock(*_infer_zone(series, start))
     first = _find_first_time(start, leader, clock)
     step = _choose_step(section, leader or next(iter(series.values()), None), first)
-    is_inferred = "periods" not in section or start is None
-    if "periods" not in section:
-        if end is not None:
-            last = clock.locate_setting("end", end, after=first)
-        elif _selects_whole_day(section, start) or (series and leader is None):
-            last = clock.add_day(first)
-        else:
-            last = leader.edges[-1] if leader else first + step
-        section["periods"] = _count_periods(first, last, step, clock.zone, leader, exact=end is not None)
-    periods = Periods(first, step, section["periods"], clock.zone, clock.offset_change)
+    if end is not None:
+        last = clock.locate_setting("end", end, after=first)
+    elif "periods" in section:
+        last = first + section["periods"] * step
+    elif _selects_whole_day(section, start) or (series and leader is None):
+        last = clock.add_day(first)
+    else:
+        last = leader.edges[-1] if leader else first + step
+    whole = Periods(first, last - first, 1, clock.zone, clock.offset_change)
+    periods = _divide(section, whole, step, leader, refine)
     _store_start_and_zone(section, first, clock.zone)
-    if is_inferred and series:
-        notes.append(f"{periods.count} periods of {step / 60:g} min, {periods.describe()}")
     return periods
+
+
+def _divide(
+    section: dict[str, Any], whole: Periods, step: float, leader: TimeSeries | None, refine: Refinement
+) -> Periods:
+    """Divide the plan, which is the one period of ``whole``, and store the periods' length and number.
+
+    ``step`` is that of the key ``hours`` or of the first series.
+    """
+    count = section.get("periods") or _count_periods(whole, step, leader)
+    if "hours" not in section and whole.step > 0:
+        step = refine(whole, step)
+        count = round(whole.step / step)
+        section["hours"] = step / 3600
+    elif section.pop("end", None) is not None and abs(whole.step / step - count) > EDGE_TOLERANCE:
+        expected = f"whole periods of {step / 60:g} min"
+        raise invalid("environment.end", f"gives the span {whole.describe()}", expected)
+    section["periods"] = max(count, 1)  # If the first series ends too early, the check of its span says so.
+    return replace(whole, step=step, count=section["periods"])
 
 
 @dataclass(frozen=True)
@@ -116,13 +139,11 @@ def _selects_whole_day(section: Mapping[str, Any], start: WrittenTime | None) ->
     return start is not None and start.day is not None and ":" not in str(section["start"])
 
 
-def _choose_step(section: dict[str, Any], model: TimeSeries | None, first: float) -> float:
-    """Return the seconds of a period. Without the key ``hours``, take and store the step of ``model``."""
-    step: float = 3600 * section.get("hours", 1.0)
-    if "hours" not in section and model is not None:
-        step = _usual_step(model, first)
-        section["hours"] = step / 3600
-    return step
+def _choose_step(section: Mapping[str, Any], model: TimeSeries | None, first: float) -> float:
+    """Return the seconds of the key ``hours``, or else the step of ``model``, or else an hour."""
+    if "hours" in section or model is None:
+        return 3600.0 * float(section.get("hours", 1.0))
+    return _usual_step(model, first)
 
 
 def _store_start_and_zone(section: dict[str, Any], first: float, zone: tzinfo | None) -> None:
@@ -137,11 +158,16 @@ def _choose_undated_periods(
     series: Mapping[str, TimeSeries],
     start: WrittenTime | None,
     end: WrittenTime | None,
+    refine: Refinement,
 ) -> Periods:
     """Determine the periods of a scenario that has only clock times. Its results have no times."""
     model = next(iter(series.values()), None)
     if start is None and model is None and end is None:
-        return Periods(None, 3600 * section.get("hours", 1.0), section.get("periods", 1), None)
+        step, count = 3600 * section.get("hours", 1.0), section.get("periods", 1)
+        whole = Periods(None, count * step, 1, None)
+        if "hours" in section or refine(whole, step) == step:
+            return Periods(None, step, count, None)
+        return _divide(section, whole, step, None, refine)
     if (start is None and model is None) or _needs_date(series, start, end):
         description = format_got(section["start"]) if start else "missing"
         raise invalid("environment.start", description, "the date and time at which the first period begins")
@@ -149,28 +175,24 @@ def _choose_undated_periods(
     if start is not None:
         first = start.seconds
     step = _choose_step(section, model, first)
-    if "periods" not in section:
-        if end is not None:
-            last = end.next_after(first, UTC)
-        elif start is None and model is not None:
-            last = _find_end_of_last_row(model)
-        else:
-            last = first + SECONDS_PER_DAY
-        section["periods"] = _count_periods(first, last, step, None, None, exact=end is not None)
+    if end is not None:
+        last = end.next_after(first, UTC)
+    elif "periods" in section:
+        last = first + section["periods"] * step
+    elif start is None and model is not None:
+        last = model.edges[-1] if model.rows_end is None else model.rows_end
+    else:
+        last = first + SECONDS_PER_DAY
+    periods = _divide(section, Periods(first, last - first, 1, None), step, None, refine)
     section.pop("start", None)
     section.pop("end", None)
-    return Periods(first, step, section["periods"], None)
+    return periods
 
 
 def _needs_date(series: Mapping[str, TimeSeries], start: WrittenTime | None, end: WrittenTime | None) -> bool:
     """Does anything have a date or a zone, which a plan without a date could not be aligned with?"""
     has_date = any(item.dated for item in series.values()) or (end is not None and end.day is not None)
     return has_date or any(item and item.zone for item in (start, end))
-
-
-def _find_end_of_last_row(cycle: TimeSeries) -> float:
-    """Return where the rows of a daily cycle end, which is before the gap that may close it."""
-    return next((start for start, end, _ in cycle.gaps if end == cycle.edges[-1]), cycle.edges[-1])
 
 
 def _parse_setting(section: Mapping[str, Any], name: str) -> WrittenTime | None:
@@ -228,19 +250,14 @@ def _usual_step(series: TimeSeries, start: float) -> float:
     return min(counts, key=lambda step: (-counts[step], step))
 
 
-def _count_periods(
-    first: float, last: float, step: float, zone: tzinfo | None, leader: TimeSeries | None, *, exact: bool
-) -> int:
-    count = math.floor((last - first) / step + EDGE_TOLERANCE)
-    span = f"from {format_time(first, zone)} to {format_time(last, zone)}"
-    if count < 1 and leader is not None and last == leader.edges[-1]:
-        return 1  # the check of the series' coverage reports it
-    if count < 1 or (exact and (last - first) / step - count > EDGE_TOLERANCE):
-        raise invalid("environment.end", f"gives the span {span}", f"whole periods of {step / 60:g} min")
+def _count_periods(whole: Periods, step: float, leader: TimeSeries | None) -> int:
+    """Return how many whole steps a plan has. Raise ``Invalid`` if it has no length, or too many."""
+    count = math.floor(whole.step / step + EDGE_TOLERANCE)
+    if whole.step <= 0 and not (leader and whole.edge(1) == round(leader.edges[-1], 3)):
+        raise invalid("environment.end", f"gives the span {whole.describe()}", "a time after the start")
     if count > MAX_PERIODS:
-        expected = (
-            f"at most {MAX_PERIODS}; choose a day with environment.start = {format_time(first, zone)[:10]}"
-        )
-        description = f"{f'{leader.source}: ' if leader else ''}{count} periods {span}"
+        day = format_time(whole.edge(0), whole.zone)[:10]
+        description = f"{f'{leader.source}: ' if leader else ''}{count} periods {whole.describe()}"
+        expected = f"at most {MAX_PERIODS}; choose a day with environment.start = {day}, or longer hours"
         raise invalid("environment.periods", description, expected)
     return count

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Mapping
 from datetime import UTC, date, time
 from typing import Any
 
 from vicinal.interface.errors import format_for_error, format_got
-from vicinal.mechanisms.convex._scenario.periods import (
-    EDGE_TOLERANCE,
-    Periods,
-    require_known_zone,
-)
-from vicinal.mechanisms.convex._scenario.sections import ConvexDevice
+from vicinal.mechanisms.convex._scenario.periods import Periods, require_known_zone
+from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, ConvexDevice
 from vicinal.mechanisms.convex._series.time_series import FIRST_DATED_TIME, format_time
 from vicinal.topologies._tables.table_times import (
     UNIX_TIME_RANGE,
@@ -26,30 +23,46 @@ from vicinal.topologies._tables.units import seconds_per_unit
 _DURATION = re.compile(r"(\d+\.?\d*) ?([a-z]+)", re.I)
 
 
+def locate_stay(
+    key: str, device: Mapping[str, Any], periods: Periods, day_first: bool | None
+) -> dict[str, float]:
+    """Return the positions of those of ``arrive`` and ``depart`` that are times. Positions count periods from
+    the start of the first one, and have fractions.
+    """
+    positions: dict[str, float] = {}
+    if _is_time(device.get("arrive")):
+        with locate_time_errors(f"{key}.arrive", options=""):
+            positions["arrive"] = _locate_in_periods(device["arrive"], None, periods, day_first)
+    if _is_time(device.get("depart")):
+        arrival = positions.get("arrive", device.get("arrive", 0))
+        # Validation reports an arrival that is neither a time nor a number.
+        after = max(arrival, 0) if isinstance(arrival, int | float) else None
+        with locate_time_errors(f"{key}.depart", options=""):
+            positions["depart"] = _locate_in_periods(device["depart"], after, periods, day_first)
+    return positions
+
+
 def convert_stay(
     key: str, device: dict[str, Any], periods: Periods, day_first: bool | None, notes: list[str]
 ) -> None:
     """Replace a vehicle's times with period numbers. It charges in the whole periods between them."""
-    written = {name: device[name] for name in ConvexDevice.time_keys if _is_time(device.get(name))}
-    # Positions count periods from the start of the first one, and have fractions.
-    arrival = device.get("arrive", 0)
+    positions = locate_stay(key, device, periods, day_first)
+    written = {name: device[name] for name in positions}
+    arrival = positions.get("arrive", device.get("arrive", 0))
     if "arrive" in written:
         with locate_time_errors(f"{key}.arrive", options=""):
-            arrival = _locate_in_periods(written["arrive"], None, periods, day_first)
             device["arrive"] = _round_arrival(written["arrive"], arrival, periods)
         _note_rounding(key, arrival, device["arrive"], notes)
     if "depart" in written:
-        # Validation reports an arrival that is neither a time nor a number.
-        after = max(arrival, 0) if isinstance(arrival, int | float) else None
+        departure = positions["depart"]
         with locate_time_errors(f"{key}.depart", options=""):
-            departure = _locate_in_periods(written["depart"], after, periods, day_first)
-            if after is None:
+            if not isinstance(arrival, int | float):
                 device["depart"] = _round_arrival(written["depart"], departure, periods)
             elif departure <= arrival and "arrive" in device:
                 expected = f"a time after arrive, which is {format_for_error(written.get('arrive', arrival))}"
                 raise TimeError(format_got(written["depart"]), expected)
             else:
-                device["depart"] = _round_departure(written["depart"], departure, after, periods)
+                device["depart"] = _round_departure(written["depart"], departure, max(arrival, 0), periods)
         _note_rounding(key, departure, device["depart"], notes)
     if periods.zone is UTC and any(map(_is_local_time, written.values())):
         notes.append("arrivals and departures are read as UTC; environment.timezone changes that")
@@ -85,6 +98,11 @@ def _note_rounding(key: str, position: float, period: int, notes: list[str]) -> 
         notes.append(f"{key}.arrive is before the first period; all its energy is planned from then on")
     elif abs(position - period) > EDGE_TOLERANCE:
         notes.append("a vehicle that arrives or departs during a period does not charge in that period")
+
+
+def counts_periods(device: Mapping[str, Any]) -> bool:
+    """Return whether a vehicle's arrival or departure is the number of a period after the first."""
+    return any(device.get(name) and not _is_time(device[name]) for name in ConvexDevice.time_keys)
 
 
 def _is_time(value: object) -> bool:

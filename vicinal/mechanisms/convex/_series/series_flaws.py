@@ -65,10 +65,7 @@ def advise_on_times(key: str, table: SeriesTable, timeline: Timeline) -> str:
     names = " and ".join(map(format_for_error, timeline.settings.columns.main))
     if timeline.settings.zone and not timeline.has_offsets:
         names += f" in the zone {timeline.settings.zone} ({key}.timezone changes it)"
-    advice = f"; the times are read from {names}, and {describe_time_keys(key)}"
-    if timeline.resembles_ends and not (timeline.says_starts_or_ends or timeline.settings.stamps_end):
-        return f'; the times seem to be ends, so set {key}.stamps = "end"{advice}'
-    return advice
+    return f"; the times are read from {names}, and {describe_time_keys(key)}"
 
 
 def list_flawed_rows(key: str, column: SeriesColumn, timeline: Timeline) -> list[Flaw]:

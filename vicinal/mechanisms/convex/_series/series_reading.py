@@ -14,13 +14,11 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface.errors import format_for_error, format_got, invalid
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_got, invalid
+from vicinal.mechanisms.convex._series.series_description import Reading, describe_file
 from vicinal.mechanisms.convex._series.series_flaws import FlawedSeries
 from vicinal.mechanisms.convex._series.series_from_table import TableSeries
-from vicinal.mechanisms.convex._series.series_notices import (
-    Reading,
-    describe_file,
-)
+from vicinal.mechanisms.convex._series.series_open_keys import OpenKey, ask_about_gaps, explain_open_keys
 from vicinal.mechanisms.convex._series.series_options import Owner, SeriesOptions, SeriesRequest, read_options
 from vicinal.mechanisms.convex._series.series_sources import SeriesSources
 from vicinal.mechanisms.convex._series.series_table import try_parse_time
@@ -57,13 +55,14 @@ def is_series(value: object) -> bool:
 class SeriesReader:
     """Reads the series of one scenario. Each file, and each of its columns of times, is parsed only once.
 
+    A series whose file leaves a key open has guessed values, so the caller must ask ``list_open_keys``.
+
     Attributes:
         folder: the base of relative paths.
         zone: the zone of times for which neither the data nor the series' keys give one.
-        notes: receives notices about what was left out or looks wrong.
+        notes: receives notices about what was left out.
         names: the id of each agent -> its name as the user wrote it.
         defers_flaws: whether flawed rows are left out at first. ``settle_flaws`` must then be called.
-        loosely_zoned: receives the keys of the series whose zone stands in a title, a column or a word.
     """
 
     folder: Path
@@ -71,7 +70,7 @@ class SeriesReader:
     notes: list[str]
     names: Mapping[str, str] = field(default_factory=dict)
     defers_flaws: bool = False
-    loosely_zoned: set[str] = field(default_factory=set)
+    _open_keys: dict[str, tuple[SeriesRequest, dict[str, OpenKey]]] = field(default_factory=dict)
     _readings: dict[str, tuple[Reading, TimeSeries, NDArray[np.float64]]] = field(default_factory=dict)
     _flawed: dict[str, FlawedSeries] = field(default_factory=dict)
 
@@ -104,21 +103,27 @@ class SeriesReader:
             key, options, quantity, series_owner, self.names, self.zone, every, isinstance(value, TimedValues)
         )
         table_series = TableSeries(request, self._sources)
+        self._open_keys[key] = request, table_series.open_keys
         self._handle_flaws(key, options, table_series)
-        if table_series.has_loose_zone:
-            self.loosely_zoned.add(key)
-        series, reading = table_series.convert()
-        series = replace(series, fee=self._read_fee(key, options))
-        if reading is not None:
+        series = replace(table_series.series, fee=self._read_fee(key, options))
+        if reading := table_series.describe():
             self._readings[key] = reading, series, table_series.lengths
         return series
+
+    def ask_about_gaps(self, key: str, description: str) -> None:
+        """Count ``gaps`` among the open keys of a series."""
+        self._open_keys[key][1]["gaps"] = ask_about_gaps(description)
+
+    def list_open_keys(self) -> list[Problem]:
+        """Return the errors of the series that can be read in several ways."""
+        return explain_open_keys(self._open_keys.values())
 
     def settle_flaws(self, start: float, end: float) -> None:
         """Raise ``Invalid`` for a flawed row that a plan between two Unix times uses, and note the others."""
         self.notes += [flawed.describe_unused_flaws(start, end) for flawed in self._flawed.values()]
 
     def describe_files(self, start: float, end: float, zone: tzinfo | None) -> list[str]:
-        """Return a notice for each file on how it was read, with its amounts between two Unix times.
+        """Return a line for each file on how it was read, with its amounts between two Unix times.
         Series without a zone repeat by the clocks of ``zone``.
         """
         files: dict[str, list[tuple[Reading, float, list[float]]]] = {}
@@ -129,18 +134,16 @@ class SeriesReader:
             local = series.with_default_zone(zone) if start >= FIRST_DATED_TIME else series.without_zone()
             entry = reading, local.means([start, end])[0], np.unique(lengths).tolist()
             files.setdefault(reading.source, []).append(entry)
-        return [note for readings in files.values() for note in describe_file(readings, (end - start) / 3600)]
+        return [describe_file(readings, (end - start) / 3600) for readings in files.values()]
 
     def _handle_flaws(self, key: str, options: SeriesOptions, table_series: TableSeries) -> None:
-        self._flawed.pop(key, None)
         if not table_series.flaws:
             return
         # A plan can use any row of a series that repeats.
-        if not self.defers_flaws or options.repeat or table_series.series.repeat:
-            raise table_series.flaws[0].explain()
+        uses_all = not self.defers_flaws or table_series.series.repeat
         for flaw in table_series.flaws:
-            if math.isinf(flaw.start):
-                raise flaw.explain()
+            if uses_all or math.isinf(flaw.start):
+                raise Invalid(*flaw.explain().problems, *self.list_open_keys())
         self._flawed[key] = FlawedSeries(
             table_series.series, table_series.flaws, carries_values=options.gaps != "zero"
         )
@@ -174,5 +177,7 @@ class SeriesReader:
             zone = zone or self.zone or start.zone
             first = start.to_unix_time(start.day, zone or UTC)
         edges = [first + k * step for k in range(len(values) + 1)]
+        if options.cumulative:
+            raise invalid(f"{key}.cumulative", "given beside values", "the use in each step as values")
         unit = check_unit(key, options, quantity, "the series", "")
         return convert_values(TimeSeries(edges, values, zone), step, unit, options)

@@ -19,16 +19,10 @@ _SMARD_UNIT = "/MWh]"
 
 
 class StatedZone(NamedTuple):
-    """A zone that a table states.
-
-    Attributes:
-        place: the title or other column that states it, or "" if the times or values themselves do.
-        is_loose: whether it stands in a title, a column or a word, where version 0.3 overlooked it.
-    """
+    """A zone, and the title or other column that states it, or "" if the times or values themselves do."""
 
     zone: tzinfo
     place: str = ""
-    is_loose: bool = False
 
 
 def find_stated_zone(table: SeriesTable, times: Sequence[str], values: str) -> StatedZone | None:
@@ -38,12 +32,12 @@ def find_stated_zone(table: SeriesTable, times: Sequence[str], values: str) -> S
     if (heading := _find_smard_heading(table, values)) and (zone := parse_zone("CET")):
         return StatedZone(zone, "" if heading == values else f"the column {heading!r}")
     if zone := _find_only_zone(f"{name} {table.subheadings.get(name, '')}" for name in times):
-        return StatedZone(zone, is_loose=True)
+        return StatedZone(zone)
     column = table.zone_column
     if column and len(zones := set(map(parse_zone, table.labels[column]))) == 1 and (zone := zones.pop()):
-        return StatedZone(zone, f"the column {column!r}", is_loose=True)
+        return StatedZone(zone, f"the column {column!r}")
     if zone := _find_only_zone([*map(" ".join, table.titles), _join_period(table.titles)]):
-        return StatedZone(zone, "the title", is_loose=True)
+        return StatedZone(zone, "the title")
     return None
 
 
@@ -53,12 +47,7 @@ def find_zone_of_other_market(table: SeriesTable) -> StatedZone | None:
     """
     heading = next(filter(_SMARD_HEADING.search, table.columns), None)
     zone = parse_zone("CET") if heading else None
-    return None if zone is None else StatedZone(zone, f"the column {heading!r}", is_loose=True)
-
-
-def find_export_zone(table: SeriesTable) -> tzinfo | None:
-    """Return the zone of a single time in a title, such as that of the export. The rows ignore it."""
-    return next(filter(None, map(zone_of_lone_time, map(" ".join, table.titles))), None)
+    return None if zone is None else StatedZone(zone, f"the column {heading!r}")
 
 
 def _find_smard_heading(table: SeriesTable, values: str) -> str | None:

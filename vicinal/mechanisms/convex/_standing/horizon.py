@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._standing.adapters.base import check_input_keys
-from vicinal.interface.errors import format_got, invalid
-from vicinal.mechanisms.convex._scenario.sections import PROFILE_QUANTITIES
+from vicinal.interface.errors import Invalid, format_got, invalid
+from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, PROFILE_QUANTITIES, STRICTEST
 from vicinal.mechanisms.convex._series.series_reading import SeriesReader
 from vicinal.mechanisms.convex._series.time_series import TimeSeries, utc_offset
 from vicinal.topologies._tables.time_zones import parse_zone, read_zone
@@ -70,6 +70,8 @@ def parse_time_series(key: str, value: Any, interval: float, *, anchored: bool, 
             parse_unix_time(f"{key}.start", value["start"])
     reader = SeriesReader(Path(), read_zone("environment.timezone", zone), [])
     series = reader.read(key, value, profile_quantity(key), every=interval)
+    if problems := reader.list_open_keys():
+        raise Invalid(*problems)
     by_clock = bool(value.get("timezone", zone))
     return series_to_json(key, series, value.get("every", interval) if "values" in value else None, by_clock)
 
@@ -126,6 +128,12 @@ def series_end(profile: Any) -> float:
     return float(profile["start"] + profile["every"] * len(profile["values"]))
 
 
+def _series_from_json(profile: dict[str, Any]) -> TimeSeries:
+    edges = profile["start"] + profile["every"] * np.arange(len(profile["values"]) + 1)
+    zone = parse_zone(profile.get("timezone", "UTC"))
+    return TimeSeries(edges.tolist(), profile["values"], zone, profile["repeat"])
+
+
 @dataclass(frozen=True)
 class Horizon:
     """A range of consecutive decision intervals of a standing network, beginning with interval number
@@ -151,16 +159,23 @@ class Horizon:
         if not isinstance(profile, dict):
             return profile
         if profile["every"] < self.interval or "timezone" in profile:
-            edges = profile["start"] + profile["every"] * np.arange(len(profile["values"]) + 1)
-            zone = parse_zone(profile.get("timezone", "UTC"))
-            series = TimeSeries(edges.tolist(), profile["values"], zone, profile["repeat"])
-            return series.means([(self.first + k) * self.interval for k in range(self.periods + 1)])
+            return _series_from_json(profile).means(self._list_edges())
         times = (self.first + np.arange(self.periods) + 0.5) * self.interval
         entries = ((times - profile["start"]) // profile["every"]).astype(int)
         count = len(profile["values"])
         return np.take(
             profile["values"], entries % count if profile["repeat"] else entries, mode="clip"
         ).tolist()
+
+    def sample_bound(self, side: str, profile: Any) -> Any:
+        """Like ``sample_profile``, but give a limit's ``upper`` or ``lower`` its strictest value."""
+        if side not in STRICTEST or not isinstance(profile, dict):
+            return self.sample_profile(profile)
+        extremes = _series_from_json(profile).extremes(self._list_edges(), EDGE_TOLERANCE * self.interval)
+        return list(map(STRICTEST[side], extremes))
+
+    def _list_edges(self) -> list[float]:
+        return [(self.first + k) * self.interval for k in range(self.periods + 1)]
 
     def periods_until(self, time: float) -> float:
         """Return the number of periods from the start of the horizon to a time."""
