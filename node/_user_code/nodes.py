@@ -2,7 +2,8 @@
 
 Nodes also occur as keys, as in ``{(0, 1): 2.5}``, and the codec takes only strings for those. In a message,
 such a dict therefore travels as the tuple (``KEYS_TAG``, keys, values, whether these hold more tags).
-In rounds, a set travels as (its tag, members). A declared instance is (``OBJECT_TAG``, name, content).
+A list travels as (``LIST_TAG``, *items), a set as (its tag, members), and a declared instance as
+(``OBJECT_TAG``, name, content).
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from numpy import generic, ndarray
 
-from vicinal.node._user_code.classes import NOTIFY, OBJECT_TAG, is_kept
+from vicinal.node._user_code.classes import OBJECT_TAG, is_kept, needs_declaration
 from vicinal.node._user_code.config_copies import copy_config
 from vicinal.node._user_code.instances import (
     HIDDEN_FIELDS,
@@ -32,6 +33,7 @@ KEYS_TAG = "vicinal:keys"
 ATTRIBUTES = "vicinal:attributes"  # the key of ``topology.attributes`` in a scenario's ``graph.graph``
 # In rounds, this precedes a body that holds such a tuple, so that receivers need not search the others.
 BODY_TAG = "vicinal:body"
+LIST_TAG = "vicinal:list"  # without ``BODY_TAG`` before it, the list holds only scalars
 SET_TYPES = {"vicinal:set": set, "vicinal:frozenset": frozenset}
 _LEAVES = frozenset({float, int, str, bytes, bool, type(None)})
 _are_scalars = _LEAVES.issuperset
@@ -39,6 +41,8 @@ _UNTOUCHED = _LEAVES | {ndarray}
 _are_texts = frozenset({str, bytes}).issuperset
 _TUPLE = {tuple}
 _CONTAINERS = (tuple, dict, list)
+_BODY_TAGS = (BODY_TAG, KEYS_TAG, LIST_TAG)  # with which a packed body can begin
+_TAGS_IN_INSTANCES = {"set": "vicinal:set", "frozenset": "vicinal:frozenset"}
 
 
 def key_to_json(key: Any) -> Any:
@@ -124,7 +128,7 @@ def _select_attributes(
 
 
 def pack_keys(body: Any) -> Any:
-    """Return a body that the codec can carry with all its keys, or the body itself if it already is one."""
+    """Return a body whose keys, lists, sets and classes survive the codec, or the body itself if they do."""
     # This runs for every message, so the flat ones come first.
     if type(body) in _UNTOUCHED or (type(body) is tuple and _are_scalars(map(type, body))):
         return body
@@ -141,8 +145,12 @@ def pack_keys(body: Any) -> Any:
 
 def _pack_container(body: Any) -> Any:
     if type(body) not in _CONTAINERS:
+        if needs_declaration(body):  # the codec refuses it, and `to_encodable` explains why
+            return body
         if is_kept(body):
             return pack_exactly(body)
+        if isinstance(body, (set, frozenset)):
+            return (name_set_type(body), _pack_container(tuple(sort_members(body))))
         if not isinstance(body, _CONTAINERS):
             return body
     is_dict = isinstance(body, dict)
@@ -157,6 +165,8 @@ def _pack_container(body: Any) -> Any:
     if is_dict and not _are_texts(map(type, body)):
         keys = _pack_container(given := tuple(body))
         return (KEYS_TAG, keys, tuple(items), is_changed or keys is not given)
+    if isinstance(body, list):
+        return (LIST_TAG, *items)
     if not is_changed:
         return body
     return dict(zip(body, items, strict=True)) if is_dict else tuple(items)
@@ -185,20 +195,23 @@ def unpack_keys(body: Any) -> Any:
         return {key: item if type(item) in _LEAVES else unpack_keys(item) for key, item in body.items()}
     if type(body) is not tuple or not body:
         return body
-    if type(body[0]) is str and body[0] == KEYS_TAG:
+    tag = body[0] if type(body[0]) is str else None
+    if tag == LIST_TAG:
+        return [item if type(item) in _LEAVES else unpack_keys(item) for item in body[1:]]
+    if tag == KEYS_TAG:
         _, keys, items, is_nested = body
         if is_nested:
             keys = keys if _are_scalars(map(type, keys)) else map(unpack_keys, keys)
             items = map(unpack_keys, items)
         return dict(zip(keys, items))  # noqa: B905 (slow)
-    if type(body[0]) is str and body[0] == OBJECT_TAG:
+    if tag == OBJECT_TAG:
         if len(body) != 3:
             raise UnreadableInstance(f"got {body!r:.100}; expected the name of a class and its fields")
         return rebuild(body[1], unpack_keys(body[2]))
     if _are_scalars(map(type, body)):
         return body
-    if type(body[0]) is str and body[0] in SET_TYPES:
-        return SET_TYPES[body[0]](unpack_keys(body[1]))
+    if tag in SET_TYPES:
+        return SET_TYPES[tag](unpack_keys(body[1]))
     return tuple(map(unpack_keys, body))
 
 
@@ -208,21 +221,38 @@ def strip_classes(packed: Any) -> Any:
         return {key: strip_classes(item) for key, item in packed.items()}
     if type(packed) is not tuple or not packed:
         return packed
-    if type(packed[0]) is str and packed[0] == OBJECT_TAG:
+    tag = packed[0] if type(packed[0]) is str else None
+    if tag == OBJECT_TAG:
         _, name, content = packed
+        if name == "list":
+            return strip_classes((LIST_TAG, *content))
+        if name in _TAGS_IN_INSTANCES:
+            return strip_classes((_TAGS_IN_INSTANCES[name], content))
         return strip_classes(to_plain_content(name, content))
-    return tuple(map(strip_classes, packed))
+    stripped = tuple(map(strip_classes, packed))
+    if tag in SET_TYPES and len(stripped) == 2 and not is_hashable(stripped[1]):
+        return (LIST_TAG, *stripped[1])  # its members have become dicts
+    return stripped
 
 
-def notice_hidden_fields(packed: Any) -> None:
-    """Give a notice for each model in a packed message that carries private or excluded fields."""
+def is_hashable(packed: Any) -> bool:
+    """Return whether a packed value can be a key, or a member of a set, once it is unpacked."""
+    try:
+        hash(unpack_keys(packed))
+    except TypeError:
+        return False
+    return True
+
+
+def refuse_hidden_fields(packed: Any) -> None:
+    """Raise ``TypeError`` if a model in a packed message carries private or excluded fields."""
     pending = [packed] if HIDDEN_FIELDS else []
     seen = set()  # a body that contains itself is refused later
     while pending:
         part = pending.pop()
-        if type(part) is str and (notice := HIDDEN_FIELDS.get(part)):
-            NOTIFY.get()(notice, notice)
-        elif type(part) in (tuple, dict) and id(part) not in seen:
+        if type(part) is str and part in HIDDEN_FIELDS:
+            raise TypeError(HIDDEN_FIELDS[part])
+        if type(part) in (tuple, dict) and id(part) not in seen:
             seen.add(id(part))
             pending += part.values() if type(part) is dict else part
 
@@ -241,13 +271,29 @@ def unpack_body(body: Any) -> Any:
         return body
     if body[0] == BODY_TAG:
         return unpack_keys(body[1])
+    if body[0] == LIST_TAG:
+        return open_flat_list(body)
     return unpack_keys(body) if body[0] == KEYS_TAG else body
 
 
+def open_flat_list(body: tuple[Any, ...]) -> list[Any]:
+    """Do as ``unpack_body`` for a body that begins with ``LIST_TAG``."""
+    items = [*body]
+    del items[0]
+    return items
+
+
 def measure_tags(body: Any) -> int:
-    """Return the bytes that tags add to a packed body, beyond a map for a dict and an array for a set."""
-    is_packed = type(body) is tuple and body and type(body[0]) is str and body[0] in (BODY_TAG, KEYS_TAG)
-    return _measure_tags_in(body) if is_packed else 0
+    """Return the bytes that tags add to a packed body, beyond the maps and arrays that hold its items."""
+    is_packed = type(body) is tuple and body and type(body[0]) is str and body[0] in _BODY_TAGS
+    if not is_packed:
+        return 0
+    return _measure_list_tag(body) if body[0] == LIST_TAG else _measure_tags_in(body)
+
+
+def _measure_list_tag(packed: tuple[Any, ...]) -> int:
+    longer_header = 2 if len(packed) in (1 << 4, 1 << 16) else 0  # the tag is one more item
+    return len(LIST_TAG) + 1 + longer_header
 
 
 def _measure_tags_in(part: Any) -> int:
@@ -266,4 +312,5 @@ def _measure_tags_in(part: Any) -> int:
         return len(tag) + 3 + size + (size >= 1 << 5) + _measure_tags_in(part[2])
     if tag == BODY_TAG or tag in SET_TYPES:
         return len(tag) + 2 + _measure_tags_in(part[1])
-    return 0 if _are_scalars(map(type, part)) else sum(map(_measure_tags_in, part))
+    own = _measure_list_tag(part) if tag == LIST_TAG else 0
+    return own if _are_scalars(map(type, part)) else own + sum(map(_measure_tags_in, part))

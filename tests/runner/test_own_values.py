@@ -42,6 +42,7 @@ class Colour(enum.Enum):
     RED = "red"
 
 
+@vicinal.message
 @dataclasses.dataclass
 class Offer:
     colour: Colour
@@ -69,7 +70,7 @@ def exchange(config):
     for j in config.in_neighbours:
         assert heard.messages[j] == ORDINARY
         assert type(heard.messages[j][1]) is set
-        assert heard.direct[j] == {"colour": "red", "items": {1}}
+        assert heard.direct[j] == Offer(Colour.RED, {1})
     heard = yield Say(np.array([1, inf], np.float32))
     return RETURNED, heard.messages[config.in_neighbours[0]], {2, 1}
 
@@ -91,9 +92,9 @@ async def store_and_send(node):
     return (await node.receive()).body
 
 
-def test_async_agents_store_and_send_infinity_and_get_sets_as_tuples():
+def test_async_agents_store_and_send_infinity_and_large_integers():
     results = Simulation(PATH, store_and_send).run().results
-    assert results == dict.fromkeys(PATH, (inf, 2**160, (1, 2)))
+    assert results == dict.fromkeys(PATH, (inf, 2**160, [1, 2]))
 
 
 GROWTH = {"square": lambda x: x * x, "exp": np.exp, "divide": lambda x: np.float64(x) / 0}

@@ -1,4 +1,4 @@
-"""An agent's error says that a list or a namedtuple has arrived as a tuple."""
+"""An agent's error says that a namedtuple has arrived as a tuple."""
 
 from collections import namedtuple
 
@@ -8,11 +8,6 @@ import pytest
 import vicinal
 
 Offer = namedtuple("Offer", "price")
-
-
-def index_by_list(config):
-    heard = yield vicinal.Say([0, 2])
-    return [np.arange(4.0)[where] for where in heard.broadcasts.values()]
 
 
 def read_field(config):
@@ -25,9 +20,7 @@ def index_twice(config):
     return [np.arange(4.0)[k, k] for k in heard.broadcasts.values()]
 
 
-@pytest.mark.parametrize(
-    ("protocol", "is_cause"), [(index_by_list, True), (read_field, True), (index_twice, False)]
-)
+@pytest.mark.parametrize(("protocol", "is_cause"), [(read_field, True), (index_twice, False)])
 def test_the_error_names_the_changed_type_only_if_a_tuple_has_arrived(protocol, is_cause):
     with pytest.raises(vicinal.RunFailed) as caught:
         vicinal.run([(0, 1)], protocol, virtual=True)

@@ -73,6 +73,8 @@ class ActingAgent(LoopAgent):
     def complete_message(self) -> Say:
         if self._say is self._ordinary_say:  # it may get the validator of `all_settled`
             return add_action(super().complete_message(), self._world)
+        if self._say is self._acting:
+            self._say.to = {WORLD: self.adapter.packer.pack(self._say.to[WORLD])}
         links = self.adapter.links
         return self._say if links is None else links.send(self._say, self.protocol)
 
@@ -105,6 +107,10 @@ class LoopWorld(LoopAgent):
 
     def post(self, kind: str) -> None:
         """Do nothing, because the world is silent in a round of gossip, and has no costs."""
+
+    def pack_readings(self, say: Say) -> None:
+        """Tag the lists in its ordinary readings, for a round that is not plain."""
+        say.to = {agent: self.adapter.packer.pack(message) for agent, message in say.to.items()}
 
     def step(self, heard: Heard | None) -> Say:
         """Do as ``FunctionAgent.step``, or without ``heard``, take the actions from the mail."""

@@ -9,7 +9,7 @@ from numpy import ndarray
 
 from vicinal._functions.message_translation import open_body
 from vicinal.interface._message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.node._user_code.nodes import BODY_TAG, KEYS_TAG
+from vicinal.node._user_code.nodes import BODY_TAG, KEYS_TAG, LIST_TAG, open_flat_list
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -86,7 +86,10 @@ def _choose_opener(body: Any) -> Opener | None:
         return ndarray.copy
     if type(body) is dict:
         return dict.copy if SCALAR_TYPES.issuperset(map(type, body.values())) else copy_incoming
-    if type(body) is tuple and body and type(body[0]) is str and body[0] in (BODY_TAG, KEYS_TAG):
+    tag = body[0] if type(body) is tuple and body and type(body[0]) is str else None
+    if tag == LIST_TAG:
+        return open_flat_list
+    if tag in (BODY_TAG, KEYS_TAG):
         return open_body
     try:
         hash(body)  # only immutable messages have one

@@ -1,7 +1,6 @@
 """Test that async agents and their conditions see the graph's own nodes and arrows."""
 
 import asyncio
-import dataclasses
 from pathlib import Path
 
 import networkx as nx
@@ -56,14 +55,9 @@ def test_a_run_of_async_agents_keeps_them_too(options):
         assert spell_out((shown.states, shown.values)) == spell_out((STATES, RESULTS))
 
 
-@dataclasses.dataclass
-class Table:
-    starts: dict
-
-
 async def count_starts(node):
     starts = node.store.get((node.id, "table"), {"starts": {node.id: 0}})["starts"][node.id] + 1
-    node.store[node.id, "table"] = Table({node.id: starts})
+    node.store[node.id, "table"] = {"starts": {node.id: starts}}
     node.state["starts"] = starts
     await asyncio.sleep(60)
 

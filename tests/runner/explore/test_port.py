@@ -3,7 +3,6 @@
 import asyncio
 import functools
 from collections import deque
-from dataclasses import dataclass
 from types import MappingProxyType, SimpleNamespace
 
 import numpy as np
@@ -14,6 +13,7 @@ from vicinal.broker import codec
 from vicinal.node._async import port as port_module
 from vicinal.node._async.port import Port, describe_flood
 from vicinal.node._async.store import MAX_STORE_BYTES
+from vicinal.node._user_code.nodes import unpack_keys
 from vicinal.runner._explore.arguments import build_setup
 
 
@@ -87,11 +87,6 @@ def test_the_driver_learns_of_each_change_of_the_store_until_the_port_is_closed(
     assert changes == [{"x": 1}, {"x": 2}, {}]
 
 
-@dataclass
-class Box:
-    item: object
-
-
 class Model(dict):
     def model_dump(self, mode):
         return "dumped"
@@ -100,25 +95,27 @@ class Model(dict):
 @pytest.mark.parametrize(
     ("value", "arrives"),
     [
-        (deque([1, 2]), (1, 2)),
+        (deque([1, 2]), [1, 2]),
         (MappingProxyType({"x": 1}), {"x": 1}),
-        (np.array([{2, 1}]), ((1, 2),)),
+        (np.array([{2, 1}]), [{1, 2}]),
         (Model(), "dumped"),
     ],
 )
 def test_other_containers_arrive_as_plain_data(value, arrives):
     node, _, sent = create_node()
     node.send("b", value)
-    assert sent[0].body == arrives
+    assert unpack_keys(sent[0].body) == arrives
 
 
-@pytest.mark.parametrize(("wrap", "depth"), [(lambda x: [x], 58), (lambda x: {"item": x}, 58), (Box, 28)])
+@pytest.mark.parametrize(
+    ("wrap", "depth"), [(lambda x: [x], 58), (lambda x: {"item": x}, 58), (lambda x: deque([x]), 28)]
+)
 def test_deeply_nested_values_are_converted_and_endless_ones_are_refused(wrap, depth):
     node, _, sent = create_node()
     node.send("b", functools.reduce(lambda inner, _: wrap(inner), range(depth), {2, 1}))
     assert "(1, 2)" in repr(sent[0].body)
-    cycle = Box(None)
-    cycle.item = wrap(wrap(cycle))
+    cycle = []
+    cycle.append(wrap(wrap(cycle)))
     with pytest.raises(ValueError, match="nested deeper"):
         node.send("b", cycle)
 

@@ -16,7 +16,7 @@ CRASH = {
     "faults.latency": 0.01,
     "faults.event": [{"kind": "crash", "at": 0.705, "agents": ["a"], "down": 0.1}],
 }
-LIST_NOTICE = "type list, which comes back as tuple after a crash; store it as tuple"
+COUNTER_NOTICE = "type Counter, which comes back as dict after a crash; store it as dict"
 
 
 def run(protocol, overrides=CRASH, *, virtual=True):
@@ -52,8 +52,8 @@ def test_arrays_come_back_writable(caplog):
 @pytest.mark.parametrize(
     ("protocol", "overrides", "named"),
     [
-        (keep([1]), CRASH, LIST_NOTICE),
-        (keep([1], since=10), {}, LIST_NOTICE),
+        (keep(collections.Counter()), CRASH, COUNTER_NOTICE),
+        (keep(collections.Counter(), since=10), {}, COUNTER_NOTICE),
         (keep({"x": collections.Counter()}, rounds=3), {}, "type Counter, which comes back as dict"),
     ],
 )
@@ -64,34 +64,47 @@ def test_one_notice_names_a_type_that_would_change(protocol, overrides, named, c
 
 
 def test_a_run_that_is_not_durable_gets_no_notice(caplog):
-    run(keep([1], rounds=3), {"recovery.durable": "none"})
+    run(keep(collections.Counter(), rounds=3), {"recovery.durable": "none"})
     assert caplog.messages == []
 
 
-def test_the_notice_outlasts_the_only_agent_that_had_a_list(caplog):
+def test_the_notice_outlasts_the_only_agent_that_had_a_counter(caplog):
     def compare(config, resume=None):
-        first, known = resume or (0, [] if config.agent == "a" else None)
+        first, known = resume or (0, collections.Counter() if config.agent == "a" else None)
         for k in range(first, 80):
             yield Say(1, snapshot=(k, known))
         return type(known).__name__
 
-    assert run(compare).values["a"] == "tuple"
-    assert LIST_NOTICE in caplog.text
+    assert run(compare).values["a"] == "dict"
+    assert COUNTER_NOTICE in caplog.text
+
+
+def test_lists_and_sets_come_back(caplog):
+    def append(config, resume=None):
+        history, seen = resume or ([], set())
+        first = len(history)
+        while len(history) < 80:
+            yield Say(1, snapshot=(history, seen))
+            seen.add(len(history))
+            history.append(0.5)
+        return first, len(seen)
+
+    assert (run(append).values["a"], caplog.messages) == ((64, 80), [])
 
 
 def test_an_error_after_resuming_mentions_the_types():
-    def append(config, resume=None):
-        history = resume or []
-        while len(history) < 80:
-            yield Say(1, snapshot=history)
-            history.append(0.5)
+    def count(config, resume=None):
+        counts = resume or collections.Counter(rounds=0)
+        while counts.total() < 80:
+            yield Say(1, snapshot=counts)
+            counts["rounds"] += 1
 
-    with pytest.raises(vicinal.RunFailed, match=r"no attribute 'append'.* resumed .* tuples for lists"):
-        run(append)
+    with pytest.raises(vicinal.RunFailed, match=r"no attribute 'total'.* resumed from a snapshot"):
+        run(count)
 
 
 @pytest.mark.extended(but=["'\\\\ud800'"])
-@pytest.mark.parametrize("value", [{1}, 2**64, np.zeros(1, complex), "\ud800"], ids=ascii)
+@pytest.mark.parametrize("value", [range(2), 2**64, np.zeros(1, complex), "\ud800"], ids=ascii)
 def test_the_log_recovers_an_agent_whose_snapshot_cannot_be_stored(value, caplog):
     result = run(keep(value))
     assert (result.values["a"], result.restarts, result.components[0].epoch) == (0, 1, 0)
@@ -108,7 +121,7 @@ def test_a_snapshot_may_have_nodes_as_keys(value, caplog):
 
 def test_a_skipped_snapshot_leaves_the_one_before():
     in_round_141 = CRASH | {"faults.latency": 0.005}
-    assert run(keep({1}, rounds=150, since=100), in_round_141).values["a"] == 64
+    assert run(keep(range(2), rounds=150, since=100), in_round_141).values["a"] == 64
 
 
 @pytest.mark.extended("repeats the notice of a changed type, in processes")
@@ -116,10 +129,11 @@ def test_a_skipped_snapshot_leaves_the_one_before():
 def test_agents_in_processes_give_the_notice_once(user_module, caplog):
     module = user_module("""
         from vicinal.mechanisms import Say
-        def keep_list(config, resume=None):
+        from collections import Counter
+        def keep_counter(config, resume=None):
             for k in range(3):
-                yield Say(1, snapshot=[k])
+                yield Say(1, snapshot=Counter(k=k))
     """)
-    run(module.keep_list, {}, virtual=False)
+    run(module.keep_counter, {}, virtual=False)
     [notice] = caplog.messages
-    assert LIST_NOTICE in notice
+    assert COUNTER_NOTICE in notice

@@ -2,7 +2,7 @@
 
 import asyncio
 import enum
-from dataclasses import dataclass, make_dataclass
+from dataclasses import make_dataclass
 from datetime import date
 from typing import NamedTuple
 
@@ -15,11 +15,6 @@ from vicinal import Failure, Simulation, explore
 from vicinal.node._user_code.classes import OBJECT_TAG
 
 UNKNOWN = (OBJECT_TAG, "elsewhere:Offer", {"price": 2.0})  # as a program with other classes would send it
-
-
-@dataclass
-class Plain:
-    term: int
 
 
 class Level(enum.IntEnum):
@@ -90,7 +85,7 @@ def test_the_name_of_a_class_is_the_word_of_a_hold():
 
 @pytest.mark.parametrize(
     ("body", "name", "plain"),
-    [((Plain(1),), "Plain", ({"term": 1},)), (Level.LOW, "Level", 1), (Point(4), "Point", (4,))],
+    [(Level.LOW, "Level", 1), (Point(4), "Point", (4,))],
 )
 def test_an_undeclared_class_is_converted_with_one_notice(body, name, plain, caplog):
     async def agent(node):
@@ -140,7 +135,7 @@ def test_parse_validates_plain_data_whatever_the_class():
 
 def test_parse_gets_what_an_undeclared_class_would_give():
     net = prepare_sending(Box([{1: Entry(2, Role.LEADER)}, {3}]), parse=lambda body: body).run()
-    assert net.states[1]["got"] == [{"item": ({1: (2, 2)}, (3,))}]
+    assert net.states[1]["got"] == [{"item": [{1: (2, 2)}, [3]]}]
 
 
 def test_without_parse_an_unknown_class_is_named():
@@ -161,36 +156,29 @@ def test_a_search_goes_past_an_unknown_class_that_parse_accepts():
     assert explore(PAIR, agent, duration=1, steps=1000, always=[is_parsed]).runs > 1
 
 
-def test_hidden_fields_get_a_notice_when_they_are_sent_but_not_when_stored(caplog):
+def test_hidden_fields_can_be_stored_but_not_sent():
     @vicinal.message
     class Offer(BaseModel):
         limit: int = Field(exclude=True)
         _key: str = "k"
 
     run_alone(lambda store: store.update(offer=Offer(limit=3)))
-    assert not list_notices(caplog, "hidden-fields")
-    prepare_sending(Box([Offer(limit=3)])).run()
-    (notice,) = list_notices(caplog, "hidden-fields")
-    assert "Offer" in notice
-    assert "limit, _key" in notice
+    with pytest.raises(Failure, match=r"Offer .* limit, _key"):
+        prepare_sending(Box([Offer(limit=3)])).run()
 
 
-def test_a_stored_list_is_one_after_a_restart_only_inside_a_class():
+def test_a_stored_list_is_one_after_a_restart():
     async def agent(node):
         box = node.store.get("box", Box([]))
         box.item.append(node.id)
         node.store["box"] = node.state["box"] = box
         await asyncio.sleep(10)
-        node.store["bare"] = box.item
-        node.store["bare"].append(1)
 
     with Simulation(PAIR, agent) as sim:
         sim.advance(1)
         sim.kill(1)
         sim.advance(2)
         assert sim.states[1] == {"box": Box([1, 1])}
-        with pytest.raises(Failure, match=r"vicinal\.message"):
-            sim.advance(10)
 
 
 def test_declared_instances_serve_as_keys_of_the_store():
@@ -229,12 +217,6 @@ def test_a_lost_change_of_a_default_is_named(caplog):
     run_alone(lambda store: store.get("log", []).append(len(store.get("unchanged", {}))))
     (notice,) = list_notices(caplog, "unsaved-change")
     assert "node.store['log']" in notice
-
-
-@pytest.mark.parametrize("use", [lambda voters: voters | {2}, lambda voters: voters.discard(1)])
-def test_using_a_stored_set_as_one_gets_the_remedy(use):
-    with pytest.raises(Failure, match=r"convert it with set\("):
-        run_alone(lambda store: store.update(voters={1}) or use(store["voters"]))
 
 
 def test_a_saved_change_gets_no_notice(caplog):

@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import networkx as nx
 import pytest
@@ -79,8 +80,7 @@ def test_an_instance_may_be_expected(price, passes):
 
 
 def test_rounds_name_the_undeclared_classes_that_are_sent_or_returned(caplog):
-    @dataclass
-    class Sent:
+    class Sent(NamedTuple):
         x: int
 
     @dataclass
@@ -92,14 +92,14 @@ def test_rounds_name_the_undeclared_classes_that_are_sent_or_returned(caplog):
         return Returned(heard.broadcasts[1 - config.agent])
 
     result = vicinal.run(nx.Graph(PAIR), protocol, lockstep=True)
-    assert result.values[0] == {"x": {"x": 1}}
+    assert result.values[0] == {"x": (1,)}
     assert [caplog.text.count(name) for name in ("Sent", "Returned")] == [1, 1]
 
 
 @pytest.mark.extended("a sweep")
 def test_a_sweep_names_an_undeclared_class(caplog):
     vicinal.sweep(nx.Graph(PAIR), send_undeclared, seeds=1, lockstep=True)
-    assert caplog.text.count("Undeclared") == 1
+    assert caplog.text.count("the class Undeclared is not declared") == 1
 
 
 SCRIPT = """

@@ -138,7 +138,7 @@ def test_flags_text_enums_and_root_models_keep_their_class(copy):
     value = (access.READ | access.WRITE, {phase.OPEN: phase.OPEN}, Names(["a"]))
     assert copy(value) == value
     assert spell(copy(value)) == spell(value)
-    assert strip_classes(pack_keys(Names(["a"]))) == ("a",)
+    assert unpack_keys(strip_classes(pack_keys(Names(["a"])))) == ["a"]
 
 
 @pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are deferred from Python 3.14")

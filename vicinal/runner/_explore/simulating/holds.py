@@ -134,7 +134,7 @@ def outline(body: Any) -> Any:
         body = (body, *body) if isinstance(body, tuple) else {"class": body, **take_apart(body)[1]}
     if isinstance(body, dict):
         return {key: _label(item) for key, item in body.items()}
-    return tuple(map(_label, body)) if type(body) is tuple else _label(body)
+    return tuple(map(_label, body)) if type(body) in (tuple, list) else _label(body)
 
 
 def _label(part: Any) -> Any:
@@ -148,7 +148,7 @@ def list_words(body: object) -> list[str]:
     items: Collection[object]
     if isinstance(body, dict):
         items = [*body.values(), *body]
-    elif isinstance(body, tuple):
+    elif isinstance(body, tuple | list):
         items = body
     else:
         items = [body]
@@ -162,5 +162,5 @@ def match_word(word: str | None) -> Callable[[Any], bool]:
 
 def can_arrive_as(cls: type) -> bool:
     """Return whether a received body can be an instance of a class."""
-    plain = (dict, tuple, str, bytes, int, float, type(None), np.ndarray, np.generic)
+    plain = (dict, tuple, list, set, frozenset, str, bytes, int, float, type(None), np.ndarray, np.generic)
     return bool(find_name(cls)) or any(issubclass(other, cls) for other in (*plain, *list_family(DECLARED)))
