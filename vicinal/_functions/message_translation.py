@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from numpy import ndarray
@@ -163,18 +163,32 @@ class MessageTranslator:
         return heard
 
     def _address_direct(self, messages: Mapping[Any, Any]) -> dict[str, Any]:
-        ids = self.nodes.ids
+        ids = self._addressees
         pack = self.packer.pack
         try:
             return {
                 ids[node]: body if type(body) is float and abs(body) < ORDINARY_LIMIT else pack(body)
                 for node, body in messages.items()
+                if body is not None or node in ids or node not in self.nodes.ids
             }
         except KeyError as error:
-            raise ValueError(
-                f"Say(to=...) names {error.args[0]!r:.100}, which is not a neighbour; "
-                f"expected one of {self._receivers!r:.200}"
-            ) from None
+            raise self._refuse_addressee(error.args[0]) from None
+
+    @cached_property
+    def _addressees(self) -> dict[Any, str]:
+        """Node -> id, for the neighbours that listen, or that would if they had not failed."""
+        config = self._config
+        ids = {*config.heard_by, *config.absent, *(config.hears if config.free else ())}
+        return {node: agent for agent, node in self.nodes.by_id.items() if agent in ids}
+
+    def _refuse_addressee(self, node: object) -> ValueError:
+        if node == self.config.agent:
+            cause = "the agent itself; keep its own share in a variable, and send to the neighbours"
+        elif node in self._senders:
+            cause = "a neighbour that does not listen to it; expected one of"
+        else:
+            cause = "not a neighbour; expected one of"
+        return ValueError(f"Say(to=...) names {node!r:.100}, which is {cause} {self._receivers!r:.200}")
 
     def _validate(self, accepts: Accepts, body: object, sender: str) -> bool:
         token = IDS_ARE_NODES.set(True)

@@ -9,10 +9,10 @@ import pytest
 from tests.node.process.memory_broker import RunningHost, configs_of
 from tests.node.process.virtual_time import UNIX_START, in_virtual_time
 from vicinal.node._async import limits
-from vicinal.node._async.port import MAX_INBOX_MESSAGES
 from vicinal.node._process.async_agents.deliveries import KEPT_DELIVERIES, DiagramWindow
 from vicinal.node.protocol._async_rules import ASYNC_DRIVER
 
+MAX_INBOX_MESSAGES = 1024
 BURST = 5 * MAX_INBOX_MESSAGES
 
 
@@ -73,6 +73,11 @@ async def test_without_a_runner_the_agents_greet_over_the_broker_and_then_talk_i
 async def test_a_cut_blocks_only_its_link():
     reports = await run(spoil_a_broadcast, ["abc"], cut=[["a", "b"]])
     assert [reports[i]["received"] for i in "ac"] == [0, 1]
+
+
+@pytest.fixture(autouse=True)
+def _small_inbox(monkeypatch):
+    monkeypatch.setattr("vicinal.node._async.port.MAX_INBOX_MESSAGES", MAX_INBOX_MESSAGES)
 
 
 async def send_a_burst(node):

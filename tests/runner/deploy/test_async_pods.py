@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from tests.runner.deploy.test_watch import PROGRESS, RUN
+from vicinal import RunFailed
 from vicinal.broker import topics
 from vicinal.node._driver.status import UP, AgentStatus
 from vicinal.node._process import report_format
@@ -43,15 +44,14 @@ def collect(loaded, starts, **added):
         )
     for agent, more in (("a", {"incarnation": 1}), ("b", added)):
         collector.receive(topics.report(RUN, agent), report_format.encode_report("progress", PROGRESS | more))
-    collector.warn_of_lost_stores()
+    collector.require_kept_stores()
     return notices, collector.rejected
 
 
 @pytest.mark.parametrize("starts", [[BEGAN], [BEGAN, BEGAN + 21]], ids=["the run goes on", "it starts over"])
-def test_a_pod_that_is_replaced_during_the_run_gets_a_notice(loaded, starts):
-    (notice,), _ = collect(loaded, starts, replaced_at=BEGAN + 20)
-    assert notice.startswith("agent b ")  # a has only restarted
-    assert notice.name == "faults"
+def test_a_pod_that_is_replaced_during_the_run_fails_it(loaded, starts):
+    with pytest.raises(RunFailed, match=r"^agent b .* recovery.restart"):  # a has only restarted
+        collect(loaded, starts, replaced_at=BEGAN + 20)
 
 
 def test_a_pod_that_is_replaced_before_the_run_has_lost_nothing(loaded):

@@ -95,8 +95,8 @@ async def misbehave(node):
             while True:
                 node.send("b", 0)
         case "flood":
-            for number in range(1100):
-                node.send("b", number)
+            for _ in range(10):
+                node.send("b", bytes(1_000_000))
     await asyncio.sleep(2 if node.rules["how"] == "flood" else 0.3)
     return len(held)
 

@@ -53,7 +53,7 @@ def test_an_exception_names_its_agent_among_those_of_a_process():
 def test_a_flood_is_named_and_counted():
     result = run(EDGE, agents.misbehave, rules={"how": "flood"})
     assert ["agent a floods agent b" in notice for notice in result.notices] == [True]
-    assert result.dropped == {"inbox-full": 1101 - 1024}
+    assert result.dropped == {"inbox-full": 2}
 
 
 @pytest.mark.parametrize(

@@ -328,7 +328,7 @@ def test_an_exception_under_gather_or_shield_fails_unless_it_is_retrieved(wrap, 
         Simulation(ALONE, agent).run()
 
 
-def test_an_exception_that_a_task_group_cannot_raise_is_named(caplog):
+def test_an_exception_that_a_task_group_cannot_raise_fails_the_run():
     async def fail():
         raise KeyError("term")
 
@@ -340,8 +340,9 @@ def test_an_exception_that_a_task_group_cannot_raise_is_named(caplog):
             await node.receive()
 
     with pytest.raises(Failure, match="Before, a task of agent a raised KeyError"):
-        Simulation(ALONE, agent, eventually=[lambda net: False]).run()
-    assert "its TaskGroup still waits" in caplog.text
+        Simulation(ALONE, agent, duration=0.2, eventually=[lambda net: False]).run()
+    with pytest.raises(Failure, match=r"in a TaskGroup that has waited .* KeyError"):
+        Simulation(ALONE, agent).run()
 
 
 def test_every_method_of_the_loop_works_or_says_that_it_does_not():

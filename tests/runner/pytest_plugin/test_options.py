@@ -117,7 +117,6 @@ say = logging.getLogger("vicinal").warning
 
 def test_named(): say("%s", Notice("divergence", "one"))
 def test_unnamed(): say("%s", "two")
-def test_lost_change(): say("%s", Notice("unsaved-change", "three"))
 def test_expected(): say("%s", Notice("faults", "four")); say("%s", Notice("failed-run", "five"))
 @pytest.mark.vicinal_ignore("divergence")
 def test_ignored(): say("%s", Notice("divergence", "six"))
@@ -130,7 +129,6 @@ def test_the_summary_lists_every_other_notice_that_a_test_does_not_expect(run_py
     assert re.findall(r"::(\w+)\n  (.*)", summary) == [
         ("test_named", "one"),
         ("test_unnamed", "two"),
-        ("test_lost_change", "three"),
     ]
 
 

@@ -183,15 +183,14 @@ class ReportCollector:
             )
             self._warn(Notice("faults", text))
 
-    def warn_of_lost_stores(self) -> None:
-        """Name the async agents whose pod was replaced after the run had begun."""
+    def require_kept_stores(self) -> None:
+        """Raise ``RunFailed`` if the pod of an async agent was replaced after the run had begun."""
         if lost := sorted(agent for agent, at in self._replaced_at.items() if at > self._began_unix):
-            text = (
+            raise RunFailed(
                 f"agent {abbreviate_agents(lost)} came back with an empty node.store, because its pod was "
-                "replaced during the run; it may have repeated or forgotten work, so repeat the run unless "
-                "your agents can recover from that"
+                "replaced during the run; repeat the run, or if your agents can recover from that, set "
+                "recovery.restart = true"
             )
-            self._warn(Notice("faults", text))
 
     def describe_stall(self, timeout: float = math.inf) -> str:
         """Describe which agents keep the run from finishing, after ``timeout`` seconds without progress."""

@@ -196,27 +196,23 @@ def test_the_store_says_what_to_do_after_a_renaming():
         run_alone(rename_field)
 
 
-@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("later_reads", [0, 40])
-def test_each_key_with_a_lost_change_is_named(later_reads, caplog):
-    def lose_changes(store):
-        store.setdefault("votes", {})[1] = 2
+def test_a_lost_change_fails_the_run(later_reads):
+    def lose_change(store):
         store[7] = Box([])
         assert store[7] == Box([])
         store[7].item.append(1)
         for _ in range(later_reads):
             assert store[7] == Box([])
 
-    run_alone(lose_changes)
-    plain, declared = sorted(list_notices(caplog, "unsaved-change"))
-    assert "node.store['votes']" in plain
-    assert "node.store[7]" in declared
+    with pytest.raises(Failure, match=r"node.store\[7\] was changed, but not saved"):
+        run_alone(lose_change)
 
 
-def test_a_lost_change_of_a_default_is_named(caplog):
-    run_alone(lambda store: store.get("log", []).append(len(store.get("unchanged", {}))))
-    (notice,) = list_notices(caplog, "unsaved-change")
-    assert "node.store['log']" in notice
+@pytest.mark.parametrize("method", ["get", "setdefault"])
+def test_a_lost_change_of_a_default_fails_the_run(method):
+    with pytest.raises(Failure, match=r"node.store\['log'\]"):
+        run_alone(lambda store: getattr(store, method)("log", []).append(len(store.get("unchanged", {}))))
 
 
 def test_a_saved_change_gets_no_notice(caplog):
@@ -231,7 +227,7 @@ def test_a_saved_change_gets_no_notice(caplog):
     assert not caplog.records
 
 
-def test_a_changed_copy_in_use_is_named_only_by_a_failure(caplog):
+def test_a_changed_copy_in_use_is_named_only_by_a_failure():
     async def agent(node):
         votes = node.store.setdefault("votes", {})
         votes[1] = 2
@@ -239,4 +235,4 @@ def test_a_changed_copy_in_use_is_named_only_by_a_failure(caplog):
 
     with pytest.raises(Failure, match=r"agent 0, a copy of node.store\['votes'\]"):
         Simulation(PAIR, agent, duration=1, eventually=[lambda net: False]).run()
-    assert not list_notices(caplog, "unsaved-change")
+    Simulation(PAIR, agent, duration=1).run()

@@ -7,7 +7,6 @@ import pytest
 
 from tests.runner.explore.classes.samples import PAIR, Box
 from vicinal import Failure, Simulation, explore
-from vicinal.node._async.port import MAX_INBOX_MESSAGES
 
 
 async def serve(node):
@@ -72,13 +71,15 @@ def test_a_duplicated_request_arrives_twice_and_its_second_reply_is_dropped():
     assert net.dropped == {"late-reply": 1}
 
 
-def test_a_reply_passes_a_full_inbox_and_parse():
+def test_a_reply_passes_a_full_inbox_and_parse(monkeypatch):
+    monkeypatch.setattr("vicinal.node._async.port.MAX_INBOX_MESSAGES", 8)
+
     async def client(node):
         node.parse = int
         return await node.call(1, "ping")
 
     async def server(node):
-        for number in range(MAX_INBOX_MESSAGES):
+        for number in range(8):
             node.send(0, number)
         await serve(node)
 

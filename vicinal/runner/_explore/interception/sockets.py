@@ -14,7 +14,6 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NoReturn
 
-from vicinal.node._async.port import MAX_INBOX_MESSAGES
 from vicinal.runner._explore.interception.tcp_state import WINDOW_BYTES
 from vicinal.runner._explore.scheduling.running_thread import RUNNING
 
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
 else:
     _BaseSocket = socket.socket
 
+_MAX_DATAGRAMS = 1024  # that wait in one socket, which drops further ones as a real one does
 _DONT_WAIT = getattr(socket, "MSG_DONTWAIT", 0)  # Windows lacks it
 _MAX_PORT = 65_535
 
@@ -224,7 +224,7 @@ class _DatagramQueue:
         self._wake = wake
 
     def receive_soon(self, data: bytes, sender: Address, *, by_ip: bool) -> None:
-        if len(self.datagrams) >= MAX_INBOX_MESSAGES:
+        if len(self.datagrams) >= _MAX_DATAGRAMS:
             self._table.port.dropped["inbox-full"] += 1
         elif self.peer in (None, sender):
             shown = self._table.resolver.to_ip(sender)
