@@ -86,11 +86,13 @@ def _label_functions(objects: Sequence[object]) -> Iterator[tuple[str, object]]:
             yield f"{function.__module__}.{function.__qualname__}".removeprefix("__main__."), function
 
 
-def describe_differences(labels: Sequence[str]) -> str:
-    """Return the notice about variables that have other values in other processes."""
+def describe_differences(labels: Sequence[str]) -> Notice:
+    """Return the notice, which fails a run, about variables that have other values in other processes."""
     verb = "has another value" if len(labels) == 1 else "have other values"
     return Notice(
         "shared-state",
         f"{format_variable_names(labels)} {verb} here than in other processes, which import your files "
-        "again; if your script sets a value, pass it in rules or in the private inputs",
+        "again; if your script sets a value, pass it in rules or in the private inputs. If it cannot affect "
+        "the result, list shared-state in notices.ignore",
+        "fault",
     )

@@ -1,61 +1,105 @@
-"""Tell the agents' draws from the global random generators from those of the modules that they import.
+"""See whether agents that share a process seed a global random generator, which all of them draw from.
 
-Some modules draw while they are imported, such as ``rich``, which scikit-learn and JAX import.
+Draws alone are a valid sample in every mode, so they are not watched.
 """
 
 from __future__ import annotations
 
+import functools
 import random
 import sys
+import threading
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
 
-# `intercept` replaces the functions of `random`, but not the generator behind them.
-GLOBAL_GENERATORS = {"random": random._inst, "np.random": np.random}
+from vicinal.node._notice import Notice
+from vicinal.node._user_code.source_files import is_user_file
+from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.node.protocol._world import find_world
+
+_MODULES: dict[str, Any] = {"random": random, "np.random": np.random}
+_TORCH = "torch"
+_lock = threading.Lock()
+_watches: list[SeedWatch] = []
 
 
-def fingerprint_generators() -> dict[str, int]:
-    """Return a hash of each global generator's state, by its label."""
-    # Every run asks a dozen times, and `summarise_generator` would take three times as long.
-    numpy_state = _freeze(np.random.get_state(legacy=False))
-    return {"random": hash(random._inst.getstate()[1:]), "np.random": hash(numpy_state)}
-
-
-def _freeze(state: Any) -> object:
-    """Return the state of a NumPy generator in a form that can be hashed."""
-    if isinstance(state, dict):
-        return tuple(map(_freeze, state.values()))
-    return state.tobytes() if isinstance(state, np.ndarray) else repr(state)
-
-
-class ImportObserver:
-    """An entry of ``sys.meta_path`` that excuses the draws of imports, and leaves importing to the others.
-
-    Python announces only the start of an import. So a draw is excused if the module that the agent imports
-    goes on to import another one, as large libraries do.
+class SeedWatch:
+    """The calls of ``seed`` that the user's functions make in this thread, until ``finish``.
 
     Args:
-        unused: the fingerprints with which the generators count as unused. They are updated in place.
+        rules: the agents' public rules, by which the notice chooses its advice.
     """
 
-    def __init__(self, unused: dict[str, int]) -> None:
-        self._unused = unused
-        self._outermost = ""
-        self._previous: dict[str, int] = {}
+    def __init__(self, rules: Mapping[str, Any]) -> None:
+        self.thread = threading.get_ident()
+        self.seeded: set[str] = set()
+        self._rules = rules
+        self._torch_seed = _read_torch_seed()
+        # Under `intercept`, each simulated agent has its own `random`.
+        self.labels = ["np.random"] if rules.get("intercept") else list(_MODULES)
+        with _lock:
+            for label in self.labels:
+                if not isinstance(seed := _MODULES[label].seed, _WatchedSeed):
+                    _MODULES[label].seed = _WatchedSeed(label, seed)
+            _watches.append(self)
 
-    def find_spec(self, name: str, *_: object) -> None:
-        """Note that an import starts."""
-        current = fingerprint_generators()
-        spec = getattr(sys.modules.get(self._outermost), "__spec__", None)
-        if getattr(spec, "_initializing", False):
-            for label, previous in self._previous.items():
-                if previous == self._unused.get(label):
-                    self._unused[label] = current[label]
-        else:
-            self._outermost = name
-        self._previous = current
+    def finish(self) -> dict[str, str]:
+        """Stop watching. Return a notice that fails the run if an agent has seeded a generator."""
+        with _lock:
+            _watches.remove(self)
+            for label, module in _MODULES.items():
+                if isinstance(module.seed, _WatchedSeed) and not any(label in x.labels for x in _watches):
+                    module.seed = module.seed.original
+        # `fork_rng` restores the seed, so the way that the manual teaches leaves no trace.
+        if self._torch_seed not in (None, _read_torch_seed()):
+            self.seeded.add(_TORCH)
+        return {"seeded": _describe_seeding(sorted(self.seeded), self._rules)} if self.seeded else {}
 
-    def stop(self) -> None:
-        """Leave ``sys.meta_path``."""
-        sys.meta_path = [finder for finder in sys.meta_path if finder is not self]
+
+class _WatchedSeed:
+    """A module's function ``seed``, which tells the watches of its caller's thread."""
+
+    def __init__(self, label: str, original: Callable[..., None]) -> None:
+        functools.update_wrapper(self, original)
+        self.original = original
+        self._label = label
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(object.__getattribute__(self, "original"), name)  # such as a method's `__self__`
+
+    def __call__(self, *arguments: object, **keywords: object) -> None:
+        caller = sys._getframe(1).f_code
+        if caller.co_name != "<module>" and is_user_file(caller.co_filename):
+            for watch in _watches:
+                if watch.thread == threading.get_ident():
+                    watch.seeded.add(self._label)
+        self.original(*arguments, **keywords)
+
+
+def _read_torch_seed() -> int | None:
+    """Return the seed of PyTorch's global generator, or None unless the user's code has imported PyTorch."""
+    read = getattr(sys.modules.get(_TORCH), "initial_seed", None)
+    return None if read is None else int(read())
+
+
+def _describe_seeding(modules: Sequence[str], rules: Mapping[str, Any]) -> Notice:
+    cures = {
+        "random": "random.Random(seed)",
+        "np.random": "np.random.default_rng(seed)",
+        _TORCH: "torch.Generator().manual_seed(seed)",
+    }
+    own = "node.random" if has_async_agents(rules) else "config.random"
+    text = (
+        f"the agents seeded the global generator of {' and of '.join(modules)}, which they share here but "
+        f"not in separate processes; draw from {own}, or give each agent"
+        f"{' and the world' if find_world(rules) else ''} a generator of its own, such as "
+        f"{' and '.join(cures[module] for module in modules)}"
+    )
+    if _TORCH in modules:
+        text += (
+            ". Layers and dropout take none, so create and call them inside `with torch.random.fork_rng():`, "
+            "after torch.manual_seed, and yield outside that block"
+        )
+    return Notice("global-random", text, "fault")

@@ -1,6 +1,10 @@
-"""Recognise a script's global matrices and lists, which agents usually only read, so that only a change gets
-a notice. Every agent's process imports this, so it needs little.
+"""Recognise the global variables that an agent's process watches, although it shares them with no other.
+
+Every agent's process imports this, so it needs little.
 """
+
+import random
+import sys
 
 import numpy as np
 
@@ -23,6 +27,14 @@ def is_global_list(label: str, value: object) -> bool:
     return all(kind in (str, int) or issubclass(kind, np.integer) for kind in set(map(type, value)))
 
 
+def is_generator(value: object) -> bool:
+    """Return whether a value is a random generator with a state of its own."""
+    numpy_random = sys.modules.get("numpy.random")  # agents start faster without importing it
+    kinds = (getattr(numpy_random, name, None) for name in ("Generator", "RandomState"))
+    return type(value) is random.Random or type(value) in kinds
+
+
 def is_watched_global(label: str, value: object) -> bool:
     """Return whether the agents' processes watch their copy of a variable for changes."""
-    return is_global_matrix(label, value) or is_global_list(label, value)
+    collects = type(value) in (list, dict, set) and not value and label.isidentifier()
+    return collects or is_generator(value) or is_global_matrix(label, value) or is_global_list(label, value)

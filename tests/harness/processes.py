@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import math
 import re
 import sys
@@ -154,7 +153,7 @@ async def run_in_processes(
             refuse_async_agent(import_object(protocol) if isinstance(protocol, str) else protocol)
     with keep_given_code():
         target = assign_import_path(protocol)
-        script = copy_script_code([target], logging.getLogger("vicinal").warning, [parts, private])
+        script = copy_script_code([target], [parts, private])
         root = None if isinstance(protocol, str) else find_import_root(target)
         folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
         loaded = _load_placeholder(_describe_network(parts, target, faults))

@@ -13,9 +13,9 @@ def run(tmp_path, protocol, **options):
 
 
 @pytest.mark.parametrize("own", [False, True])
-def test_only_the_global_generator_gets_a_notice(tmp_path, own):
+def test_unseeded_draws_get_no_notice(tmp_path, own):
     result = run(tmp_path, recording.draw_with_torch, rules={"own": own}, lockstep=True)
-    assert any("global generator of torch" in notice for notice in result.notices) != own
+    assert (result.passed, result.notices) == (True, [])
 
 
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])

@@ -226,7 +226,7 @@ def test_a_shared_variable_without_source_gives_a_notice():
 
 def test_a_process_gets_only_its_own_agents_functions():
     loaded = scenario_from_arguments(TRIANGLE, utilities=dict(enumerate(ROOTS)), capacities=[14])
-    sent = ScriptCopy(**copy_agent_code(loaded, pytest.fail).for_agents(["1"]))
+    sent = ScriptCopy(**copy_agent_code(loaded).for_agents(["1"]))
     copies = [sent, *(ScriptCopy(**data) for data in sent.private.values())]
     assert [function(1) for copy in copies for function in copy.load().values()] == [2]
 

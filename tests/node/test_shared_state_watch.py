@@ -1,15 +1,14 @@
 """Test which variables the agents' code is found to reach, and when the watch looks at them."""
 
-import random
 import sys
 from types import ModuleType, SimpleNamespace
 
-import numpy as np
 import pytest
 
 from tests.runner.user_module import user_module as user_module
 from vicinal.node._shared_state.comparison import describe_differences, digest_variables
 from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node._shared_state.generators import SeedWatch
 from vicinal.node._shared_state.watch import EARLY_POLLS, MAX_NAMED_VARIABLES, SharedStateWatch
 
 
@@ -96,33 +95,6 @@ def test_an_undone_change_is_seen_at_the_first_polls_and_then_ever_more_rarely(d
     assert list(filter(is_seen, range(1, 18))) == [*range(1, EARLY_POLLS + 1), 16]
 
 
-def test_a_generator_that_an_earlier_run_used_gives_no_notice(define):
-    module, state = define("def entry(): pass"), random.getstate()
-    watch = start_watch(module)
-    random.random()
-    notices = list(watch.finish()), list(start_watch(module).finish())
-    random.setstate(state)
-    assert notices == (["shared generators"], [])
-
-
-@pytest.mark.parametrize("agent_draws", ["never", "before", "after"])
-@pytest.mark.parametrize("generator", ["random", "numpy.random"])
-def test_only_the_draws_outside_an_import_count(define, tmp_path, monkeypatch, generator, agent_draws):
-    name = f"drawing_{generator[0]}_{agent_draws}"
-    (tmp_path / f"{name}_part.py").touch()
-    (tmp_path / f"{name}.py").write_text(f"import {generator}\n{generator}.random()\nimport {name}_part")
-    monkeypatch.syspath_prepend(tmp_path)
-    finders = list(sys.meta_path)
-    watch = start_watch(define("def entry(): pass"))
-    if agent_draws == "before":
-        sys.modules[generator].random()
-    __import__(name)
-    if agent_draws == "after":
-        sys.modules[generator].random()
-    assert list(watch.finish()) == ([] if agent_draws == "never" else ["shared generators"])
-    assert set(sys.meta_path) <= set(finders)
-
-
 @pytest.mark.parametrize("more", [0, 2])
 def test_a_notice_counts_the_variables_that_it_does_not_name(define, more):
     names = [f"v{k}" for k in range(MAX_NAMED_VARIABLES + more)]
@@ -132,28 +104,13 @@ def test_a_notice_counts_the_variables_that_it_does_not_name(define, more):
     assert (f" {more} more" in watch.finish()["shared variables"]) == bool(more)
 
 
-class TorchGenerator:
-    """The part of ``torch.Generator`` that the watch uses. Importing PyTorch takes seconds."""
-
-    def manual_seed(self, seed):
-        self.state = seed
-        return self
-
-    def get_state(self):
-        return np.array([self.state])
-
-
-@pytest.mark.parametrize("draws", [0, 1])
-@pytest.mark.parametrize("importer", ["script", "agent"])
-def test_only_the_agents_draws_from_the_generator_of_torch_count(define, monkeypatch, importer, draws):
-    generator = TorchGenerator().manual_seed(7)
-    torch = SimpleNamespace(Generator=TorchGenerator, default_generator=generator, initial_seed=lambda: 7)
-    monkeypatch.setitem(sys.modules, "torch", torch if importer == "script" else None)
-    generator.state += importer == "script"
-    watch = start_watch(define("def entry(): pass"))
-    sys.modules["torch"] = torch
-    generator.state += draws
-    assert ["fork_rng" in notice for notice in watch.finish().values()] == [True] * draws
+@pytest.mark.parametrize("seed", [7, 8])
+def test_only_a_new_seed_of_torch_counts(monkeypatch, seed):
+    torch = SimpleNamespace(initial_seed=lambda: 7)
+    monkeypatch.setitem(sys.modules, "torch", torch)
+    watch = SeedWatch({})
+    torch.initial_seed = lambda: seed
+    assert ["fork_rng" in notice for notice in watch.finish().values()] == [True] * (seed != 7)
 
 
 def test_the_entry_points_are_the_users_functions_dynamics_and_utilities():

@@ -13,9 +13,6 @@ import weakref
 import pytest
 
 import vicinal
-from vicinal.runner._explore.search_defaults import IGNORED_NOTICES
-
-pytestmark = pytest.mark.vicinal_ignore("shared-state")
 
 STAR = {"server": ["a", "b"]}
 CRASH = {"event": [{"kind": "crash", "at": 0.2, "agents": ["server"], "down": 0.1}]}
@@ -154,19 +151,30 @@ def test_a_closure_that_has_gone_leaves_its_table_remembered(lock, notices_of):
     assert "OWNERS" in notices_of(search, lock.in_module)[0]
 
 
-@pytest.mark.parametrize("order", [(simulate, explore, explore), (explore, simulate, explore)])
-def test_the_line_of_a_pass_names_the_variable_in_any_order(lock, order):
-    IGNORED_NOTICES.clear()
-    passes = [call(lock.InClass) for call in order]
-    IGNORED_NOTICES.add("shared-state")
-    first, second = (str(found).splitlines()[0] for found in passes if found is not None)
-    assert first == second
-    assert first.startswith("No failure")
-    assert "InClass.owners" in first
+@pytest.mark.shared_state
+@pytest.mark.parametrize("call", [search, explore, functools.partial(simulate, faults=CRASH)])
+def test_a_variable_that_outlasts_a_crash_fails_the_test_every_time(lock, call):
+    for _ in range(2):
+        with pytest.raises(vicinal.Failure, match=r"InClass\.owners") as caught:
+            call(lock.InClass)
+        assert caught.value.check == "shared-state"
 
 
-def test_the_marker_keeps_the_variable_out_of_the_line(lock):
-    assert "owners" not in str(explore(lock.InClass))
+def test_the_marker_lets_a_search_pass(lock):
+    assert explore(lock.InClass).lasting_variables == (f"{lock.__name__}.InClass.owners",)
+
+
+@pytest.mark.shared_state
+def test_a_cache_of_functools_fails_no_search():
+    @functools.cache
+    def list_doors(count):
+        return list(range(count))
+
+    async def agent(node):
+        node.state["doors"] = len(list_doors(3))
+
+    search(agent)
+    simulate(agent, faults=CRASH)
 
 
 @pytest.mark.parametrize("expression", ["in_module", "InClass", "closure", "service.run"])
@@ -296,7 +304,7 @@ def test_a_search_in_workers_names_the_variable_once(lock, notices_of, monkeypat
 @pytest.mark.processes
 @pytest.mark.extended("repeats a seed in another process")
 @pytest.mark.parametrize("ignored", [[], ["shared-state"]])
-def test_a_scenario_keeps_the_variable_out_of_the_line(tmp_path, capsys, ignored):
+def test_a_scenario_fails_unless_it_ignores_the_variable(tmp_path, capsys, ignored):
     from vicinal._cli.entry_point import main
 
     module = f"lock_{next(MODULE_NUMBERS)}"
@@ -306,5 +314,5 @@ def test_a_scenario_keeps_the_variable_out_of_the_line(tmp_path, capsys, ignored
         f'[topology]\nedges = [["server", "a"]]\n[mechanism]\nagent = "{module}:InClass"\nduration = 1\n'
         f"[notices]\nignore = {json.dumps(ignored)}\n"
     )
-    assert main(["simulate", str(scenario), "--explore", "--steps", "700"]) == 0
-    assert ("InClass.owners" in capsys.readouterr().out.splitlines()[0]) == (not ignored)
+    assert main(["simulate", str(scenario), "--explore", "--steps", "700"]) == (0 if ignored else 1)
+    assert ("InClass.owners" in "".join(capsys.readouterr())) == (not ignored)

@@ -6,7 +6,6 @@ import pytest
 
 import vicinal
 from vicinal.node._notice import case_of, reword, with_name
-from vicinal.node._shared_state.watch import _describe_variables
 from vicinal.node.protocol._evidence import describe_gap
 from vicinal.runner._judge.verdict_summary import VerdictSummary
 from vicinal.runner._record.run_files.stored_notices import read_stored_notice
@@ -20,7 +19,6 @@ def be_silent(config):
     ("notice", "case"),
     [
         (describe_gap("no fault struck"), "gap"),
-        (_describe_variables(["x"]), "changed-variables"),
         ("x", None),
     ],
 )

@@ -102,12 +102,10 @@ def test_each_run_of_a_scripts_class_gets_new_plugins(script):
     assert len(set(map(id, instances))) == 6
 
 
-def test_agents_get_a_scripts_class_without_a_notice_on_its_declarations(script):
+def test_agents_get_a_scripts_class(script):
     main = script(GIFT + "    measures = ('gifts',)\n    name = 'gift'\n    wishes = [1]")
-    notices = []
     loaded = scenario_from_arguments(PAIR, agent=main.Gift, private={"a": 1.0, "b": 2.0})
-    assert set(copy_agent_code(loaded, notices.append).load()) == {"__main__:Gift"}
-    assert "copy of Gift.wishes;" in notices[0]
+    assert set(copy_agent_code(loaded).load()) == {"__main__:Gift"}
 
 
 def test_a_copy_lists_the_modules_that_it_imports_and_their_digests(script, user_module):

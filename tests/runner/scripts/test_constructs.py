@@ -138,13 +138,6 @@ def test_ordinary_constructs_give_the_same_result_in_a_new_process(script):
     assert done.stdout.splitlines() == expected, done.stderr
 
 
-@pytest.mark.parametrize("name", [name for name in CONSTRUCTS if "hint" in name or "dataclass" in name])
-def test_hints_are_not_named_as_data(script, name):
-    definitions, expression = CONSTRUCTS[name]
-    script(f"{IMPORTS}{definitions}\ndef f(): return {expression}")
-    copy_script_code(["__main__:f"], warn=pytest.fail)
-
-
 @has_type_statement
 def test_a_type_statement_is_refused_by_name_unless_it_is_in_a_module(script, user_module):
     script(f"type Values = list[int]\n{USES_ALIAS}")

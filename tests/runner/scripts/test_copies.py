@@ -83,40 +83,6 @@ def test_another_version_of_python_does_not_read_the_pickle(script):
         copy.load()
 
 
-@pytest.mark.parametrize(
-    ("source", "named"),
-    [
-        ("W = np.ones(2)\ndef f(): return W", None),
-        ("W = [1, .5]\nSTEP = 0.1\nunused = [1]\ndef g(): return W\ndef f(): return g() * STEP", "W"),
-        ("def f(w=[1]): pass", "the default of w in f"),
-        ("f = functools.partial(lambda w, step: 0, w=[1], step=2)", "the argument w of <lambda>"),
-        ("class S:\n    def mix(self): pass\nf = S().mix", "self in mix"),
-        ("g = functools.partial(max, 2)\ndef f(): return g(1)", None),
-        ("g = functools.partial(max, [2])\ndef f(): return g()", "g"),
-        ("import typing\nRow = typing.List[int]\ndef f(): return Row", None),
-        ("lookup = {'a': 1}.get\ndef f(): return lookup('a')", "lookup"),
-        ("BIDS = [.5]\nclass f:\n    def protocol(self): pass\n    def optimum(self): return BIDS", "BIDS"),
-        ("class f:\n    bids = [1]", "f.bids"),
-        ("import networkx\nkeep = networkx.filters.hide_nodes([1])\ndef f(): return keep(1)", "keep"),
-        (
-            "from numpy import exp, mean\nfrom random import gauss\ndef f(): return exp, mean, gauss, Say",
-            None,
-        ),
-        (
-            "import dataclasses\n@dataclasses.dataclass\nclass f:\n    x: int = 1\n    curvature = (1, 2)",
-            None,
-        ),
-        ("import enum\nclass P(enum.Enum):\n    BID = 1\ndef f(): return P.BID, __name__", None),
-        ("import typing\nclass f(typing.NamedTuple):\n    x: int = 1", None),
-    ],
-)
-def test_one_notice_names_the_copied_data(script, source, named):
-    script(source)
-    notices = []
-    copy_script_code(["__main__:f"], notices.append)
-    assert [re.search("copy of (.*);", notice)[1] for notice in notices] == ([named] if named else [])
-
-
 @pytest.mark.processes
 @pytest.mark.extended(but=["written"])
 @pytest.mark.parametrize(("step", "named"), [("W[0, 1]", []), ("W.fill(2)", ["W"])], ids=["read", "written"])

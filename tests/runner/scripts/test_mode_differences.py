@@ -43,7 +43,9 @@ def test_a_run_explains_copies_and_relative_paths(script, caplog):
     main = script("""
         history = []
         def read(config):
-            history.append(open("study.py"))
+            history.append(config.agent)
+            yield Say(0)
+            open("study.py")
             yield Say(0)
     """)
     with pytest.raises(vicinal.RunFailed, match=r"study\.py.*needs absolute paths"):

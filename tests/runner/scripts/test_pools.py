@@ -107,7 +107,8 @@ def test_a_misspelt_name_of_the_script_is_explained(script):
         vicinal.run(PAIR, agent="__main__:mixx", lockstep=True)
 
 
-def test_a_sweep_fails_the_runs_in_which_a_scripts_generator_ignores_the_seeds(script, caplog):
+@pytest.mark.shared_state
+def test_a_sweep_fails_the_runs_in_which_a_scripts_generator_ignores_the_seeds(script):
     main = script("""
         import random
         rng = random.Random(0)
@@ -118,21 +119,8 @@ def test_a_sweep_fails_the_runs_in_which_a_scripts_generator_ignores_the_seeds(s
     for is_seeded, distinct in [(True, 2), (False, 1)]:
         table = vicinal.sweep(PAIR, partial(main.draw, is_seeded=is_seeded), seeds=2, **PROBLEM)
         assert len(set(table["mean"].to_pylist())) == distinct
-        assert ("the same numbers for every seed" in caplog.text) != is_seeded
         assert table["kept"].to_pylist() == [is_seeded] * 2
-    assert "a new copy of rng" in table["verdict"][0].as_py()
-
-
-@pytest.mark.parametrize("value", ["rng.seed(config.seed) or rng.random()", "CACHE.setdefault(0, bool(rng))"])
-def test_a_scripts_generator_that_is_seeded_or_unused_fails_no_run(script, value):
-    main = script(f"""
-        import random
-        rng, CACHE = random.Random(0), {{}}
-        def draw(config):
-            yield Say(0)
-            return {value}
-    """)
-    assert vicinal.sweep(PAIR, main.draw, seeds=2, **PROBLEM)["kept"].to_pylist() == [True, True]
+    assert "the agents changed rng" in table["verdict"][0].as_py()
 
 
 def test_a_scripts_function_that_is_named_as_text_resumes_only_unchanged(script, user_module, tmp_path):

@@ -10,7 +10,6 @@ from vicinal.runner._sweep.planning.grid import SweepCell, list_cells
 from vicinal.runner._sweep.running.cell import INCONCLUSIVE_KEY
 from vicinal.runner._sweep.storing.finished_cells import FinishedCells, parse_finished_cells
 from vicinal.runner._sweep.storing.row_notices import (
-    warn_of_discarded_changes,
     warn_of_omitted_rows,
 )
 from vicinal.runner.errors import UserError
@@ -142,9 +141,3 @@ def test_the_options_for_an_earlier_grid_cover_only_its_own_rows(tmp_path):
         finished.add(SweepCell((("m", "1"),), 5), {})
         warn_of_omitted_rows(finished, [FIRST], notices.append)
     assert notices[0].endswith("seeds=range(5, 6), grid={'m': [1]}")
-
-
-def test_one_changed_variable_is_enough_for_a_notice():
-    notices = []
-    warn_of_discarded_changes(["another notice", "the agents changed x"], notices.append)
-    assert len(notices) == 1

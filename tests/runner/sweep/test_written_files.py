@@ -54,12 +54,12 @@ def test_an_edit_beside_the_output_still_stops_the_sweep(name):
 
 
 def test_the_table_of_a_sweep_that_an_edit_has_stopped_applies_strict_notices():
-    make_agents_execute("import random; yield Say(random.random()); return 1")
+    make_agents_execute("import enum; yield Say(enum.IntEnum('E', 'A').A); return 1")
     with after_rows(1, lambda: write("gain.txt", 1)), pytest.raises(UserError, match="changed during"):
         sweep(None, 2, overrides={"notices.strict": True, "mechanism.expected": 1})
     (table,) = Path().rglob("sweep.parquet")
     (row,) = pq.read_table(table).to_pylist()
-    assert (row["kept"], row["verdict"]) == (False, "notices.strict forbids global-random")
+    assert (row["kept"], row["verdict"]) == (False, "notices.strict forbids changed-types")
 
 
 def test_a_module_is_never_taken_for_output():

@@ -13,6 +13,8 @@ from tests.runner.user_module import user_module as user_module
 from vicinal.runner._user_code.user_state import digest_agent_variables
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
+pytestmark = pytest.mark.shared_state
+
 TRIANGLE = [("a", "b"), ("b", "c"), ("c", "a")]
 PRIVATE = {"a": 1.0, "b": 2.0, "c": 3.0}
 PROTOCOL = """
@@ -74,8 +76,8 @@ def _keep_global_generators():
         ("import networkx\nG = networkx.path_graph(2)", "G.nodes[0]['x'] = 1", "{}.G,"),
         ("SEEN = set()\ndef note(x): SEEN.add(x)\nRULES = {'a': note}", "RULES['a'](1)", "{}.SEEN,"),
         ("def note(x, seen=[]): seen.append(x)", "note(1)", "the default of seen in {}.note,"),
-        ("from random import gauss", "gauss(0, 1)", "the global generator of random,"),
-        ("", "np.random.normal()", "the global generator of np.random,"),
+        ("import random", "random.seed(1)", "the global generator of random,"),
+        ("", "np.random.seed(1)", "the global generator of np.random,"),
     ],
 )
 def test_changed_state_is_named(write_protocol, notices_of, top, step, named):
@@ -98,6 +100,7 @@ def test_changed_state_is_named(write_protocol, notices_of, top, step, named):
             "import functools\nclass Box: pass\n@functools.lru_cache\ndef size(box): return [1]",
             "box = Box(); size(box); yield Say(); yield Say(); box.x = 1; size(Box())",
         ),
+        ("from random import gauss", "gauss(0, 1), np.random.normal()"),
         ("import io\nLOG = io.StringIO()", "LOG.write('step')"),
         ("import enum\nclass Mode(enum.Flag):\n    A = 1\n    B = 2", "~Mode.A"),
         ("import logging\nlog = logging.getLogger('mine')", "log.debug('step')"),
@@ -188,9 +191,9 @@ def test_a_host_names_shared_state_and_the_launch_a_changed_constant(write_proto
 def test_a_sweep_gives_the_notice_once_and_stores_it_with_its_rows(write_protocol, tmp_path, caplog):
     module = write_protocol("CALLS = []", "CALLS.append(1)")
     frame = vicinal.sweep(TRIANGLE, module.protocol, seeds=2, jobs=1, lockstep=True, out=tmp_path / "s")
-    [notice] = [text for text in caplog.messages if "CALLS" in text]
+    [notice] = [text for text in caplog.messages if "CALLS" in text and "runs failed" not in text]
     assert notice.startswith("in 2 of 2 runs: the agents changed")
-    assert all(frame["kept"])
+    assert not any(frame["kept"])
     assert ["CALLS" in line for line in (tmp_path / "s/cells.jsonl").read_text().splitlines()] == [True, True]
 
 

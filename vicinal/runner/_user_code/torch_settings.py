@@ -17,7 +17,7 @@ _TYPE_SETTERS = ("set_default_dtype", "set_default_tensor_type")
 
 
 def warn_of_default_type(paths: Sequence[str], warn: Callable[[str], None]) -> None:
-    """Give notice if a new process would compute the agents' tensors with another type than this one.
+    """Fail the run if a new process would compute the agents' tensors with another type than this one.
 
     Args:
         paths: the agents' functions and classes, as ``module:name``.
@@ -27,10 +27,10 @@ def warn_of_default_type(paths: Sequence[str], warn: Callable[[str], None]) -> N
         return
     if not _makes_setting(paths, _TYPE_SETTERS):
         notice = (
-            f"PyTorch's default type is {name} here, but {_DEFAULT_TYPE} in other processes, so the results "
-            "may depend on the mode; call torch.set_default_dtype inside your function"
+            f"PyTorch's default type is {name} here, but {_DEFAULT_TYPE} in other processes; call "
+            "torch.set_default_dtype inside your function"
         )
-        warn(Notice("shared-state", notice))
+        warn(Notice("shared-state", notice, "fault"))
 
 
 @contextmanager

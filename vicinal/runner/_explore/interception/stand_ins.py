@@ -95,7 +95,8 @@ def _build_stand_ins() -> Iterator[_StandIn]:
         yield _StandIn(getattr(_socket, name), functools.partial(_look_up, name))
     for name in random.__all__:
         if not isinstance(function := getattr(random, name), type):
-            yield _StandIn(function, functools.partial(_draw, name))
+            # A run that imports this module may be watching `random.seed`.
+            yield _StandIn(getattr(function, "__wrapped__", function), functools.partial(_draw, name))
 
 
 def _read_clock(real: Callable[[int], float], sources: AgentSources, clock: int) -> float:

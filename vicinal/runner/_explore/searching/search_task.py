@@ -13,7 +13,7 @@ from vicinal.node._shared_state.comparison import describe_differences, digest_v
 from vicinal.node._shared_state.variables import CACHED_FUNCTION
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.runner._explore.setup import log_notice
-from vicinal.runner._scripts.copying import copy_with_labels
+from vicinal.runner._scripts.copying import copy_value
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class SearchTask:
             self._data = pickle.dumps((*arguments, variables))
             return
         try:
-            self._data, _ = copy_with_labels((*arguments, variables), [setup.agent])
+            self._data = copy_value((*arguments, variables), [setup.agent])
         except UserError as error:
             raise NeedsOneProcess(str(error)) from None
 

@@ -31,6 +31,4 @@ def _find_case(text: str, name: str | None) -> NoticeCase | None:
     # In a row's verdict, the gaps follow a headline such as "passed, but partly not checked".
     if text.startswith("not checked: ") or (name == "not-checked" and "not checked: " in text):
         return "gap"
-    if text.startswith("the agents changed"):
-        return "changed-variables"
     return "failed-record" if _FAILED_RECORD.match(text) else None

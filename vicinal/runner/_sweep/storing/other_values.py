@@ -7,25 +7,22 @@ rows lists such variables under ``DIFFERENCES_KEY``.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_name_list
-from vicinal.node._notice import Notice
 from vicinal.node._shared_state.variables import AgentCode
 from vicinal.runner._scripts.changed_variables import list_changed_variables
 from vicinal.runner._scripts.sources import list_names_in_targets
 from vicinal.runner._sweep.options import DIFFERENCES_KEY
 from vicinal.runner._sweep.storing.identity import StaleSweep
 from vicinal.runner._user_code.user_state import list_scenario_agent_code
-from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.runner._sweep.planning.grid import SweepCell
     from vicinal.runner._sweep.running.cell import MetricsRow
-    from vicinal.runner._sweep.storing.finished_cells import FinishedCells
     from vicinal.topologies import LoadedScenario
 
 
@@ -52,20 +49,6 @@ def require_scripts_values(directory: Path, rows: Mapping[SweepCell, MetricsRow]
             directory,
             f"whose runs in other processes lacked your script's value of {format_name_list(lacking)}",
         )
-
-
-def warn_of_rows_with_other_values(
-    finished: FinishedCells, reused: Sequence[SweepCell], warn: Callable[[str], None]
-) -> None:
-    """Name the variables that had other values in the processes which computed the reused rows."""
-    if labels := _list_differences(finished.done[cell] for cell in reused):
-        count = sum(DIFFERENCES_KEY in finished.done[cell] for cell in reused)
-        text = (
-            f"{finished.directory}: the sweep reuses {format_count(count, 'run')} of other processes, in "
-            f"which {format_name_list(labels)} differed from the calling program; if your script sets a "
-            "value, pass it in rules or in the private inputs"
-        )
-        warn(Notice("shared-state", text))
 
 
 def _list_differences(rows: Iterable[MetricsRow]) -> list[str]:
