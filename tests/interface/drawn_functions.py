@@ -24,6 +24,7 @@ class Offer:
     items: list
 
 
+@vicinal.message
 class Colour(enum.Enum):
     RED = "red"
 

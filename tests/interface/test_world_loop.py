@@ -21,9 +21,9 @@ BODIES = {
     "float32": (np.array([0.1, 2], np.float32), np.array([0.1, 2], np.float32)),
     "float32 scalar": (np.float32(0.1), np.float32(0.1)),
     "matrix": (np.arange(6.0).reshape(2, 3).T, np.array([[0.0, 3], [1, 4], [2, 5]])),
-    "list": ([np.float64(0.5)] * 20, (0.5,) * 20),
-    "nested": ((1, (2.0, [np.ones(2)])), (1, (2.0, (np.ones(2),)))),
-    "table": ({"seen": [1.0], "done": False}, {"seen": (1.0,), "done": False}),
+    "list": ([np.float64(0.5)] * 20, [0.5] * 20),
+    "nested": ((1, (2.0, [np.ones(2)])), (1, (2.0, [np.ones(2)]))),
+    "table": ({"seen": [1.0], "done": False}, {"seen": [1.0], "done": False}),
 }
 
 

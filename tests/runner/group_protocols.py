@@ -19,10 +19,7 @@ def chatter(config):
     received = []
     for round_ in range(config.private):
         bodies = [None, x, x.T, x.astype(np.float32), [round_, x[0, 0]], {"x": x, "n": [1]}, "text"]
-        receivers = [*config.out_neighbours]
-        if not config.rules.get("only_neighbours"):  # those who do not listen cause a notice
-            receivers += config.in_neighbours
-        to = {j: rng.choice(bodies) for j in receivers if rng.random() < 0.3}
+        to = {j: rng.choice(bodies) for j in config.out_neighbours if rng.random() < 0.3}
         heard = yield Say(rng.choice(bodies), to=to, record={"sum": x.sum()})
         received.append(repr((heard.broadcasts, heard.direct, heard.gone)))
         for body in (*heard.broadcasts.values(), *heard.direct.values()):

@@ -45,7 +45,7 @@ class Colour(enum.Enum):
 @vicinal.message
 @dataclasses.dataclass
 class Offer:
-    colour: Colour
+    colour: str
     items: set
 
 
@@ -66,11 +66,11 @@ def send_rule(config):
 def exchange(config):
     assert config.private == ORDINARY
     assert list(config.rules["graph"].edges(data="weight")) == [((0, 1), 2, inf)]
-    heard = yield Say(config.private, to=dict.fromkeys(config.out_neighbours, Offer(Colour.RED, {1})))
+    heard = yield Say(config.private, to=dict.fromkeys(config.out_neighbours, Offer("red", {1})))
     for j in config.in_neighbours:
         assert heard.messages[j] == ORDINARY
         assert type(heard.messages[j][1]) is set
-        assert heard.direct[j] == Offer(Colour.RED, {1})
+        assert heard.direct[j] == Offer("red", {1})
     heard = yield Say(np.array([1, inf], np.float32))
     return RETURNED, heard.messages[config.in_neighbours[0]], {2, 1}
 

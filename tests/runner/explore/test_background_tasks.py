@@ -30,8 +30,8 @@ def test_one_forgotten_exception_is_found_among_many_that_are_handled(start, mon
         Simulation(ALONE, agent).run()
 
 
-@pytest.mark.parametrize(("cleaning_up", "is_named"), [(1, False), (99, True)])
-def test_an_exception_in_a_task_group_is_named_only_while_the_group_waits(cleaning_up, is_named, caplog):
+@pytest.mark.parametrize(("cleaning_up", "fails"), [(1, False), (99, True)])
+def test_an_exception_in_a_task_group_fails_only_if_the_group_is_stuck(cleaning_up, fails):
     async def linger():
         try:
             await asyncio.sleep(9)
@@ -44,8 +44,8 @@ def test_an_exception_in_a_task_group_is_named_only_while_the_group_waits(cleani
                 tasks.create_task(linger())
                 tasks.create_task(fail())
 
-    Simulation(ALONE, agent).run()
-    assert ("KeyError" in caplog.text) == is_named
+    with pytest.raises(Failure, match="TaskGroup") if fails else contextlib.nullcontext():
+        Simulation(ALONE, agent).run()
 
 
 @pytest.mark.parametrize("always", [[], [lambda net: net.now < 4]])

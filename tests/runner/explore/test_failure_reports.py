@@ -121,32 +121,6 @@ async def gather_sends(node):
     await asyncio.gather(*(node.send(peer, "hello") for peer in node.neighbours))
 
 
-async def join_lists(node):
-    mine = [1, 2]
-    node.broadcast(mine)
-    return mine + (await node.receive()).body
-
-
-async def compare_lists(node):
-    mine = [1, 2]
-    node.broadcast(mine)
-    _, received = await node.receive()
-    assert mine == received
-
-
-async def copy_list(node):
-    node.broadcast([1, 2])
-    node.state["log"] = (await node.receive()).body if node.id else [1, 2]
-
-
-async def wait_for_equal_list(node):
-    mine = [1, 2]
-    node.broadcast(mine)
-    async for _, received in node:
-        if mine == received:
-            return
-
-
 @dataclasses.dataclass
 class Order:
     id: uuid.UUID
@@ -161,19 +135,8 @@ async def send_uuid(node):
     [
         (await_send, "without `await`"),
         (gather_sends, "without `await`"),
-        (join_lists, "list(...)"),
-        (compare_lists, "[1, 2] != (1, 2)"),
-        (copy_list, "[1, 2] != (1, 2)"),
-        (wait_for_equal_list, "[1, 2] != (1, 2)"),
         (send_uuid, "@vicinal.message"),
     ],
 )
 def test_a_usual_mistake_gets_its_remedy(agent, remedy):
     assert remedy in str(fail(agent, eventually=[never]))
-
-
-def test_a_list_and_a_tuple_with_other_items_are_not_blamed():
-    async def agent(node):
-        node.state.update(log=[1, 2], ballot=(2, 1), queue=[], peers=())
-
-    assert "tuple" not in fail(agent, eventually=[never])._waits

@@ -133,9 +133,10 @@ def test_the_summary_lists_every_other_notice_that_a_test_does_not_expect(run_py
 
 
 @pytest.mark.vicinal_unchecked
-def test_of_those_only_a_lost_change_fails_a_strict_test(run_pytest):
+def test_none_of_those_fails_a_strict_test(run_pytest):
     output = run_pytest(OTHER_NOTICES, "--vicinal-strict")
-    assert re.findall(r"FAILED \S+::(\w+)", output) == ["test_lost_change"]
+    assert "passed, with notices" in output
+    assert "FAILED" not in output
 
 
 FAILURES = """

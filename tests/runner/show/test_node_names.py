@@ -63,13 +63,15 @@ def test_a_refused_scenario_names_the_node():
         run(GRID, expected={(0, 0): 0})
 
 
-def address_oneself(config):
-    yield vicinal.Say(to={config.agent: 1})
+def address_too_late(config):
+    yield vicinal.Say()
+    if config.agent == (0, 0):
+        yield vicinal.Say(to={(0, 1): 1})
 
 
 def test_a_notice_names_the_nodes():
-    (notice,) = vicinal.run(GRID, address_oneself, lockstep=True).notices
-    assert re.findall(r"\(0, \d\)", notice) == ["(0, 0)", "(0, 0)", "(0, 1)"]
+    (notice,) = vicinal.run(GRID, address_too_late, lockstep=True).notices
+    assert re.findall(r"\(0, \d\)", notice) == ["(0, 0)", "(0, 1)"]
 
 
 def test_the_commands_name_the_nodes(capsys):

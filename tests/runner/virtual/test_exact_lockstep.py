@@ -50,7 +50,7 @@ def test_a_list_that_changes_after_it_was_sent_is_encoded_again():
             heard = yield vicinal.Say(items)
         return heard.broadcasts[1 - config.agent]
 
-    assert vicinal.run([(0, 1)], grow, lockstep=True).values == {0: (0, 1), 1: (0, 1)}
+    assert vicinal.run([(0, 1)], grow, lockstep=True).values == {0: [0, 1], 1: [0, 1]}
 
 
 @pytest.mark.parametrize("mode", MODES, ids=str)

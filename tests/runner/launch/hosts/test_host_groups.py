@@ -33,7 +33,6 @@ def read_rows(result):
 def test_groups_equal_a_process_for_each_agent(tmp_path):
     graph = nx.DiGraph([(0, 1), (1, 0), (2, 1), (2, 3), (3, 2), (4, 3), (5, 6)])
     options = {"agent": group_protocols.chatter, "private": {i: 6 if i < 5 else 2 for i in graph}}
-    options["rules"] = {"only_neighbours": True}
     single = vicinal.run(graph, **options, out=tmp_path / "single")
     grouped = vicinal.run(graph, **options, hosts=2, overrides=GROUPS, out=tmp_path / "grouped")
     np.testing.assert_equal(dict(grouped.values), dict(single.values))
@@ -82,7 +81,6 @@ def test_a_member_that_never_yields_is_named_with_its_line(monkeypatch, tmp_path
 def test_the_comparison_of_modes_runs_in_groups(caplog):
     options = {
         "private": dict.fromkeys("abc", 3),
-        "rules": {"only_neighbours": True},
         "hosts": 2,
         "overrides": GROUPS,
     }
