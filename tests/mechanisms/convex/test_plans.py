@@ -7,6 +7,7 @@ import sys
 import numpy as np
 import pytest
 from rich.console import Console
+from scipy.optimize import linprog
 
 import vicinal
 from tests.mechanisms.convex import instances
@@ -132,6 +133,27 @@ def test_energy_that_no_charger_can_deliver_is_reported():
     result = run(instances.scenario(street(agents, 4, upper=[7.0, 4.0, 4.0, 4.0])))
     assert (result.bills["car"]["bought"], result.bills["car"]["missing"]) == pytest.approx((6, 6), abs=1e-4)
     assert [check.reason[-3:] for check in result.checks if check.name == "missing-energy"] == ["car"]
+
+
+def test_a_booked_power_pays_a_charge_on_the_peak():
+    tariff, office = np.array([0.3, 0.1, 0.2, 0.3]), np.array([4, 2, 2, 4])
+    for charge in (0.12, 0.6):
+        agents = {
+            "van": {"device": "vehicle", "energy": 20, "power": 22},
+            "office": {"device": "load", "power": office.tolist()},
+            "peak": {"device": "generator", "high": 25, "ramp": 0, "linear": charge / 4},
+        }
+        result = run(instances.scenario(street(agents, 4, upper=0, tariff=tariff.tolist(), export_price=0)))
+        below_peak = np.hstack([np.eye(4), -np.ones((4, 1))])
+        best = linprog([*tariff, charge], below_peak, -office, [[1, 1, 1, 1, 0]], [20])
+        paid = totals(result)["van"] + totals(result)["office"]
+        assert (result.cost, paid) == pytest.approx([best.fun + tariff @ office] * 2, abs=1e-4)
+
+
+@pytest.mark.parametrize(("amount", "price"), [("kW", "SEK/kWh"), ("m3/h", "SEK/m3")])
+def test_a_tariff_is_labelled_per_unit_of_energy(amount, price):
+    scenario = instances.scenario(street({"a": LOAD, "b": LOAD}, 1))
+    assert f"tariff ({price})" in run(scenario, {"units.amount": amount, "units.money": "SEK"}).report()
 
 
 def test_a_car_behind_one_meter_draws_on_the_grid_to_reach_its_minimum():

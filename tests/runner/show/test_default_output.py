@@ -87,10 +87,10 @@ def test_page_figure_and_json_have_the_terminals_units(demo):
     assert {"Allocation (kW)", "Payment (EUR; negative: received)", "price (EUR/kWh)"} <= texts
 
 
-def test_bills_have_units_and_the_price_defaults_to_money_per_amount(printed):
+def test_bills_have_units_and_the_price_defaults_to_money_per_energy(printed):
     lines = printed("convex-street-3", '--set=units={amount="kW", money="$"}')
     assert "agent bought sold tariff cost ($) congestion payment ($) total ($)" in lines
-    assert any(line.startswith("period tariff ($/kW) load transformer (kW)") for line in lines)
+    assert any(line.startswith("period tariff ($/kWh) load transformer (kW)") for line in lines)
 
 
 def test_a_scenario_without_units_has_none():
