@@ -43,7 +43,7 @@ def parse_unix_time(key: str, value: Any) -> float:
     if type(value) in (int, float) and _UNIX_TIME_RANGE[0] <= value < _UNIX_TIME_RANGE[1]:
         return float(value)
     try:
-        time = value if isinstance(value, datetime) else datetime.fromisoformat(value)
+        time = value if isinstance(value, datetime) else datetime.fromisoformat(str.upper(value))
     except (TypeError, ValueError):
         time = None
     if time is None or time.tzinfo is None:
