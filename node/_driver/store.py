@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.broker import codec
 from vicinal.broker._errors import VicinalError
-from vicinal.broker._system.portability import O_BINARY, replace_file, sync_directory
+from vicinal.broker._system.atomic_files import write_file_durably
+from vicinal.broker._system.portability import O_BINARY
 from vicinal.broker.codec import Malformed
 
 if TYPE_CHECKING:
@@ -310,15 +311,7 @@ class DiskStore:
 
     def _write_record_file(self, name: str, content: tuple[object, ...], version: int = VERSION) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""
-        path, temporary = self.directory / name, self.directory / f"{name}.new"
-        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | O_BINARY, 0o600)
-        try:
-            _write_all(fd, _encode_entry((version, self.identity, content)))
-            os.fsync(fd)
-        finally:
-            os.close(fd)
-        replace_file(temporary, path)
-        sync_directory(self.directory)
+        write_file_durably(self.directory / name, _encode_entry((version, self.identity, content)), 0o600)
 
     def _open_log(self, saved: StoredState, *, fresh: bool) -> None:
         self.close()

@@ -31,7 +31,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.broker import codec, topics
-from vicinal.broker._system.portability import sync_directory
+from vicinal.broker._system.atomic_files import write_file_durably
 from vicinal.broker._tasks import cancel_and_wait
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
@@ -476,14 +476,7 @@ def increment_start_count(path: Path) -> int:
     try:
         before = int(path.read_text("ascii")) if path.exists() else 0
         # Replace the file at once, so that a power cut cannot leave it empty. A link to it stays a link.
-        target = path.resolve()
-        temporary = target.with_name(f"{target.name}.new")
-        with temporary.open("w", encoding="ascii") as file:
-            file.write(str(before + 1))
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(target)
-        sync_directory(target.parent)
+        write_file_durably(path.resolve(), str(before + 1).encode())
     except (OSError, ValueError) as error:
         raise InvalidStartFile(
             f"lives file {path}: {error}; expected one that can be written and holds a number"

@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.broker._system.atomic_files import replace_atomically
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
@@ -66,10 +67,9 @@ class RunClock:
 
     def _save(self, value: float) -> None:
         if self._file is not None:
-            temporary = self._file.with_suffix(".new")
             try:
-                temporary.write_text(json.dumps({self._launch: value}), "ascii")
-                temporary.replace(self._file)
+                with replace_atomically(self._file) as temporary:
+                    temporary.write_text(json.dumps({self._launch: value}), "ascii")
             except OSError as error:
                 raise AgentError(f"{self._file}: the start time cannot be saved: {error.strerror}") from None
 

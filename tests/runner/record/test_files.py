@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.runner._record.run_files.files import read_json, replace_atomically
+from vicinal.broker._system.atomic_files import replace_atomically
+from vicinal.runner._record.run_files.files import read_json
 from vicinal.runner.errors import UserError
 
 

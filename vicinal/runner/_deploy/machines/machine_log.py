@@ -13,7 +13,8 @@ from pathlib import Path
 
 import numpy as np
 
-from vicinal.runner._record.run_files.files import read_json, write_file_durably
+from vicinal.broker._system.atomic_files import write_file_durably
+from vicinal.runner._record.run_files.files import read_json
 
 # A larger difference between the system's clock and the monotonic one means that the former was set.
 _CLOCK_STEP_SECONDS = 0.1

@@ -8,7 +8,7 @@ import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from vicinal.runner._record.run_files.files import replace_atomically
+from vicinal.broker._system.atomic_files import replace_atomically
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

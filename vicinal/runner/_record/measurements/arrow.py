@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker._errors import VicinalError
+from vicinal.broker._system.atomic_files import replace_atomically
 from vicinal.interface._record import Integers, Record, concatenate_records
-from vicinal.runner._record.run_files.files import replace_atomically
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -43,6 +43,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
 from vicinal.broker._system import children
+from vicinal.broker._system.atomic_files import write_file_durably
 from vicinal.broker._system.portability import hide_reset_tracebacks
 from vicinal.broker._system.thread_limit import OUT_OF_THREADS, is_out_of_threads
 from vicinal.broker.codec import MAX_MESSAGE_MIB, Malformed
@@ -53,7 +54,7 @@ from vicinal.runner._record.measurements.batch import TelemetryBatch, decode_bat
 from vicinal.runner._record.measurements.estimate_targets import read_estimate_targets
 from vicinal.runner._record.measurements.parquet import CHUNK_ROWS, ChunkWriter, RecordError
 from vicinal.runner._record.recording.acknowledgements import AcknowledgedRows, TelemetryAcknowledgement
-from vicinal.runner._record.run_files.files import sync_files, write_file_durably
+from vicinal.runner._record.run_files.files import sync_files
 
 if TYPE_CHECKING:
     from vicinal.node._process.connection import MakeTransport

@@ -21,9 +21,10 @@ from pathlib import Path
 from typing import Any
 
 from vicinal.broker._spelling import choose_spelling, spell_option
+from vicinal.broker._system.atomic_files import replace_atomically
 from vicinal.interface.suggestions import closest_name
 from vicinal.node._notice import name_of
-from vicinal.runner._record.run_files.files import encode_json_fast, replace_atomically, write_file_atomically
+from vicinal.runner._record.run_files.files import encode_json_fast, write_file_atomically
 from vicinal.runner._record.run_files.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._user_code.agent_traceback import find_traceback
 from vicinal.runner.errors import UserError

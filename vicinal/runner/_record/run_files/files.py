@@ -6,31 +6,14 @@ import contextlib
 import json
 import os
 import shutil
-from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._system.portability import replace_file, sync_directory
+from vicinal.broker._system.atomic_files import replace_atomically
+from vicinal.broker._system.portability import sync_directory
 from vicinal.runner.errors import UserError
 
-
-@contextlib.contextmanager
-def replace_atomically(path: str | os.PathLike[str]) -> Iterator[Path]:
-    """Yield a temporary path that atomically replaces ``path`` if the block exits without an exception.
-
-    Raises:
-        OSError: if the file cannot be replaced.
-    """
-    path = Path(path)
-    # Use an absolute path: pyarrow treats ``run-12:30/a`` as a URL and expands ``~/a`` to the home folder.
-    temporary = path.absolute().with_name(f".{path.name}.tmp")
-    try:
-        yield temporary
-        replace_file(temporary, path)
-    except BaseException:
-        with contextlib.suppress(OSError):  # do not mask the original exception
-            temporary.unlink()
-        raise
+if TYPE_CHECKING:
+    from pathlib import Path
 
 
 def write_file_atomically(path: Path, content: bytes) -> None:
@@ -50,15 +33,6 @@ def write_file_atomically(path: Path, content: bytes) -> None:
             file.write(content)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from error
-
-
-def write_file_durably(path: Path, content: bytes) -> None:
-    """Replace a file so that a power cut leaves the old or the new content. It raises ``OSError``."""
-    with replace_atomically(path) as temporary, temporary.open("wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    sync_directory(path.parent)
 
 
 def sync_files(folder: Path) -> None:

@@ -12,7 +12,8 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._record.run_files.files import encode_json_fast, replace_atomically
+from vicinal.broker._system.atomic_files import replace_atomically
+from vicinal.runner._record.run_files.files import encode_json_fast
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
