@@ -15,14 +15,16 @@ def directed(graph: nx.Graph) -> nx.DiGraph:
     return nx.relabel_nodes(graph, {node: f"n{node:02d}" for node in graph}).to_directed()
 
 
-def test_a_tree_is_drawn_from_its_centre_and_chains_stay_on_a_line() -> None:
+def test_a_tree_is_drawn_from_its_centre_and_chains_run_straight_down() -> None:
     tree = nx.Graph([("hub", "a"), ("hub", "b"), ("hub", "c"), ("c", "d"), ("a", "e"), ("b", "f")])
-    assert draw(tree.to_directed(), False).splitlines()[:5] == [
+    assert draw(tree.to_directed(), False).splitlines()[:7] == [
         "7 agents, 6 edges, tree, diameter 4",
         "",
-        "hub",
-        "├─ a ─ e",
-        "├─ b ─ f",
+        "╙── hub",
+        "    ├── a",
+        "    │   │",
+        "    │   e",
+        "    ├── b",
     ]
 
 

@@ -7,6 +7,7 @@ only progress and diagnostics, so the command continues if writing to it fails.
 from __future__ import annotations
 
 import contextlib
+import io
 import json
 import os
 import sys
@@ -14,7 +15,6 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import TextIO, cast
 
-from vicinal._cli.ascii_fallback import replace_unencodable
 from vicinal.broker._system.terminal import StreamWrapper
 
 # Standard output, while it is reserved for the command's result.
@@ -119,15 +119,14 @@ def _redirect_to_null(stream: TextIO) -> None:
 class _LossyStream(StreamWrapper):
     """A text stream wrapper that discards output after a write error, and delegates all other operations."""
 
+    def __init__(self, stream: TextIO) -> None:
+        super().__init__(stream)
+        if isinstance(stream, io.TextIOWrapper):  # escape what its encoding lacks
+            stream.reconfigure(errors="backslashreplace")
+
     def write(self, text: str) -> int:
         try:
-            try:
-                return self._stream.write(text)
-            except UnicodeEncodeError as error:
-                # Take the encoding from the stream if possible. UnicodeEncodeError reports every Windows code
-                # page as "charmap", which does not identify it.
-                self._stream.write(replace_unencodable(text, self._stream.encoding or error.encoding))
-                return len(text)
+            return self._stream.write(text)
         except OSError as error:
             self._on_write_error(error)
             return len(text)

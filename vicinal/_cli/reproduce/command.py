@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 TABLE_FILE = "table.json"
 _STYLES = {"same": "green", "differs": "red", "open": "dim"}
-_MARKS = {"same": ("✓", "ok"), "differs": ("✗", "!!"), "open": ("–", "--")}
+_MARKS = {"same": "✓", "differs": "✗", "open": "–"}
 _PUBLISHED_WORDS = {"same": "same", "differs": "differs", "open": "open"}
 _OWN_WORDS = {"same": "met", "differs": "missed", "open": "open"}
 
@@ -166,8 +166,7 @@ def _print_claims(
 
     from vicinal.runner._show.terminal_text import print_styled_table
 
-    ascii_only = console.options.ascii_only
-    table = Table(box=box.ASCII if ascii_only else box.SIMPLE_HEAD, pad_edge=False)
+    table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
     for title in ("", "claim", heading, "ours", "verdict"):
         table.add_column(title)
     last = ""
@@ -177,7 +176,7 @@ def _print_claims(
             table.add_section()
         last = claim.where
         number = f" ({notes.setdefault(claim.note, len(notes) + 1)})" if claim.note else ""
-        mark = _MARKS[claim.verdict][ascii_only]
+        mark = _MARKS[claim.verdict]
         verdict = Text(f"{mark} {verdict_labels[claim.verdict]}{number}", style=_STYLES[claim.verdict])
         table.add_row(location, Text(claim.claim), Text(claim.published), Text(claim.ours), verdict)
     print_styled_table(table, console, keys=len(table.columns))  # a claim is read with its whole row
