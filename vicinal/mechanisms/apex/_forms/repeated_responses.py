@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Sequence
+from datetime import date
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error
@@ -12,15 +14,16 @@ from vicinal.mechanisms.apex._forms.form_export import (
     identify_voter,
     table_error,
 )
+from vicinal.topologies._files.table_loading import DATE_PATTERN
+from vicinal.topologies._tables.table_times import TimeError, parse_time
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.apex._forms.form_export import Responses
     from vicinal.topologies._files.cells import Rows
 
 _TIME_HEADER = re.compile(r"timestamp|(start|completion) time|submitted.*|date submitted", re.I)
-_TIMESTAMP = re.compile(
-    r"(\d{1,4})[-/.](\d\d?)[-/.](\d{1,4})(?:[ T,]+(\d\d?):(\d\d)(?::(\d\d))?\s*([ap]m)?.*)?", re.I
-)
+# Forms end a time with its zone in the user's language, as in "9:00:00 AM GMT+1". The order needs no zone.
+_ZONE_SUFFIX = re.compile(r"(:\d\d(?:\s*[ap]m)?+) .*", re.I)
 
 
 def keep_last_responses(responses: Responses, notes: list[str]) -> Rows:
@@ -62,33 +65,31 @@ def keep_last_responses(responses: Responses, notes: list[str]) -> Rows:
     return [row for row in responses.body if row[0] not in replaced]
 
 
-def _read_timestamps(header: Sequence[str], rows: dict[int, list[str]]) -> list[dict[int, tuple[int, ...]]]:
+def _read_timestamps(
+    header: Sequence[str], rows: dict[int, list[str]]
+) -> list[dict[int, tuple[date, float]]]:
     """Return a sortable time for each line, once for every possible order of day and month.
 
     Forms append responses, so if one order leaves the rows sorted, it is the only one returned. The list is
     empty if the table has no timestamps.
     """
     column = next((k for k, name in enumerate(header) if _TIME_HEADER.fullmatch(name)), 0)
-    stamps = {line: match for line, cells in rows.items() if (match := _TIMESTAMP.fullmatch(cells[column]))}
+    stamps = {
+        line: _ZONE_SUFFIX.sub(r"\1", cells[column])
+        for line, cells in rows.items()
+        if DATE_PATTERN.fullmatch(cells[column])
+    }
     if not stamps:
         return []
     readings = []
     for day_first in (True, False):
         times = {}
-        time: tuple[int, ...] = (0, 0)
-        for line in rows:
-            # A row that was added by hand may have no timestamp. It counts as following the row above.
-            time = times[line] = _parse_timestamp(stamps[line], day_first) if line in stamps else time
-        if all(time[1] <= 12 for time in times.values()):
+        time = (date.min, 0.0)
+        with contextlib.suppress(TimeError):
+            for line in rows:
+                # A row that was added by hand may have no timestamp. It counts as following the row above.
+                if line in stamps and (written := parse_time(stamps[line], day_first=day_first)).day:
+                    time = written.day, written.seconds
+                times[line] = time
             readings.append(times)
     return [times for times in readings if list(times.values()) == sorted(times.values())] or readings
-
-
-def _parse_timestamp(match: re.Match[str], day_first: bool) -> tuple[int, ...]:
-    first, second, third, hour, minute, seconds = (int(part or 0) for part in match.groups()[:6])
-    if match[7]:
-        hour = hour % 12 + 12 * (match[7].lower() == "pm")
-    if len(match[1]) == 4:
-        return first, second, third, hour, minute, seconds
-    month, day = (second, first) if day_first else (first, second)
-    return third, month, day, hour, minute, seconds
