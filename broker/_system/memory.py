@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import gc
 import math
@@ -36,7 +35,7 @@ class MemoryLimit(NamedTuple):
 
 
 def find_memory_limits() -> list[MemoryLimit]:
-    """Return the memory limits that can be detected on this system. On Windows, none can be detected.
+    """Return the memory limits that can be detected on this system.
 
     Swap space and reclaimable caches count as available.
 
@@ -148,11 +147,10 @@ def _find_cgroup_limits(swap: int) -> list[MemoryLimit]:
 def _find_machine_limit(machine: dict[str, int]) -> list[MemoryLimit]:
     if "MemAvailable" in machine:
         return [MemoryLimit(machine["MemAvailable"] + machine.get("SwapFree", 0), "free memory and swap")]
-    with contextlib.suppress(AttributeError, ValueError, OSError):
-        if (physical := os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")) > 0:
-            # Allow twice the physical memory, because macOS compresses memory and adds swap space on demand.
-            return [MemoryLimit(2 * physical, "twice the physical memory")]
-    return []
+    import psutil  # Linux has answered above, without the time for this import
+
+    # macOS compresses memory, and both it and Windows add swap space on demand.
+    return [MemoryLimit(2 * psutil.virtual_memory().total, "twice the physical memory")]
 
 
 def _read_size_table(path: Path) -> dict[str, int]:

@@ -11,7 +11,10 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 # Pass this flag to ``os.open`` for binary data. Without it, Windows translates line ends.
 O_BINARY: int = getattr(os, "O_BINARY", 0)
@@ -122,21 +125,9 @@ def _is_worth_logging(record: logging.LogRecord) -> bool:
 
 def is_running(pid: int) -> bool:
     """Return whether a process with this id is running on this machine."""
-    try:
-        if sys.platform == "win32":
-            # On Windows, os.kill(pid, 0) would send Ctrl-C to the process.
-            import _winapi
+    import psutil  # agents do without it, and so start faster
 
-            handle = _winapi.OpenProcess(_winapi.SYNCHRONIZE, False, pid)
-            try:
-                return _winapi.WaitForSingleObject(handle, 0) == _winapi.WAIT_TIMEOUT
-            finally:
-                _winapi.CloseHandle(handle)
-        os.kill(pid, 0)
-    except OSError as error:
-        return isinstance(error, PermissionError)  # the process belongs to another user
     try:
-        # A process that has exited keeps its id, in state Z, until its parent waits for it.
-        return not Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].startswith(b"Z")
-    except OSError:
-        return True  # Assume that the process is running if /proc cannot be read, as on macOS.
+        return bool(psutil.Process(pid).status() != psutil.STATUS_ZOMBIE)
+    except psutil.Error as error:
+        return isinstance(error, psutil.AccessDenied)  # the process belongs to another user
