@@ -48,6 +48,10 @@ def test_a_single_column_of_numbers_gets_no_notice(load):
     assert load("agent,load\na,1.5\nb,2\n") == (1.5, [])
 
 
+def test_a_fence_of_markdown_is_no_agent(load):
+    assert load("```csv\nagent,load\na,1.5\nb,2\n```\n") == (1.5, [])
+
+
 @pytest.mark.parametrize("cell", ["n/a", "unknown", "1.5 kW"])
 def test_text_among_numbers_is_named_and_stays_text(cell, load):
     value, (notice,) = load(TABLE.replace("1.5", cell), {"utilities.columns": ["load", "note"]})

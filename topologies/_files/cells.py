@@ -42,6 +42,8 @@ def split_into_rows(text: str, *, blanks: bool, hash_headings: bool = False) -> 
         UnreadableFile: naming an ambiguous line or an unclosed quotation mark.
     """
     lines = [(k, line) for k, line in enumerate(text.split("\n"), 1) if line.strip()]
+    if len(lines) > 1 and lines[0][1].startswith("```") and lines[-1][1].strip() == "```":
+        lines = lines[1:-1]  # the fence around a table that was copied from Markdown
     plain = [(k, line) for k, line in lines if not line.lstrip().startswith(("#", "%"))]
     if plain and (declaration := _SEPARATOR_DECLARATION.match(plain[0][1])):
         separator = declaration[1]
