@@ -135,5 +135,4 @@ def test_a_simulation_advises_no_key_of_a_scenario(caplog):
     rows = [{"source": a, "target": b, "weight": weight, "Type": "Directed"} for a, b, weight in LINES]
     with pytest.raises(Failure, match="merge them first") as caught:
         Simulation(rows, add_weights).run()
-    assert "directed=True" in caplog.text
     assert "topology." not in str(caught.value) + caplog.text

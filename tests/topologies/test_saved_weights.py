@@ -61,12 +61,6 @@ def test_a_matrix_that_is_stated_to_be_directed_keeps_each_entry():
     assert result.values == {"a": [1], "b": [2]}
 
 
-def test_a_sign_of_directions_gets_a_notice_until_they_are_stated():
-    source = [{"Source": a, "Target": b, "Type": "Directed"} for a, b in ("ab", "bc", "ca")]
-    assert list_notices(source) == ["one-way-edges"]
-    assert list_notices(source, directed=True) == list_notices(source, directed=False) == []
-
-
 def list_senders(config):
     yield vicinal.Say(0)
     return "".join(sorted(config.in_edges))
@@ -89,6 +83,15 @@ ONE_WAY, MIXED, TWO_WAY = ["c", "a", "b"], ["c", "ac", "b"], ["bc", "ac", "ab"]
 def test_a_file_decides_its_directions_unless_they_are_stated(text, senders):
     assert run(save("g.txt", text), list_senders).values == dict(zip("abc", senders, strict=True))
     stated = run("g.txt", list_senders, overrides={"topology.directed": False})
+    assert stated.values == dict(zip("abc", TWO_WAY, strict=True))
+
+
+def test_the_column_of_a_frame_decides_as_that_of_a_file_does():
+    kinds = {"ab": "Directed", "bc": "Undirected", "ca": "Directed"}
+    rows = [{"Source": a, "Target": b, "Type": kind} for (a, b), kind in kinds.items()]
+    result = run(rows, list_senders)
+    assert (result.values, list(result.notices)) == (dict(zip("abc", MIXED, strict=True)), [])
+    stated = run(rows, list_senders, overrides={"topology.directed": False})
     assert stated.values == dict(zip("abc", TWO_WAY, strict=True))
 
 

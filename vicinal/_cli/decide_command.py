@@ -184,4 +184,4 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
         # with the corresponding option.
         text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
         raise UserError(text.replace("environment.file: ", "").replace("`sheet`", "--sheet")) from None
-    return loaded._with_notes((*(with_name("doubtful-file", note) for note in notes), *loaded.notes))
+    return loaded._with_notes((*(with_name("interpreted-input", note) for note in notes), *loaded.notes))

@@ -23,7 +23,7 @@ PAIR = [(0, 1)]
 PATH = [(0, 1), (1, 2)]
 HUB = {"topology": {"links": "hub"}}
 MEAN = {"private": {0: 1.0, 1: 2.0, 2: 9.0}}  # the mean is 4
-ONE_WAY = pd.DataFrame({"source": [0, 1, 2], "target": [1, 2, 0], "type": "Directed"})
+ONE_WAY = pd.DataFrame({"source": [0, 1, 1, 2], "target": [1, 0, 2, 0]})
 VEHICLE = {"device": "vehicle", "energy": 8.0, "power": 7.0}
 DAY = {"periods": 3, "tariff": [0.3, 0.1, 0.2], "limits": {"cable": {"upper": 10}}}
 
@@ -76,10 +76,10 @@ async def greet(node):
 def test_a_logged_key_is_shown_in_overrides_that_work(read_terminal):
     first = run(ONE_WAY, list_listeners)
     shown = read_terminal()
-    assert shown.endswith(" [one-way-edges]\n")
+    assert shown.endswith(" [interpreted-input]\n")
     assert "overrides" not in first.notices[0]
     second = run(ONE_WAY, list_listeners, overrides=read_overrides(shown))
-    assert (second.values, read_terminal()) == ({0: (1,), 1: (2,), 2: (0,)}, "")
+    assert (second.values, read_terminal()) == ({0: (1,), 1: (0, 2), 2: (0,)}, "")
 
 
 def test_keys_that_belong_together_are_shown_together(read_terminal):
