@@ -193,7 +193,7 @@ def test_the_rooms_have_the_stated_delta():
 @pytest.mark.extended("plays 500 rounds")
 def test_ben_has_the_stated_regret_and_certificate():
     vote = {"alternatives": ["park", "school", "bridge"], "scores": SCORES}
-    result = run(NEIGHBOURS, {"name": "apex-voting", "rule": "steady", "rounds": 500}, environment=vote)
+    result = run(NEIGHBOURS, {"name": "apex-voting", "rounds": 500}, environment=vote)
     for gain in (result.regrets["ben"], result.bounds["ben"]):
         assert f"both are {gain:.3f} for Ben" in read("mechanisms/apex.md")
         assert f"he can gain {100 * gain:.1f} %" in read("mechanisms/apex.md")

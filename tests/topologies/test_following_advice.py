@@ -120,8 +120,6 @@ FILES = {
 POWER = "environment.agents.b.power"
 # A scenario, the advice in its error or notice, and the key and value that follow it.
 SCENARIO_ADVICE = [
-    (VOTE, 'mechanism.rule = "steady"', "mechanism.rule", "steady"),
-    (VOTE, 'mechanism.rule = "steady"', "mechanism.rule", "root"),
     (BALLOTS, "topology.agents = 4", "topology.agents", 4),
     (BALLOTS + "environment.sample = false", "environment.sample = true", "environment.sample", True),
     (BALLOTS.replace("ballots", "czech-ballots"), "environment.encoding", "environment.encoding", "cp1250"),
@@ -158,7 +156,7 @@ def write_scenario(text):
         Path(name).write_bytes(content)
 
 
-@pytest.mark.extended(but=["mechanism.rule1", "environment.values", "faults.until", "utilities.agent"])
+@pytest.mark.extended(but=["environment.values", "faults.until", "utilities.agent"])
 @pytest.mark.parametrize("case", SCENARIO_ADVICE, ids=lambda case: case[2])
 def test_the_advice_on_a_scenario_works(case, capsys):
     text, advice, key, value = case
@@ -178,7 +176,7 @@ def test_a_size_is_recommended_only_for_a_graph_that_has_that_key():
 @pytest.mark.parametrize("budget", [2, 3])
 def test_only_unequal_budgets_in_a_vote_get_a_notice(budget):
     write_scenario(VOTE + f"mechanism.token_budgets = {{ a00 = {budget}, a01 = 2, a02 = 2 }}")
-    notes = scenario_from_arguments("own.toml", overrides="mechanism.rule=steady").notes
+    notes = scenario_from_arguments("own.toml").notes
     assert ("not voting weights" in " ".join(notes)) == (budget != 2)
 
 

@@ -2,10 +2,10 @@
 
 import itertools
 import json
-import tomllib
 from dataclasses import replace
 from pathlib import Path
 
+import networkx as nx
 import numpy as np
 import pytest
 
@@ -16,7 +16,6 @@ from vicinal._cli.entry_point import _build_parser, main
 from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.apex._forms.acceptable_outcomes import find_dominated
 from vicinal.runner import api
-from vicinal.topologies._authoring.template import build_template
 
 DAYS = ["Friday"] * 7 + ["Wednesday"] * 7 + ["Monday"] * 4
 FILES = {
@@ -75,13 +74,19 @@ def test_pace_inverts_a_close_tally():
 
 
 @pytest.mark.extended(but=["votes1"])
-@pytest.mark.parametrize("votes", [[11, 10, 6], [4, 3, 0]])
-def test_steady_bids_keep_the_order_of_the_tally(votes):
-    assert verdicts(one_choice_vote(votes, rule="steady"))["tally"] == "pass"
+@pytest.mark.parametrize("votes", [[11, 10, 6], [4, 3, 0], [7, 7, 4]])
+def test_default_bids_keep_the_order_of_the_tally(votes):
+    assert verdicts(one_choice_vote(votes))["tally"] == "pass"
 
 
-def test_a_new_vote_uses_the_steady_rule():
-    assert tomllib.loads(build_template("apex-voting"))["mechanism"]["rule"] == "steady"
+@pytest.mark.extended("has 120 voters")
+def test_default_bids_keep_the_order_of_a_close_tally_with_overlapping_rounds():
+    ballots = np.repeat(np.eye(3), [41, 40, 39], axis=0).tolist()
+    vote = {"scores": dict(enumerate(ballots))}
+    result = vicinal.run(nx.full_rary_tree(4, 120), "apex-voting", environment=vote, lockstep=True, out=False)
+    first, second, third = result.allocation[0]
+    assert result.passed
+    assert first > second > third
 
 
 @pytest.mark.extended(but=["agreed.csv-chances1"])

@@ -172,7 +172,7 @@ def test_a_vote_with_a_falling_weight_has_the_trace_of_a_plain_loop(run):
 @pytest.mark.parametrize(
     ("mechanism", "keys", "settle", "own_lottery"),
     [
-        ("apex-voting", {}, settle_vote, lambda outcome: outcome),
+        ("apex-voting", {"rule": "root"}, settle_vote, lambda outcome: outcome),
         ("apex-allocation", {"regulariser": "entropy"}, settle_assignment, lambda outcome: outcome[1]),
     ],
 )

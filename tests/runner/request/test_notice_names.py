@@ -164,8 +164,8 @@ def test_the_keys_change_no_hash():
     assert load_scenario("star-9", settings).hash == load_scenario("star-9").hash
 
 
-def test_a_scenario_that_states_its_default_has_the_hash_of_its_stored_runs():
-    assert load_scenario("apex-voting-31").hash.startswith("0679a07965")
+def test_a_scenario_that_states_the_rule_of_its_stored_runs_has_their_hash():
+    assert load_scenario("apex-voting-31", {"mechanism.rule": "root"}).hash.startswith("0679a07965")
 
 
 def sweep(scenario, out="sweep", **settings):
