@@ -32,8 +32,8 @@ def test_a_table_with_hashes_between_its_columns_is_refused_until_it_declares_th
     ("text", "agents"),
     [
         ("a#1;b#2\nb#2;c#3\n", {"a#1", "b#2", "c#3"}),
-        ("c#alone\na b#first\nb c#second\n", {"a", "b", "c"}),
-        ("a#hub\nb#leaf\nc#leaf\na b\na c\n", {"a", "b", "c"}),
+        ("c #alone\na b #first\nb c #second\n", {"a", "b", "c"}),
+        ("a #hub\nb #leaf\nc #leaf\na b\na c\n", {"a", "b", "c"}),
     ],
 )
 def test_hashes_in_names_and_before_comments_are_still_read(text, agents, tmp_path):

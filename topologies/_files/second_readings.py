@@ -200,8 +200,9 @@ def _is_edge_list(rows: Sequence[list[str]]) -> bool:
         return True
     # In a list of two neighbours each, every node begins a line.
     lists_neighbours = all(len(heads.intersection(cells)) == 3 for cells in rows)
-    # Words that all differ can be the leaves of a tree.
-    is_plain = all(map(is_number, others)) or (bool(heads & seconds) and len(others) < len(rows))
+    # Among names, words that all differ can be the leaves of a tree.
+    is_plain = any(map(is_number, others)) or all(map(is_number, ends))
+    is_plain = is_plain or (bool(heads & seconds) and len(others) < len(rows))
     return all(len(cells) == 3 for cells in rows) and is_plain and not lists_neighbours
 
 
