@@ -90,7 +90,7 @@ async def test_a_schedule_counts_only_once_both_kinds_of_device_have_it():
     acknowledged, problems = Feed(), Feed()
     results = iter([asyncio.Future(), None])  # the first call hangs
     devices = AttachedDevices(
-        lambda _: next(results), True, 0.01, acknowledged.add, lambda *each: problems.add(each)
+        lambda _: next(results), True, 0.01, acknowledged.add, lambda *each: problems.add(each), on_found=None
     )
     async with asyncio.TaskGroup() as group:
         task = group.create_task(devices.deliver_schedules())
@@ -105,7 +105,13 @@ async def test_a_schedule_counts_only_once_both_kinds_of_device_have_it():
     assert acknowledged.items == ["2-x"]
 
 
-async def test_an_acknowledgement_from_an_undeclared_device_is_reported():
-    problems = {}
-    AttachedDevices(None, False, 1, None, problems.__setitem__).receive_acknowledgement(b"1-x")
-    assert "--device" in problems["schedule/ack"]
+async def test_an_undeclared_device_is_attached_by_its_first_valid_acknowledgement():
+    events, problems = [], {}
+    devices = AttachedDevices(
+        None, False, 1, events.append, problems.__setitem__, on_found=lambda: events.append("found")
+    )
+    devices.receive_acknowledgement(b"\xff")
+    assert (devices.attached, bool(problems["schedule/ack"])) == (False, True)
+    for schedule_id in (b"1-x", b"2-x"):
+        devices.receive_acknowledgement(schedule_id)
+    assert (devices.attached, events) == (True, ["found", "1-x", "2-x"])

@@ -76,3 +76,37 @@ async def test_a_device_on_the_home_broker_must_acknowledge_before_its_member_vo
         await schedules.until()
         await home.publish("a", "a/schedule/ack", schedules.skip().items[-1]["id"])
     assert leaked.items == []
+
+
+@pytest.mark.extended("starts real processes")
+async def test_a_device_that_has_answered_once_is_waited_for_without_being_declared(make_garage):
+    garage = make_garage()
+    await garage.serve()
+    a, b, c = [await garage.join(member) for member in "abc"]
+    schedules = await garage.subscribe("a", "a/schedule")
+    while not any(map(confirmed(members=3, limit=5), a.feed.items)):
+        await schedules.until()
+        held = schedules.skip().items[-1]
+        await garage.publish("a", "a/schedule/ack", held["id"])
+
+    # The device misses all further schedules, and so returns to its fallback share.
+    *_, (since, used) = held["steps"]
+
+    def is_later(decision):
+        return confirmed()(decision) and decision["number"] > since / garage.interval + 2
+
+    others = [(await agent.feed.until(is_later))["limit"] for agent in (b, c)]
+    assert used + sum(others) <= 18
+    assert (garage.root / "a/mqtt-device").exists()
+
+
+@pytest.mark.extended("starts real processes")
+async def test_an_agent_remembers_its_device_when_it_starts(make_garage):
+    garage = make_garage()
+    await garage.serve()
+    (garage.root / "a").mkdir()
+    (garage.root / "a/mqtt-device").touch()
+    a, b, _ = [await garage.join(member) for member in "abc"]
+    await a.feed.until(lambda _: "device" in a.problems)
+    await b.feed.until(confirmed(members=2))
+    assert not any(map(confirmed(), a.feed.items))

@@ -45,7 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--device",
         action="store_true",
-        help="a device follows the schedule: vote for a lower limit only after its acknowledgement",
+        help="wait for a device to acknowledge each schedule, even before its first answer",
     )
     add("--home-broker", metavar="URL", help="use this broker for the owner's topics")
     add("--home-credentials", type=Path, metavar="FILE", help="a login file for the home broker")

@@ -210,6 +210,11 @@ class Member:
 
         self._process_event(record)
 
+    def attach_device(self) -> None:
+        """Let each vote wait for ``acknowledge`` from now on, as with the argument ``device``."""
+        if self.config.resource_count:
+            self._process_event(self._keeper.sender.attach)
+
     def withdraw_acknowledgement(self) -> None:
         """Stop relying on the device until it acknowledges a schedule again, even if no limit changes."""
         self._process_event(self._keeper.sender.reissue)

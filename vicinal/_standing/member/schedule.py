@@ -76,6 +76,10 @@ class ScheduleSender:
         if steps != self.schedule.steps:
             self._issue(steps, self.schedule.revision + 1)
 
+    def attach(self) -> None:
+        """Wait for acknowledgements from now on, beginning with that of the newest schedule."""
+        self._attached, self.acknowledged, self.deadline = True, False, -math.inf
+
     def reissue(self) -> None:
         """Require a new acknowledgement of the present limits."""
         self._issue(self.schedule.steps, self.schedule.revision + 1)

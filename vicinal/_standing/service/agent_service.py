@@ -24,7 +24,7 @@ from vicinal._standing.service.credentials import read_login
 from vicinal._standing.service.devices import AttachedDevices
 from vicinal._standing.service.key_file import load_member_key
 from vicinal._standing.service.owner_topics import OwnerTopics
-from vicinal._standing.service.state_folder import WriterThread, file_version
+from vicinal._standing.service.state_folder import DEVICE_FILE, WriterThread, file_version
 from vicinal._standing.topics import MemberTopics
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
@@ -115,10 +115,11 @@ class AgentService:
         self._links = self._create_broker_links()
         self._devices = AttachedDevices(
             settings.on_schedule,
-            settings.device,
+            settings.device or (settings.state / DEVICE_FILE).exists(),
             network.config.interval,
             lambda name: self._run_member_handler(self.member.acknowledge, name),
             self._set_problem,
+            on_found=self._attach_found_device,
             over_ocpp=settings.charger is not None,
         )
         self._owner = OwnerTopics(
@@ -187,6 +188,18 @@ class AgentService:
         warnings = {"warnings": self.member.input_warnings} if self.member.input_warnings else {}
         self._set_timer()
         return first
+
+    def _attach_found_device(self) -> None:
+        """Wait for a device that has answered over MQTT, also after a restart."""
+        name, path = self._settings.member, self._settings.state / DEVICE_FILE
+        self._run_member_handler(self.member.attach_device)
+        _log.info("%s: votes now wait for the device; if it is gone, delete %s and restart", name, path)
+
+        def report(error: BaseException | None) -> None:
+            if error is not None:
+                self._set_problem(DEVICE_FILE, f"{error}; start the agent with --device from now on")
+
+        self._writer.submit(path.touch, report)
 
     def _create_charger_link(self, settings: ChargerSettings) -> ChargerLink:
         from vicinal._standing.charger.link import ChargerLink  # needs the extra "ocpp"

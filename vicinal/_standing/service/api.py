@@ -175,7 +175,7 @@ async def join(
         on_schedule: a function that passes each new schedule to a device, and returns only once the device
             has it. The agent waits for this before it votes for a lower limit. A call that raises or takes
             longer than one interval is repeated. Use an ``async`` function for anything that blocks.
-        device: whether a device acknowledges schedules over MQTT, on the topic ``schedule/ack``.
+        device: whether to wait for a device on the MQTT topic ``schedule/ack`` even before its first answer.
         home_broker: the URL of a broker that carries the owner's topics instead of the network's broker.
         home_credentials: a login file for the home broker.
         home_ca: the PEM file of the authority that signed the home broker's certificate.

@@ -19,10 +19,11 @@ class AttachedDevices:
 
     Args:
         callback: the owner's ``on_schedule``, or None. Returning acknowledges the schedule.
-        over_mqtt: whether a device acknowledges schedules over MQTT.
+        over_mqtt: whether a device is known to acknowledge schedules over MQTT.
         timeout: the seconds after which an asynchronous callback is cancelled.
         acknowledge: called with a schedule's id once every attached device has acknowledged it.
         on_problem: called with a subject and a description, or with None once the problem is over.
+        on_found: called if a device acknowledges over MQTT that was not known. It is attached from then on.
         over_ocpp: whether a charger is attached, whose link calls ``acknowledge_charger``.
     """
 
@@ -34,10 +35,11 @@ class AttachedDevices:
         acknowledge: Callable[[str], None],
         on_problem: Callable[[str, str | None], None],
         *,
+        on_found: Callable[[], None],
         over_ocpp: bool = False,
     ) -> None:
         self._callback, self._timeout = callback, timeout
-        self._acknowledge, self._on_problem = acknowledge, on_problem
+        self._acknowledge, self._on_problem, self._on_found = acknowledge, on_problem, on_found
         attached = {"callback": callback is not None, "mqtt": over_mqtt, "ocpp": over_ocpp}
         # The id of the schedule that each attached device acknowledged last.
         self._latest_ids: dict[str, str | None] = {device: None for device in attached if attached[device]}
@@ -57,13 +59,13 @@ class AttachedDevices:
     def receive_acknowledgement(self, payload: bytes) -> None:
         """Handle an acknowledgement that arrived over MQTT."""
         try:
-            if "mqtt" not in self._latest_ids:
-                raise ValueError("a device acknowledges schedules, but none was declared; use --device")
             schedule_id = parse_acknowledgement(payload)
         except ValueError as error:
             self._on_problem("schedule/ack", str(error))
         else:
             self._on_problem("schedule/ack", None)
+            if "mqtt" not in self._latest_ids:
+                self._on_found()
             self._record_acknowledgement("mqtt", schedule_id)
 
     def acknowledge_charger(self, schedule_id: str) -> None:

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 LEDGER_FILE, LOCK_FILE = "ledger.sqlite", "lock"
+# While this empty file exists, the agent waits for a device that acknowledges over MQTT.
+DEVICE_FILE = "mqtt-device"
 
 
 @contextlib.contextmanager
