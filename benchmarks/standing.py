@@ -93,7 +93,9 @@ class Network:
         if keys:
             file["keys"] = {member: create_key_if_missing(root / member)[0].public for member in names}
         (root / "garage.json").write_text(json.dumps(file))
-        create_network_folder(root / "garage.json", root / "network", "127.0.0.1", None, None)
+        create_network_folder(
+            root / "garage.json", root / "network", "127.0.0.1", None, None, no_keys=not keys
+        )
         self.folder = NetworkFolder.open(root / "network")
         for k, member in enumerate(names):
             (root / f"{member}.toml").write_text(f'family = "quadratic"\ntheta = -0.5\nsigma = {6 + k % 5}\n')

@@ -9,7 +9,7 @@ copy() { cmp -s "$1" "$2" || install -m 600 -o 10001 -g 10001 "$1" "$2"; }
 
 if [ ! -e /garage/source.toml ]; then
     find /garage -mindepth 1 -delete  # the remains of an interrupted setup
-    vicinal network init "$source/garage.toml" --out /garage --listen 0.0.0.0 >/dev/null
+    vicinal network init "$source/garage.toml" --out /garage --listen 0.0.0.0 --no-keys >/dev/null
     cp /garage/broker/acl /garage/broker/acl.uncut
     cp "$source/garage.toml" /garage/source.toml
 elif ! cmp -s "$source/garage.toml" /garage/source.toml; then

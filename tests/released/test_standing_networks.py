@@ -41,7 +41,8 @@ def test_a_stored_operator_folder_admits_a_member(stored):
 def test_a_stored_network_file_starts_a_new_network(stored):
     source, folder = stored / "network/operator/network.toml", stored / "new"
     assert main(["network", "init", str(source), "--out", str(folder)]) == 0
-    assert tomllib.loads((folder / "network.toml").read_text()) == tomllib.loads(source.read_text())
+    created = tomllib.loads((folder / "network.toml").read_text())
+    assert created == {"keys": {}} | tomllib.loads(source.read_text())
 
 
 def test_a_stored_study_lists_all_its_decisions(stored, capsys):

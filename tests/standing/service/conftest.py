@@ -111,7 +111,7 @@ class Garage:
     test starts. Closing the exit stack ``stack`` stops them all.
     """
 
-    def __init__(self, root, stack, *, scheme="mqtt", interval=None):
+    def __init__(self, root, stack, *, scheme="mqtt", interval=None, options=("--no-keys",)):
         # Each decision must finish within one interval, so use longer intervals on a busy machine.
         self.interval = interval = interval or 0.5 * min(8, 1 + os.getloadavg()[0] // (3 * os.cpu_count()))
         root.mkdir()
@@ -121,7 +121,7 @@ class Garage:
             self.port = free.getsockname()[1]
         timing = {"interval": interval, "guard": 0.9 * interval, "grace": 0.3 * interval}
         self.source.write_text(NETWORK.format(scheme=scheme, port=self.port, **timing))
-        assert main(["network", "init", str(self.source), "--out", str(self.folder)]) == 0
+        assert main(["network", "init", str(self.source), "--out", str(self.folder), *options]) == 0
         for member, sigma in SIGMA.items():
             (root / f"{member}.toml").write_text(f'family = "quadratic"\ntheta = -0.5\nsigma = {sigma}\n')
 

@@ -52,7 +52,6 @@ def test_a_bad_key_is_refused_by_name_and_not_quoted(key, cause):
 def test_the_table_must_list_exactly_the_members(monkeypatch):
     for keys, cause in [
         ({"a": A, "b": B}, "keys.c: missing"),
-        ({}, "keys.a: missing"),
         ({"a": A, "b": B, "cc": C}, "keys.cc: not a member"),
         (A, "keys: is not a table"),
     ]:

@@ -1,11 +1,15 @@
-"""Test that operators and owners are told if prices have no cap or links have no keys."""
+"""Test that operators and owners are told if prices have no cap, and that a new network is encrypted."""
 
 import json
 
 import pytest
 
+import vicinal
+from tests.standing.service.conftest import confirmed
+from tests.standing.service.test_keys import draw_keys
 from tests.standing.study.conftest import GOODS
 from vicinal._cli.entry_point import main
+from vicinal._standing.files.network import load_network
 
 WARNING = "there is no price_cap, so a typing error can cost any amount"
 
@@ -30,3 +34,65 @@ async def test_every_start_of_an_agent_names_what_is_missing(make_garage, caplog
     await garage.join("a")
     assert WARNING in caplog.text
     assert "no [keys], so the broker can read and forge messages" in caplog.text
+
+
+@pytest.mark.broker
+async def test_the_agents_of_a_new_network_start_only_with_keys(make_garage, capsys):
+    garage = make_garage(options=())
+    assert f"vicinal network set-keys '{garage.folder}' NAME=KEY" in capsys.readouterr().out
+    await garage.serve()
+    with pytest.raises(vicinal.UserError, match=r"has no keys yet.*network key --state.*set-keys"):
+        await garage.join("a")
+    assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
+    a, *_ = [await garage.join(member) for member in "abc"]
+    await a.feed.until(confirmed(members=3))
+
+
+@pytest.mark.broker
+@pytest.mark.parametrize("line", ['keys = "none"\n', ""], ids=["the advice", "an existing file"])
+async def test_an_agent_starts_if_its_file_asks_for_no_keys(make_garage, line):
+    garage = make_garage(options=())
+    garage.file.write_text(line + garage.file.read_text().replace("[keys]\n", ""))
+    await garage.serve()
+    assert (await garage.join("a")).name == "a"
+
+
+async def test_no_change_ends_the_encryption_by_omission(make_garage):
+    garage = make_garage(options=())
+    assert await garage.change("update", garage.source) == 0
+    assert await garage.change("add", "f", "--neighbours", "a") == 0
+    assert await garage.change("remove", "f") == 0
+    assert load_network(garage.file).awaits_keys
+    assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
+    for line, awaits_keys in (("", True), ('keys = "none"\n', False)):
+        revision = f"revision = {load_network(garage.file).revision}\n"
+        (edited := garage.root / "edited.toml").write_text(line + revision + garage.source.read_text())
+        assert await garage.change("update", edited) == 0
+        assert load_network(garage.file).awaits_keys == awaits_keys
+
+
+async def test_no_keys_contradicts_a_file_with_keys(make_garage, capsys):
+    garage = make_garage()
+    assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
+    assert main(["network", "init", str(garage.file), f"--out={garage.root / 'new'}", "--no-keys"]) == 2
+    assert "has [keys]" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("url", "code"),
+    [
+        ("mqtt://broker.example:1883", 2),
+        ("mqtt://192.0.2.1:1883", 2),
+        ("mqtts://broker.example:8883", 0),
+        ("mqtt://localhost:1883", 0),
+        ("mqtt://127.0.0.2:1883", 0),
+        ("mqtt://[::1]:1883", 0),
+    ],
+)
+def test_a_broker_on_another_machine_needs_tls(url, code, tmp_path, capsys):
+    (tmp_path / "net.json").write_text(json.dumps(GOODS | {"broker": {"url": url}}))
+    assert main(["network", "init", str(tmp_path / "net.json"), "--out", str(tmp_path / "out")]) == code
+    assert ("write mqtts://" in capsys.readouterr().err, (tmp_path / "out").exists()) == (
+        bool(code),
+        not code,
+    )

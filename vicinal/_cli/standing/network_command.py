@@ -22,13 +22,13 @@ input and the agents decide every interval. The operator's folder holds the
 public network file, all logins and the broker's configuration."""
 EXAMPLES = """examples:
   vicinal network init garage.toml --out garage/
+  vicinal network key --state a/                   # an owner draws a key
+  vicinal network set-keys garage/ a=KEY b=KEY     # agents need all keys
   vicinal network broker garage/
   vicinal network add garage/ f --neighbours a c
   vicinal network share garage/ a=0 f=8            # move a fallback share
   vicinal network remove garage/ a
   vicinal network update garage/ edited.toml       # other edges or rules
-  vicinal network key --state a/                   # an owner draws a key
-  vicinal network set-keys garage/ a=KEY b=KEY     # encrypt all links
   vicinal network renew-password garage/ b
   vicinal network renew-certificate garage/
 """
@@ -54,6 +54,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--cert", type=Path, metavar="FILE", help="the broker's certificate (default for mqtts: generate one)"
     )
     add("--key", type=Path, metavar="FILE", help="the private key of --cert")
+    add("--no-keys", action="store_true", help='for a trial: write keys = "none", so links are not encrypted')
 
     add = action(
         "broker", "run the network's broker, and reload it after changes and on a hang-up signal"
@@ -130,7 +131,12 @@ def main(arguments: argparse.Namespace) -> int:
     if arguments.action == "init":
         _print(
             create_folder.create_network_folder(
-                arguments.file, arguments.out, arguments.listen, arguments.cert, arguments.key
+                arguments.file,
+                arguments.out,
+                arguments.listen,
+                arguments.cert,
+                arguments.key,
+                no_keys=arguments.no_keys,
             )
         )
     elif arguments.action == "key":

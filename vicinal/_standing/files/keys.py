@@ -12,17 +12,24 @@ from vicinal.node._privacy.requirement import describe_missing_cryptography
 if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
+# The value of ``keys`` by which a file says that it wants no encryption.
+NO_KEYS = "none"
 _EXPECTED_KEY = "the 64 hexadecimal digits that vicinal network key prints for this member"
 
 
-def read_public_keys(table: object, members: Sequence[str]) -> dict[str, str]:
-    """Return every member's public key. Errors never quote a value, which could be a secret."""
+def read_public_keys(table: object, members: Sequence[str]) -> dict[str, str] | None:
+    """Return every member's public key, or None if the file has none.
+
+    Errors never quote a value, which could be a secret.
+    """
+    if table in (None, NO_KEYS, {}):
+        return None
     if missing := describe_missing_cryptography():
         raise invalid("keys", "given", missing)
     from vicinal.node._privacy.keys import InvalidPublicKey, check_public_keys
 
     if not isinstance(table, dict):
-        raise invalid("keys", "is not a table", 'a table: member = "its public key"')
+        raise invalid("keys", "is not a table", f'a table: member = "its public key", or "{NO_KEYS}"')
     for name in table:
         if name not in members:
             expected = f"one of {format_name_list(members)}{did_you_mean(name, members)}"

@@ -144,12 +144,14 @@ class NetworkFile:
     Attributes:
         config: the configuration that a member needs.
         revision: the file's ``revision``, which counts edits.
+        awaits_keys: whether its table ``[keys]`` is still empty, so that no agent may start.
     """
 
     path: Path
     config: NetworkConfig
     revision: int
     adapter: StandingAdapter = field(repr=False)
+    awaits_keys: bool
 
     @property
     def spec(self) -> Scenario:
@@ -234,7 +236,7 @@ def parse_network(
         graph = adapter.network.graph
         settings = adapter.public_settings()
         step = adapter.step
-        keys = None if key_table is None else read_public_keys(key_table, [*graph])
+        keys = read_public_keys(key_table, [*graph])
         check_masked_network(adapter.spec, has_keys=keys is not None)
     try:
         config = NetworkConfig(
@@ -255,7 +257,7 @@ def parse_network(
         )
     except ValueError as error:
         raise ScenarioError(f"{path}: {error}") from None
-    return NetworkFile(path, apply_series(config, series), revision, adapter)
+    return NetworkFile(path, apply_series(config, series), revision, adapter, awaits_keys=key_table == {})
 
 
 def _refuse_async_agents(tables: Mapping[str, object], folder: Path) -> None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._standing.files.keys import NO_KEYS
 from vicinal._standing.files.turns import suggest_turns
 from vicinal._standing.operator.network_folder import (
     CA_FILE,
@@ -15,6 +16,7 @@ from vicinal._standing.operator.network_folder import (
     KEY_FILE,
     NETWORK_FILE,
     NetworkFolder,
+    describe_awaited_keys,
     describe_keys,
     read_editable_network,
     replace_file_atomically,
@@ -24,6 +26,7 @@ from vicinal._standing.service.addresses import network_broker_address
 from vicinal.broker import access, tls
 from vicinal.broker.transport import BadCertificate, BrokerError
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
+from vicinal.runner._deploy.machines.broker_site import is_loopback
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import UserError
 from vicinal.topologies._loading.privacy_checks import describe_masked_exposure
@@ -36,12 +39,14 @@ _CERTIFICATE_DAYS = 3650
 
 
 def create_network_folder(
-    source: Path, out: Path, listen: str, cert: Path | None, key: Path | None
+    source: Path, out: Path, listen: str, cert: Path | None, key: Path | None, *, no_keys: bool = False
 ) -> list[str]:
     """Create the folder ``out`` for the network file ``source``, and return instructions for the operator.
 
+    If the file does not mention keys, the new one awaits them, or with ``no_keys`` says that it wants none.
+
     Raises:
-        UserError: if a file is invalid, ``out`` already holds a network, or its path has a line break.
+        UserError: if a file is invalid or unsafe, ``out`` holds a network, or its path has a line break.
     """
     for option, value in (("--out", str(out.absolute())), ("--listen", listen)):
         try:
@@ -50,6 +55,14 @@ def create_network_folder(
             raise UserError(f"{option}: {error}") from None
     network, data = read_editable_network(source)
     address = network_broker_address(network)
+    if not address.tls and not is_loopback(address.host):
+        raise UserError(
+            f"{source}: broker.url is {address}, which would send passwords and inputs unencrypted to "
+            "another machine; write mqtts://"
+        )
+    if no_keys and network.config.keys is not None:
+        raise UserError(f"--no-keys: {source} has [keys]; remove either")
+    data["keys"] = NO_KEYS if no_keys else data.get("keys", {})
     files = _load_or_generate_tls_files(network.config.name, address, cert, key)
     if CA_FILE in files:
         data["broker"]["ca"] = CA_FILE
@@ -78,15 +91,14 @@ def create_network_folder(
     lines = [
         f"Created {network.config.name} with {len(network.config.neighbours)} members in {out}.",
         f"Give each owner {public} and only their own two files from {out / 'logins'}.",
+        *([describe_awaited_keys(folder)] if folder.network.awaits_keys else []),
         f"Start the broker:  {shlex.join(['vicinal', 'network', 'broker', str(out)])}",
         f"Start an agent:    {shlex.join(command)} --input {first}.toml --state {first}/",
         *describe_keys(folder.network.config),
         *(f"note: {text}" for text in describe_masked_exposure(network.spec, network.graph)),
     ]
-    if address.host not in _LOOPBACK and listen in _LOOPBACK:
+    if not is_loopback(address.host) and is_loopback(listen):
         lines.append(f"note: the broker listens on {listen} only; for other machines, start it with --listen")
-    if address.host not in _LOOPBACK and not address.tls:
-        lines.append(f"note: {address} sends passwords and inputs unencrypted; prefer mqtts://")
     lines += [f"warning: {notice}" for notice in network.adapter.list_price_cap_notices()]
     return lines + suggest_turns(network.config)
 

@@ -13,6 +13,7 @@ import contextlib
 import json
 import logging
 import os
+import shlex
 import tempfile
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -247,6 +248,12 @@ def describe_keys(config: NetworkConfig) -> list[str]:
     if config.keys is None:
         return []
     return [f"Owners must compare their files with vicinal network digest: {config.full_digest()}"]
+
+
+def describe_awaited_keys(folder: NetworkFolder) -> str:
+    """Return the instruction for a network whose table ``[keys]`` is still empty."""
+    command = shlex.join(["vicinal", "network", "set-keys", str(folder.file.parent)])
+    return f"Agents start only with every owner's key from vicinal network key:  {command} NAME=KEY ..."
 
 
 def replace_file_atomically(path: Path, content: bytes, mode: int = 0o600) -> None:

@@ -9,6 +9,7 @@ import shlex
 import tempfile
 from typing import TYPE_CHECKING
 
+from vicinal._standing.files.keys import NO_KEYS
 from vicinal.node._privacy.requirement import describe_missing_cryptography
 from vicinal.runner.errors import UserError
 
@@ -55,11 +56,17 @@ def load_member_key(network: NetworkFile, member: str, state: Path) -> SecretKey
     """Return the member's secret key, or None if the network file lists no public key for it.
 
     Raises:
-        UserError: if the secret key is missing or damaged, or does not belong to the listed public key.
+        UserError: if the network awaits its keys, or the secret key is missing, damaged or another.
     """
+    path, command = state / SECRET_KEY_FILE, shlex.join(["vicinal", "network", "key", "--state", str(state)])
+    if network.awaits_keys:
+        raise UserError(
+            f"{network.path}: has no keys yet. Give the operator the public key that `{command}` prints, for "
+            "`vicinal network set-keys`. For a trial without encryption, replace [keys] by "
+            f'keys = "{NO_KEYS}" at the top of the file'
+        )
     if (public := (network.config.keys or {}).get(member)) is None:
         return None
-    path, command = state / SECRET_KEY_FILE, shlex.join(["vicinal", "network", "key", "--state", str(state)])
     remedy = f"Restore the file from a backup, or give the operator the public key that `{command}` prints"
     if not os.path.lexists(path):
         raise UserError(f"{path}: missing, but {network.path} has a key for {member}. {remedy}")
