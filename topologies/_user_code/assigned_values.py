@@ -5,12 +5,15 @@ from __future__ import annotations
 import ast
 import contextlib
 import weakref
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 _ABSENT = object()
+_CONTAINERS = (list, set, dict)
 
 
 @dataclass(frozen=True)
@@ -21,11 +24,13 @@ class _Sighting:
         spec: its ``__spec__``, which ``importlib.reload`` replaces.
         text: its source.
         variables: its variables, which the program may have assigned already.
+        containers: the ``repr`` of those lists, sets and dicts among them that began as literals.
     """
 
     spec: object
     text: bytes
     variables: dict[str, Any]
+    containers: dict[str, str]
 
 
 _sightings: weakref.WeakKeyDictionary[ModuleType, _Sighting] = weakref.WeakKeyDictionary()
@@ -34,7 +39,10 @@ _sightings: weakref.WeakKeyDictionary[ModuleType, _Sighting] = weakref.WeakKeyDi
 def note_module(module: ModuleType, text: bytes) -> None:
     """Remember a module's source and variables, unless that has been done since its code last ran."""
     if module not in _sightings or has_run_again(module):
-        _sightings[module] = _Sighting(module.__spec__, text, dict(vars(module)))
+        variables = dict(vars(module))
+        names = [name for name in _read_literals(_parse(text)) if type(variables.get(name)) in _CONTAINERS]
+        containers = {name: repr(variables[name]) for name in names}
+        _sightings[module] = _Sighting(module.__spec__, text, variables, containers)
 
 
 def has_run_again(module: ModuleType) -> bool:
@@ -46,14 +54,25 @@ def list_assigned_variables(modules: Iterable[ModuleType]) -> list[str]:
     """Return ``module.name`` for each variable of the noted modules that other code than theirs has set."""
     trees = {module: _parse(_sightings[module].text) for module in modules if module in _sightings}
     set_by_modules = {name for tree in trees.values() for name in _list_names_set_at_a_distance(tree)}
+    used_by_imports = {name for tree in trees.values() for name in _list_names_used_at_import(tree)}
     assigned = []
     for module, tree in trees.items():
-        seen = _sightings[module].variables
+        seen, containers = _sightings[module].variables, _sightings[module].containers
         literals = _read_literals(tree)
-        for name, value in list(vars(module).items()):
+        variables = dict(vars(module))
+        if has_run_again(module):  # from an unknown text, so only a value that neither text has can tell
+            latest = _read_literals(_parse(Path(str(module.__file__)).read_bytes()))
+            variables = {
+                name: value
+                for name, value in variables.items()
+                if name in literals and name in latest and repr(value) != repr(latest[name])
+            }
+        for name, value in variables.items():
             if name.startswith("__") or name in set_by_modules or isinstance(value, ModuleType):
                 continue
-            if name in literals:
+            if name in containers and name in used_by_imports:  # the import itself may have changed it
+                is_assigned = repr(value) != containers[name]
+            elif name in literals:
                 is_assigned = repr(value) != repr(literals[name]) and not _is_equal_set(value, literals[name])
             else:
                 is_assigned = value is not seen.get(name, _ABSENT)
@@ -81,7 +100,33 @@ def _list_names_set_at_a_distance(tree: ast.Module) -> Iterator[str]:
                 yield from names
             case ast.Attribute(value=ast.Name(id=owner), attr=name, ctx=ast.Store()) if owner != "self":
                 yield name
-            case ast.Subscript(value=ast.Name(id=name), ctx=ast.Store()):
+            case ast.Subscript(value=indexed, ctx=ast.Store() | ast.Del()):
+                while isinstance(indexed, ast.Subscript):
+                    indexed = indexed.value
+                if isinstance(indexed, ast.Name):
+                    yield indexed.id
+
+
+def _list_names_used_at_import(tree: ast.Module) -> Iterator[str]:
+    """Yield the variables and attributes that a module reads outside its functions and classes."""
+    for statement in tree.body:
+        if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            continue
+        for node in ast.walk(statement):
+            match node:
+                case ast.Name(id=name, ctx=ast.Load()) | ast.Attribute(attr=name):
+                    yield name
+
+
+def _list_bound_names(nodes: Iterable[ast.AST]) -> Iterator[str]:
+    """Yield a name for each assignment, import and definition."""
+    for node in nodes:
+        match node:
+            case ast.Name(id=name, ctx=ast.Store()):
+                yield name
+            case ast.alias(name=name, asname=other):
+                yield other or name
+            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
                 yield name
 
 
@@ -91,16 +136,18 @@ def _read_literals(tree: ast.Module) -> dict[str, object]:
     A list, set or dict that begins empty, or whose methods the module calls, is no setting, and is left out.
     """
     nodes = list(ast.walk(tree))
-    bound = [node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
+    bound = Counter(_list_bound_names(nodes))
     owners = {x.value.id for x in nodes if isinstance(x, ast.Attribute) and isinstance(x.value, ast.Name)}
-    literals = {}
+    literals: dict[str, object] = {}
     for statement in tree.body:
+        if "*" in _list_bound_names(ast.walk(statement)):  # that import may replace any of them
+            literals.clear()
         match statement:
             case ast.Assign([ast.Name(id=name)], source) | ast.AnnAssign(ast.Name(id=name), _, source):
-                if source is None or bound.count(name) > 1:
+                if source is None or bound[name] > 1:
                     continue
                 with contextlib.suppress(ValueError, TypeError):  # it is no literal
                     value = ast.literal_eval(source)
-                    if not isinstance(value, list | set | dict) or (value and name not in owners):
+                    if not isinstance(value, _CONTAINERS) or (value and name not in owners):
                         literals[name] = value
     return literals

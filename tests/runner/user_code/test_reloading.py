@@ -119,6 +119,53 @@ def prepare():
     assert (run_step(), module.STEP) == (3, 3)
 
 
+@pytest.mark.parametrize(
+    "own",
+    [
+        "import heapq\nCOSTS = [3, 1]\nheapq.heapify(COSTS)",
+        "LINES = {'a': [1]}\nLINES['a'].append(2)",
+        "CARS = [{'kw': 1}]\nfor car in CARS:\n    car['kwh'] = 2",
+        "CARS = {'a': {'kw': 1}}\ndef prepare():\n    CARS['a']['kw'] = 2\nprepare()",
+        "CARS = {'a': 1, 'b': 2}\ndel CARS['a']",
+        "pi = 3\nfrom math import pi",
+        "pi = 3\nfrom math import *",
+    ],
+)
+def test_what_the_import_itself_changes_is_no_assigned_value(source, own):
+    edit(source, SOURCE + own, LONG_AGO + 60)
+    importlib.import_module("stepping")
+    run_step()
+    edit(source, SOURCE.replace("return STEP", "return 3 * STEP") + own, time.time())
+    assert run_step() == 3
+
+
+def test_a_changed_entry_of_a_table_that_the_import_reads_is_not_lost(source):
+    text = SOURCE + "LIMITS = {'kw': 1}\nCOUNT = len(LIMITS)"
+    edit(source, text, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    run_step()
+    module.LIMITS["kw"] = 2
+    edit(source, text + "\n# a comment", time.time())
+    with pytest.raises(vicinal.ScenarioError, match=r"stepping\.LIMITS"):
+        run_step()
+
+
+@pytest.mark.parametrize("is_assigned", [False, True])
+def test_an_edit_after_the_programs_own_reload_is_refused_only_for_an_assigned_value(source, is_assigned):
+    module = importlib.import_module("stepping")
+    run_step()
+    text = SOURCE.replace("= 1", "= 20")
+    edit(source, text, LONG_AGO + 60)
+    importlib.reload(module)
+    edit(source, text.replace("return STEP", "return 3 * STEP"), time.time())
+    if is_assigned:
+        module.STEP = 5
+        with pytest.raises(vicinal.ScenarioError, match=r"reset stepping\.STEP, which"):
+            run_step()
+    else:
+        assert run_step() == 60
+
+
 @pytest.mark.parametrize("mistake", ["(22", "1 / 0"])
 def test_a_module_with_an_error_stays_as_it_was_until_it_is_mended(source, mistake):
     module = importlib.import_module("stepping")
