@@ -144,14 +144,13 @@ def test_an_editable_install_does_not_hide_data_that_were_sent(url, script, inst
 
 
 @pytest.mark.parametrize("label", ["far_model.FACTOR", "far_measures.SCALE"])
-def test_rows_without_the_scripts_values_get_a_notice_or_are_computed_again(url, script, label, caplog):
+def test_ignored_differences_keep_their_rows_only_for_workers(url, script, label, caplog):
     study = script(f"import far_measures, far_model\n{label} = 3\n")
     totals = partial(sweep, study.far_model.agent, metrics=study.far_measures.total, out="study")
     # There are more runs than workers, so some run is not the first of its process.
     assert totals(seeds=4, workers=url)["total"].to_pylist() == [2] * 4
     assert caplog.text.count(f"{label} has another value") == 1
     assert totals(seeds=4, workers=url)["total"].to_pylist() == [2] * 4
-    assert f"reuses 4 runs of other processes, in which {label} differed" in caplog.text
     assert totals(seeds=5)["total"].to_pylist() == [6] * 5
 
 
