@@ -49,7 +49,8 @@ def share_a_good(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver]
 
     def distributed() -> NDArray[np.float64]:
         utilities = {i: {"theta": theta[i], "sigma": sigma[i]} for i in range(agents)}
-        return allocate(agents, "summary", utilities=utilities, capacities=[2.0 * agents]).ravel()
+        environment = {"capacities": [2.0 * agents], "floor": "none"}
+        return allocate(agents, "summary", utilities=utilities, environment=environment).ravel()
 
     def central() -> NDArray[np.float64]:
         x = cp.Variable(agents)

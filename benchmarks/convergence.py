@@ -46,7 +46,7 @@ GRAPHS = {
 # One agent accounts for 95 % of the sum of all -1 / v'', that is, of the response to a change in the price.
 DOMINATED = {
     "topology": {"generator": "binary-tree", "agents": 31},
-    "environment": {"kind": "private-goods", "capacities": [100.0], "eta": 1000.0},
+    "environment": {"kind": "private-goods", "capacities": [100.0], "floor": "none", "eta": 1000.0},
     "utilities": {
         "family": "quadratic",
         "agents": {

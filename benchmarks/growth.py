@@ -63,7 +63,8 @@ def build_default(n: int) -> Arguments:
     """Build a scenario in which n agents on a binary tree share one good under the default mechanism."""
     rng = np.random.default_rng(1)
     utilities = {i: {"theta": -rng.uniform(0.3, 2), "sigma": rng.uniform(10, 20)} for i in range(n)}
-    return {"source": nx.full_rary_tree(2, n), "utilities": utilities, "capacities": [5.0 * n]}
+    environment = {"capacities": [5.0 * n], "floor": "none"}
+    return {"source": nx.full_rary_tree(2, n), "utilities": utilities, "environment": environment}
 
 
 def build_link(mechanism: str, n: int) -> Arguments:
@@ -110,7 +111,7 @@ def build_paths(n: int) -> Arguments:
     players: Arguments = {}
     for k, (agent, w) in enumerate(draw_weights(n).items()):
         if k < 2 * len(edges):
-            players[agent] = {"edge": edges[k // 2], "cost": {"form": "quadratic", "slope": w}}
+            players[agent] = {"edge": edges[k // 2], "cost": {"form": "quadratic", "slope": w}, "capacity": 1}
         else:
             valuation = {"form": "log", "weight": w, "scale": 1.0}
             players[agent] = {"source": paths[k % 3][0], "sink": paths[k % 3][1], "valuation": valuation}

@@ -132,7 +132,7 @@ def run_agents(tree: nx.Graph, is_public: bool, curves: Any, rules: Sequence[str
         "public-goods" if is_public else "private-goods",
         utilities={i: {"theta": theta, "sigma": sigma} for i, (theta, sigma) in enumerate(curves.T.tolist())},
         capacities=None if is_public else [len(tree)],
-        environment={"eta": 25},
+        environment={"eta": 25} if is_public else {"eta": 25, "floor": "none"},
         overrides=overrides,
         lockstep=True,
         out=False,

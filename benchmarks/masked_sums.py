@@ -58,15 +58,17 @@ def binary_tree(agents: int) -> Tables:
 def values_problem(agents: int) -> Tables:
     return {
         "topology": binary_tree(agents),
-        "environment": {"kind": "consensus"},
+        "environment": {"kind": "consensus", "values": {"uniform": [0.0, 1.0]}},
         "mechanism": {"name": "consensus", "primitive": "tree"},
     }
 
 
 def goods_problem(agents: int, *, public: bool = False) -> Tables:
+    private = {"capacities": [1.0 * agents], "floor": "none"}
     return {
         "topology": binary_tree(agents),
-        "environment": {"kind": "public-goods", "features": 2} if public else {"capacities": [1.0 * agents]},
+        "environment": {"kind": "public-goods", "features": 2} if public else private,
+        "utilities": {"sigma": {"uniform": [10.0, 20.0]}},
         "mechanism": {"name": "summary", "solver": "price-search"},
     }
 

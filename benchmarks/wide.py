@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 Arguments = dict[str, Any]
+SEED = {"seed": 1}  # a section with a seed draws the inputs that it lacks
+SCORES = {"scores": {"uniform": [0.0, 1.0]}}
 
 
 def build(environment: Arguments, mechanism: Arguments, topology: int | Arguments, **more: Any) -> Arguments:
@@ -33,28 +35,29 @@ def name_agents(agents: int) -> list[str]:
 def build_goods(mechanism: str, agents: int, goods: int) -> Arguments:
     """Build a scenario in which agents share private goods or choose the features of a public good."""
     public = {"kind": "public-goods", "features": goods}
-    environment = public if mechanism == "public-goods" else {"capacities": [float(agents)] * goods}
-    return build(environment | {"eta": 3.0}, {"name": mechanism}, agents)
+    private = {"capacities": [float(agents)] * goods, "floor": "none"}
+    environment = public if mechanism == "public-goods" else private
+    return build(environment | {"eta": 3.0}, {"name": mechanism}, agents, utilities=SEED)
 
 
 def build_price_search(agents: int, goods: int) -> Arguments:
     """Build a scenario in which agents share private goods and no share may be negative."""
-    return build({"capacities": [float(agents)] * goods, "floor": 0.0}, {}, agents)
+    return build({"capacities": [float(agents)] * goods, "floor": 0.0}, {}, agents, utilities=SEED)
 
 
 def build_consensus(primitive: str, agents: int, numbers: int) -> Arguments:
     """Build a consensus scenario in which each agent's input is a vector of length ``numbers``."""
-    return build({"kind": "consensus", "shape": [numbers]}, {"primitive": primitive}, agents)
+    return build({"kind": "consensus", "shape": [numbers], **SEED}, {"primitive": primitive}, agents)
 
 
 def build_vote(agents: int, alternatives: int, rounds: int = 20) -> Arguments:
     """Build a scenario in which agents vote on the given number of alternatives."""
-    return build({"kind": "alternatives", "alternatives": alternatives}, {"rounds": rounds}, agents)
+    return build({"kind": "alternatives", "alternatives": alternatives, **SCORES}, {"rounds": rounds}, agents)
 
 
 def build_items(agents: int, items: int) -> Arguments:
     """Build a scenario that assigns one item to each agent."""
-    return build({"kind": "items", "items": items}, {"rounds": 20}, agents)
+    return build({"kind": "items", "items": items, **SCORES}, {"rounds": 20}, agents)
 
 
 def build_partners(agents: int, partners: int) -> Arguments:
@@ -62,7 +65,7 @@ def build_partners(agents: int, partners: int) -> Arguments:
     side.
     """
     side = name_agents(agents + partners)[:agents]
-    return build({"kind": "partners", "side": side}, {"rounds": 10}, agents + partners)
+    return build({"kind": "partners", "side": side, **SCORES}, {"rounds": 10}, agents + partners)
 
 
 def build_types(mechanism: str, agents: int, types: int) -> Arguments:
@@ -70,7 +73,7 @@ def build_types(mechanism: str, agents: int, types: int) -> Arguments:
     levels = [5.0 + 10.0 * k / types for k in range(types)]
     environment = {"kind": "types", "valuation": "grid", "types": levels, "cost": 0.3, "minimum": 0.1}
     fairness = {"eps": 1e-4 / agents} if mechanism.startswith("fair") else {}
-    return build(environment, {"name": mechanism, **fairness}, agents)
+    return build(environment | SEED, {"name": mechanism, **fairness}, agents)
 
 
 def build_links(mechanism: str, agents: int, links: int) -> Arguments:
@@ -80,7 +83,7 @@ def build_links(mechanism: str, agents: int, links: int) -> Arguments:
         f"l{k}": {"capacity": 1.0 + k / links, "agents": [ids[k % agents], ids[(k + 1) % agents]]}
         for k in range(links)
     }
-    environment: Arguments = {"kind": "network", "links": shared}
+    environment: Arguments = {"kind": "network", "links": shared, "valuations": SEED}
     if mechanism == "multicast":
         environment["groups"] = {f"g{k}": [agent] for k, agent in enumerate(ids)}
     return build(environment, {"name": mechanism}, {"links": "hub"}, stopping={"tolerance": 1e-3})
@@ -110,7 +113,7 @@ def build_path(consumers: int, edges: int) -> Arguments:
     """Build a market in which consumers buy capacity along one path. Each edge has two suppliers."""
     path = {f"e{k}": [f"n{k}", f"n{k + 1}"] for k in range(edges)}
     players: Arguments = {
-        f"{edge}-{k}": {"edge": edge, "cost": {"form": "quadratic", "slope": k / edges}}
+        f"{edge}-{k}": {"edge": edge, "cost": {"form": "quadratic", "slope": k / edges}, "capacity": 1.0}
         for edge in path
         for k in (1, 2)
     }
@@ -124,6 +127,7 @@ def build_path(consumers: int, edges: int) -> Arguments:
 def build_stages(agents: int, stages: int) -> Arguments:
     """Build a multi-stage contribution game with two players. The other agents only relay messages."""
     environment = {"kind": "contribution", "players": name_agents(agents)[:2], "stages": stages}
+    environment["prior"] = [0.5, 0.5]
     # This grid is too coarse for an exact equilibrium, which does not matter for the sizes measured here.
     return build(environment, {"grid": 3, "refine": 0, "unguaranteed": True}, agents)
 

@@ -46,6 +46,8 @@ def test_a_template_states_the_problem_of_its_example(name, validator):
     recommended = ["mechanism.rule=steady", "mechanism.lag=1"] if name == "apex-voting" else []
     if name == "dynamic-game":
         recommended = ["mechanism.quick=true"]
+    if name in ("private-goods", "summary"):
+        recommended = ["environment.floor=0"]
     mine, example = load_scenario("mine.toml"), load_scenario(_find_example(name)[1], recommended)
     assert mine.family.name == name
     assert mine.resolved() | {"name": "", "title": ""} == example.resolved() | {"name": "", "title": ""}
@@ -96,7 +98,7 @@ def test_the_async_template_brings_its_agent_and_overwrites_none(validator):
     ],
 )
 def test_a_scenario_lists_the_graphs_that_python_does(topology, graph, validator):
-    text = f"[topology]\n{topology}\n[environment]\ncapacities = [10]\n"
+    text = f"[topology]\n{topology}\n[environment]\ncapacities = [10]\n[utilities]\nseed = 0\n"
     Path("own.toml").write_text(text, "utf-8")
     validator.validate(tomllib.loads(text))
     mine = load_scenario("own.toml")
@@ -143,15 +145,6 @@ def test_the_tolerance_of_gossip_is_in_the_unit_of_its_values(validator):
     result = vicinal.run(data, lockstep=True, plot=False)
     assert result.passed
     assert 1e-3 < result.error <= 10
-
-
-def test_a_negative_share_is_a_notice_and_a_floor_prevents_it():
-    utilities = {name: {"theta": -0.5, "sigma": x} for name, x in [("ann", 9), ("ben", 7), ("cem", 2)]}
-    problem = {"utilities": utilities, "capacities": [5], "lockstep": True, "plot": False}
-    graph = [("ann", "ben"), ("ben", "cem")]
-    (notice,) = vicinal.run(graph, **problem).notices
-    assert notice.startswith("negative share -2.33333 of cem")
-    assert vicinal.run(graph, environment={"floor": 0, "at_most": True}, **problem).notices == []
 
 
 def test_the_schema_accepts_all_examples(validator):

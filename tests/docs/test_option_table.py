@@ -24,6 +24,8 @@ CLAIMS = {
 }
 # The conditions that the table's cells state.
 CONDITIONS = {
+    ("private-goods", "synchrony.mode=free"): ["environment.floor=none"],
+    ("summary", "synchrony.mode=free"): ["environment.floor=none"],
     ("clearing", "mechanism.payments=vcg"): ["environment.price_cap=10.0"],
     ("consensus", "privacy.sums=masked"): ["mechanism.primitive=tree"],
 }

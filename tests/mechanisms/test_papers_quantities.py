@@ -85,24 +85,21 @@ def test_a_run_of_an_earlier_version_has_its_bids(mechanism):
         assert tax == pytest.approx(sum(bids.values()) if isinstance(bids, dict) else bids)
 
 
-def test_a_default_capacity_is_named_only_if_it_binds():
+def test_a_default_capacity_fails_the_run_only_if_it_binds():
     players = {"b1": buyer(10.0, 1.0), "b2": buyer(6.0, 1.0), "s1": seller(1.0), "s2": seller(2.0)}
     result = run_market(players)
     assert result.allocation["s1"] == [1.0] > result.allocation["s2"]
-    (notice,) = result.notices
-    assert notice.startswith("the default capacity of 1 limits the supply of s1, and")
-    assert result.passed
-    assert run_market(players | {"s1": seller(1.0, capacity=1.0)}).notices == []
+    assert [check.name for check in result.checks if check.verdict == "fail"] == ["stated-capacity"]
+    assert "the default capacity of 1 limits the supply of s1, and" in result.verdict
+    assert run_market(players | {"s1": seller(1.0, capacity=1.0)}).passed
 
 
-def test_the_advice_on_default_capacities_works_for_drawn_players(tmp_path):
-    drawn = vicinal.run("two-sided-log-15", lockstep=True, plot=False, out=tmp_path / "run")
-    (notice,) = drawn.notices
-    assert "resolved.json" in notice
-    suppliers = drawn.numbers["at_default_capacity"]
-    capacities = {f"environment.players.{i}.capacity": 1.0 for i in suppliers}
-    listed = vicinal.run(tmp_path / "run/resolved.json", overrides=capacities, lockstep=True, plot=False)
-    assert listed.notices == []
+def test_drawn_suppliers_have_the_papers_capacity_and_a_stored_run_lists_it(tmp_path):
+    drawn = vicinal.run("two-sided-log-15", lockstep=True, out=tmp_path / "run")
+    assert [1.0] in drawn.allocation.values()
+    listed = vicinal.run(tmp_path / "run/resolved.json", lockstep=True)
+    assert drawn.passed
+    assert listed.passed
     assert listed.allocation == drawn.allocation
 
 

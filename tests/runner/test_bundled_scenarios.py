@@ -8,18 +8,6 @@ from vicinal.topologies import bundled, load_scenario
 # The names of the notices that bundled scenarios have.
 BUNDLED_NOTICES = {
     "network-corn-strategic-5": ["mechanism-caveat"],  # it is there to show that these prices do not converge
-    # Without a floor, some agents sell at the optimum, and a floor would change these results. The table of
-    # the run has a row for this notice, so it is not printed as a warning.
-    "bundles-12": ["negative-share"],
-    "feeder-8": ["negative-share"],
-    "log-cosh-tree-31": ["negative-share"],
-    "star-9": ["negative-share"],
-    "street-15": ["negative-share"],
-    "summary-er-1023": ["negative-share"],
-    "summary-tree-1023": ["negative-share"],
-    # Random suppliers have the paper's capacity of 1, and some of them reach it.
-    "two-sided-gossip-12": ["interpreted-input"],
-    "two-sided-log-15": ["interpreted-input"],
 }
 MEANT_TO_FAIL = {"network-corn-strategic-5"}
 

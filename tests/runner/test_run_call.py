@@ -203,16 +203,15 @@ def test_a_matching_counts_partners_in_the_order_of_the_graph(side, form):
 
 
 @pytest.mark.parametrize("argument", ["environment", "utilities"])
-@pytest.mark.parametrize(("listed", "count"), [([2, 10], 1), ([10, 2], 0)])
-def test_a_game_names_nodes_and_says_in_which_order_it_counts_its_players(listed, count, argument):
+@pytest.mark.parametrize(("listed", "order"), [([2, 10], {"order": [10, 2]}), ([10, 2], {})])
+def test_a_game_names_nodes_also_in_the_order_of_its_players(listed, order, argument):
     # Both get 1 if the first player, who is 10, goes left and the second goes right.
     player = {"types": ["t"], "prior": [1], "actions": ["left", "right"], "rewards": [[[[0.5, 1], [0, 0.5]]]]}
-    players, game = dict.fromkeys(listed, player), {"kind": "typed-game", "stages": 1}
+    players, game = dict.fromkeys(listed, player), {"kind": "typed-game", "stages": 1, **order}
     given = {"environment": game, "utilities": players}
     if argument == "environment":
         given = {"environment": {**game, "players": players}}
-    result = vicinal.run([(2, 10)], "dynamic-game", **given, lockstep=True, warn=lambda text: None)
-    assert sum("alphabetical order, 10, 2," in notice for notice in result.notices) == count
+    result = vicinal.run([(2, 10)], "dynamic-game", **given, lockstep=True)
     played = {row["agent"]: row["action"] for row in result.equilibrium if row["probability"] == 1}
     assert played == {10: "left", 2: "right"}
 

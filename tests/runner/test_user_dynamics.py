@@ -36,6 +36,8 @@ def write(folder, attribute="Thirds"):
         [environment]
         kind = "public-goods"
         eta = 5.0
+        [utilities]
+        seed = 0
         [learning]
         dynamics = "{name}:{attribute}"
         [record]

@@ -50,7 +50,8 @@ def test_the_advice_on_a_graph_file_works(case, capsys):
     assert (result.passed, len(result.to_frame())) == (True, agents)
     assert list(vicinal.sweep(file, **options)["rounds"]) == [result.rounds]
 
-    sections = {"topology": {"file": file}, "environment": {"kind": "consensus"}, "mechanism": CONSENSUS}
+    sections = {"topology": {"file": file}, "environment": {"kind": "consensus", "seed": 0}}
+    sections["mechanism"] = CONSENSUS
     Path("own.json").write_text(json.dumps(sections))
     assert main(["show", "own.json"]) == 2
     assert advice in capsys.readouterr().err
@@ -97,7 +98,8 @@ def test_weights_that_are_dropped_get_a_notice(convert, weight):
 
 
 PATH = 'topology = { generator = "path", agents = 3 }\n'
-VOTE = PATH + 'environment = { kind = "alternatives", alternatives = ["x", "y"] }\n'
+SCORES = "scores.uniform = [0, 1]"
+VOTE = PATH + f'environment = {{ kind = "alternatives", alternatives = ["x", "y"], {SCORES} }}\n'
 BALLOTS = PATH + 'environment.kind = "alternatives"\nenvironment.file = "ballots.csv"\n'
 MEANS = PATH + 'environment.kind = "consensus"\nmechanism.primitive = "ratio"\n'
 HOUSES = """topology.edges = [["a", "b"]]
@@ -124,19 +126,19 @@ SCENARIO_ADVICE = [
     (BALLOTS + "environment.sample = false", "environment.sample = true", "environment.sample", True),
     (BALLOTS.replace("ballots", "czech-ballots"), "environment.encoding", "environment.encoding", "cp1250"),
     (
-        PATH + 'environment = { kind = "items", items = ["x", "y"] }',
+        PATH + f'environment = {{ kind = "items", items = ["x", "y"], {SCORES} }}',
         "set capacities = 2",
         "environment.capacities",
         2,
     ),
     (
-        PATH + "environment = { capacities = [9], ceiling = 1 }",
+        PATH + "utilities.seed = 0\nenvironment = { capacities = [9], ceiling = 1 }",
         "environment.at_most = true",
         "environment.at_most",
         True,
     ),
-    (MEANS, "set environment.values", "environment.values", {"a00": 1, "a01": 2, "a02": 4}),
-    (MEANS + "faults.loss = 1.0", "or faults.until", "faults.until", 1.0),
+    (MEANS, "environment.values: missing", "environment.values", {"a00": 1, "a01": 2, "a02": 4}),
+    (MEANS + "environment.seed = 0\nfaults.loss = 1.0", "or faults.until", "faults.until", 1.0),
     (MEANS + 'utilities.file = "czech.csv"', "utilities.encoding", "utilities.encoding", "cp1250"),
     (MEANS + 'utilities.file = "unnamed.csv"', "utilities.agent", "utilities.agent", "who"),
     (METERED.replace("meter", "dates"), "day_first = true or", f"{POWER}.day_first", True),

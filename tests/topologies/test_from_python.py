@@ -62,6 +62,7 @@ def test_a_dict_of_sections_and_a_scenario_are_one():
     sections = {
         "topology": {"generator": "ring", "agents": 5},
         "environment": {"capacities": [9.0]},
+        "utilities": {"seed": 0},
         "name": "mine",
     }
     assert (

@@ -378,6 +378,7 @@ def test_agent_labels_are_stored_and_change_no_hash(tmp_path):
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
 def test_scenario_is_read_in_every_encoding_with_a_byte_order_mark(tmp_path, encoding):
     text = '[topology]\r\ngenerator = "ring"\r\nagents = 12\r\n\r\n[environment]\r\ncapacities = [24.0]\r\n'
+    text += "[utilities]\r\nseed = 0\r\n"
     (tmp_path / "s.toml").write_bytes(text.encode(encoding))
     assert len(load_scenario(tmp_path / "s.toml").agents) == 12
 
@@ -397,7 +398,7 @@ def network(folder, name, content, flows=(), more=""):
     """
     (folder / name).write_text(content, "utf-8")
     lines = [f'f{k} = {{ from = "{a}", to = "{b}" }}' for k, (a, b) in enumerate(flows)]
-    text = '[topology]\nlinks = "hub"\n[environment]\nkind = "network"\n'
+    text = '[topology]\nlinks = "hub"\n[environment]\nkind = "network"\nvaluations.seed = 0\n'
     text += f'[environment.backbone]\nfile = "{name}"\n{more}\n'
     text += "[environment.flows]\n" + "\n".join(lines) + '\n[mechanism]\nname = "unicast"\n'
     (folder / "n.toml").write_text(text, "utf-8")

@@ -41,9 +41,8 @@ WRITERS: dict[str, Callable[[nx.Graph, Any], None]] = {
 
 def scenario_over(folder: Path, name: str, **more: Any) -> Path:
     path = folder / "s.json"
-    path.write_text(
-        json.dumps({"topology": {"file": name, **more}, "environment": {"capacities": [1], "eta": 5}})
-    )
+    drawn = {"environment": {"capacities": [1], "eta": 5}, "utilities": {"seed": 0}}
+    path.write_text(json.dumps({"topology": {"file": name, **more}, **drawn}))
     return path
 
 
@@ -128,7 +127,9 @@ def test_a_generator_gives_the_graph_of_its_name(
     tmp_path: Path, topology: dict[str, Any], like: nx.Graph
 ) -> None:
     path = tmp_path / "s.json"
-    path.write_text(json.dumps({"topology": topology, "environment": {"capacities": [1]}}))
+    path.write_text(
+        json.dumps({"topology": topology, "environment": {"capacities": [1]}, "utilities": {"seed": 0}})
+    )
     assert nx.is_isomorphic(load_scenario(path).graph.to_undirected(), like)
 
 

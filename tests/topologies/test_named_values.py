@@ -140,9 +140,9 @@ def test_a_node_without_attributes_is_refused_unless_an_override_gives_the_utili
     graph.add_edge("a", "e")
     with pytest.raises(ScenarioError, match=r"(?s)nothing for e.*node attributes sigma, theta.*utilities="):
         scenario_from_arguments(graph, capacities=[8.0])
-    assert scenario_from_arguments(graph, capacities=[8.0], overrides="utilities.sigma=5.0").own["a"][
-        "sigma"
-    ] == [5.0]
+    assert scenario_from_arguments(
+        graph, capacities=[8.0], overrides=["utilities.sigma=5.0", "utilities.seed=0"]
+    ).own["a"]["sigma"] == [5.0]
 
 
 def test_misspelt_attributes_are_named_when_utilities_are_missing():
@@ -150,16 +150,15 @@ def test_misspelt_attributes_are_named_when_utilities_are_missing():
         scenario_from_arguments(with_attributes(family="Medici", teta=-0.5), capacities=[0.01])
 
 
-def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, caplog):
-    scenario = {"topology": {"edges": list(RING.edges)}}
-    result = vicinal.run(scenario, capacities=[0.01], lockstep=True, plot=False, out=tmp_path / "run")
-    assert "drawn at random" in result.notices[0]
-    assert [record.getMessage() for record in caplog.records if record.name == "vicinal"] == result.notices[
-        :1
-    ]
+def test_a_notice_stands_in_the_log_and_on_the_result(tmp_path, caplog):
+    scenario = {"topology": {"edges": [*RING.edges, ("a", "a")]}, "utilities": {"seed": 0}}
+    environment = {"capacities": [0.01], "floor": "none"}
+    result = vicinal.run(scenario, environment=environment, lockstep=True, out=tmp_path / "run")
+    assert "self-loop" in result.notices[0]
+    assert [record.getMessage() for record in caplog.records if record.name == "vicinal"] == result.notices
     assert json.loads((tmp_path / "run/result.json").read_text())["notices"] == result.notices
     negative = sum(x < 0 for (x,) in result.allocation.values())
-    assert repr(result).endswith(f"; negative shares: {negative}; notices: 2>")
+    assert repr(result).endswith(f"; negative shares: {negative}; notices: 1>")
 
 
 def test_columns_that_name_no_alternative_are_matched_by_position():

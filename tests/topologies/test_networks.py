@@ -41,6 +41,7 @@ links = "hub"
 
 [environment]
 kind = "network"
+valuations.seed = 0
 
 [environment.backbone]
 capacity = 4.0
@@ -515,11 +516,10 @@ def test_a_mistake_is_named_with_what_it_concerns(tmp_path, mistake):
     assert old in text
     path = tmp_path / "net.toml"
     path.write_text(text.replace(old, new, 1) if old else text)
+    if said is None or mistake in CORNERS:
+        assert load_scenario(path, "environment.valuations.seed=0").agents
     if said is None:
-        assert load_scenario(path).agents
         return
-    if mistake in CORNERS:
-        assert load_scenario(path).agents
     with pytest.raises(ScenarioError, match=re.escape(said)) as caught:
         load_scenario(path, ["mechanism.prices=strategic"] if mistake in CORNERS else [])
     assert str(caught.value).startswith(str(path))

@@ -157,13 +157,13 @@ def test_no_code_page_is_guessed(tmp_path, name):
         reading.read_graph_file("topology", "g.csv", tmp_path)
 
 
-def test_a_scenario_names_a_table_or_is_told_of_the_draw(tmp_path):
+def test_a_scenario_names_a_table_or_all_parameters(tmp_path):
     (tmp_path / "g.csv").write_text("Köln,Bonn\n", "utf-8")
     (tmp_path / "t.csv").write_text("Ort;t;s;min\nKöln;-1;1.250;1\nBonn;-1;[9, 8];0\nTotal;-2;;\n", "cp1252")
     path = tmp_path / "s.toml"
     path.write_text('[topology]\nfile = "g.csv"\n[environment]\ncapacities = [4.0, 4.0]\n')
-    assert "drawn at random (seed 3)" in load_scenario(path, seed=np.int64(3)).notes[0]
-    assert "drawn at random" in load_scenario(path, "utilities.sigma=1.0").notes[0]
+    with pytest.raises(ScenarioError, match=r"utilities\.agents: missing"):
+        load_scenario(path, "utilities.sigma=1.0", seed=np.int64(3))
     assert not load_scenario(path, ["utilities.sigma=1.0", "utilities.theta=-1.0"]).notes
     keys = {"file": "t.csv", "agent": "ort", "decimal": ",", "encoding": "cp1252"}
     loaded = load_scenario(

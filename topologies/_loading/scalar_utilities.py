@@ -13,6 +13,7 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.errors import format_got, invalid, invalid_from_message
 from vicinal.interface.section import Section
 from vicinal.node.protocol._utility_tables import find_code_names, list_utility_functions
+from vicinal.topologies._sections.value_types import NO_FLOOR
 from vicinal.topologies._user_code.loop_variables import check_loop_variables
 
 if TYPE_CHECKING:
@@ -120,7 +121,9 @@ def place_utilities(
             row.setdefault("family", "custom" if "class" in row else infer_utility_family(row) or "quadratic")
         data["utilities"] = {"family": "mixed", "agents": rows}
         if "capacities" in data.get("environment", ()):
-            data["environment"] = {"floor": 0.0} | data["environment"]
+            section = data["environment"] = {"floor": 0.0} | data["environment"]
+            if section["floor"] == NO_FLOOR and all(map(is_scalar_utility, rows.values())):
+                section["floor"] = 0.0  # nobody could sell, since these utilities begin at 0
 
 
 @contextmanager

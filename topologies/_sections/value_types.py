@@ -87,6 +87,12 @@ PaymentRule = Annotated[
 PerGood = Annotated[
     float | tuple[float, ...], PlainValidator(validate_per_good), PlainSerializer(lambda value: value)
 ]
+NO_FLOOR = "none"
+FloorOrNone = Annotated[
+    float | tuple[float, ...] | Literal["none"],
+    PlainValidator(lambda value: value if value == NO_FLOOR else validate_per_good(value)),
+    PlainSerializer(lambda value: value),
+]
 
 
 class Uniform(Section):

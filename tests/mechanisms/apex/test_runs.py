@@ -30,6 +30,8 @@ NAMES = {"alternatives": "voting", "items": "allocation", "partners": "matching"
 
 def scenario(folder, kind="alternatives", environment="", mechanism="", more=""):
     path = folder / "group.toml"
+    if not any(key in environment for key in ("scores", "file")):
+        environment += "\nscores = { uniform = [0.0, 1.0] }"
     path.write_text(
         VOTE.format(kind=kind, environment=environment, name=NAMES[kind], mechanism=mechanism, more=more)
     )

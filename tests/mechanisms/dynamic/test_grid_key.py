@@ -122,7 +122,7 @@ def test_a_game_may_have_400_histories():
     ],
 )
 def test_a_game_that_needs_the_grid_is_refused_with_the_reason(overrides, reason):
-    game = {"kind": "contribution", "stages": 2}
+    game = {"kind": "contribution", "prior": [0.5, 0.5], "stages": 2}
     load(game, overrides)
     with pytest.raises(ScenarioError, match=rf"mechanism\.grid.*got false.*because {reason}"):
         load(game, overrides | NO_GRID)
@@ -137,16 +137,19 @@ def test_a_search_that_fails_names_the_grid_and_does_not_use_it(monkeypatch):
 @pytest.mark.parametrize("value", [True, 0, 0.0, 1, 202, 11.0, "false"])
 def test_other_values_are_refused(value):
     with pytest.raises(ScenarioError, match=r"mechanism\.grid.*2 to 201.*or false"):
-        load({"kind": "contribution", "stages": 2, "delta": 0.5}, {"mechanism": {"grid": value}})
+        load(
+            {"kind": "contribution", "prior": [0.5, 0.5], "stages": 2, "delta": 0.5},
+            {"mechanism": {"grid": value}},
+        )
 
 
 @pytest.mark.parametrize(("overrides", "intervals"), [({}, 10), ({"mechanism.grid": 2}, 1)])
 def test_the_rules_of_a_game_with_a_grid_count_its_intervals(overrides, intervals):
-    assert load({"kind": "contribution"}, overrides).rules["grid"] == intervals
+    assert load({"kind": "contribution", "prior": [0.5, 0.5]}, overrides).rules["grid"] == intervals
 
 
 def test_a_message_with_a_grid_is_dropped():
-    rules = load({"kind": "contribution", "stages": 1}, NO_GRID).rules
+    rules = load({"kind": "contribution", "prior": [0.5, 0.5], "stages": 1}, NO_GRID).rules
     accepts = _policy_message_validator(solver.cached_solver(rules, "ab"))
     tables = np.zeros((1, 4)), np.full((1, 8), 0.5)
     assert accepts((0, True, 1, (), *tables), "a")

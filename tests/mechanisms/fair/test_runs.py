@@ -28,6 +28,7 @@ agents = 5
 kind = "types"
 valuation = "corn"
 types = [0.5, 1.0]
+seed = 0
 [mechanism]
 name = "{}"
 """

@@ -34,7 +34,7 @@ def draw_scenario(seed: int, mechanism: str) -> dict:
         },
         "environment": {"capacities": capacities, "floor": 0.0, **ceiling},
         "mechanism": {"name": mechanism, "solver": "best-response"},
-        "utilities": {"family": ("quadratic", "log-cosh")[int(rng.integers(2))]},
+        "utilities": {"family": ("quadratic", "log-cosh")[int(rng.integers(2))], "seed": seed},
         "stopping": {"max_rounds": MAX_ROUNDS},
         "seed": seed,
     }

@@ -114,7 +114,7 @@ def test_clearing_and_summary_give_coupled_goods_the_same_taxes():
     sigmas = np.array([form["sigma"] for form in FORMS])
     price = sigmas.mean(axis=0) + HESSIAN @ np.array([8, 6]) / 3
     taxes = (sigmas.mean(axis=0) - sigmas) @ np.linalg.inv(HESSIAN) @ price
-    result = run(FORMS, capacities=[8, 6], agent="summary")
+    result = run(FORMS, capacities=[8, 6], agent="summary", environment={"floor": "none"})
     assert result.passed
     assert list(result.taxes.values()) == pytest.approx(taxes, rel=1e-4)
     models = [lambda x, s=s: s @ x - cvxpy.quad_form(x, -np.array(HESSIAN)) / 2 for s in sigmas]

@@ -34,8 +34,8 @@ def law(result, name):
 
 
 @pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
-def test_a_negative_share_that_nobody_asked_for_is_named(mechanism):
-    found = run("ring-12", overrides=four("", mechanism), lockstep=True, plot=False)
+def test_a_negative_share_that_is_allowed_is_named(mechanism):
+    found = run("ring-12", overrides=four(", floor='none'", mechanism), lockstep=True, plot=False)
     assert found.passed
     assert found.allocation["a0"][0] == pytest.approx(-5.0, abs=1e-5)
     said = law(found, "negative share")

@@ -61,7 +61,10 @@ def test_any_mixture_reaches_the_optimum_and_no_other_message_gains(seed):
     rules = rng.permutation(["cournot", "exponential", "k-period"] * 2)[:count].tolist()
     rules[0] = "k-period"
     utilities = {i: {"theta": theta[i], "sigma": sigma[i]} for i in graph}
-    result = run({"learning.agents": dict(enumerate(rules)), "learning.k": 3}, mechanism, utilities, graph)
+    overrides = {"learning.agents": dict(enumerate(rules)), "learning.k": 3}
+    if mechanism != "public-goods":
+        overrides["environment.floor"] = "none"
+    result = run(overrides, mechanism, utilities, graph)
     best = solve_centrally(theta, sigma, is_public=mechanism == "public-goods")
     assert result.passed
     # SciPy's solvers are accurate to about the square root of the rounding error.

@@ -228,7 +228,7 @@ def test_the_answer_follows_the_units_of_money_and_of_each_good(seed, form, mech
         expected = np.tile(weights.sum(axis=0) / costs.sum(axis=0), (3, 1))
         problem = {"environment": PUBLIC | {"features": goods_count}}
     else:
-        expected, problem = shares, {"capacities": (3 * units).tolist()}
+        expected, problem = shares, {"capacities": (3 * units).tolist(), "environment": {"floor": "none"}}
     result = run(mechanism.removesuffix("-public"), utilities, **problem, warn=lambda text: None)
     assert result.passed, result.verdict
     assert np.array(list(result.allocation.values())) / units == pytest.approx(expected, abs=1e-4)

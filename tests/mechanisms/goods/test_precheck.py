@@ -189,7 +189,7 @@ def test_trimmed_averaging_is_refused_if_robustness_cannot_be_decided(tmp_path, 
     edges = [[f"n{i:02d}", f"n{j:02d}"] for i, j in nx.random_regular_graph(12, 40, seed=7).edges]
     path.write_text(
         f"[topology]\nnodes={[f'n{i:02d}' for i in range(40)]}\nedges={edges}\n"
-        '[environment]\nkind="consensus"\n[mechanism]\nname="consensus"\nprimitive="trimmed"\nf=2\n'
+        '[environment]\nkind="consensus"\nseed=0\n[mechanism]\nname="consensus"\nprimitive="trimmed"\nf=2\n'
         "[stopping]\nmax_rounds=10\n"
     )
     with pytest.raises(UserError, match=r"neither proven nor refuted.*mechanism.unguaranteed") as caught:

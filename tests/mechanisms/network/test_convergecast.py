@@ -174,7 +174,7 @@ def test_convergecast_sends_less_data_on_a_crowded_link(tmp_path, mechanism):
     path.write_text(
         '[topology]\nlinks = "hub"\n[environment]\nkind = "network"\n[environment.links.one]\n'
         f'capacity = 9.0\nagents = [{agents}]\n[mechanism]\nname = "{mechanism}"\nmoves = 1\n'
-        "[stopping]\nmax_rounds = 4\n"
+        "[stopping]\nmax_rounds = 4\n[environment.valuations]\nseed = 0\n"
     )
     tables, added = carried(load_scenario(path)), carried(load_scenario(path, [CONVERGECAST]))
     assert added[0] < tables[0] / 3  # floats sent

@@ -41,7 +41,8 @@ def test_a_private_good_is_divided_efficiently(shape):
     scenario, environment, answer = draw("private-goods", shape, amount=2.0, money=3.0)
     theta, sigma = read_columns(scenario["utilities"]["agents"], "theta", "sigma")
     [capacity] = environment["capacities"]
-    bounds = [(environment.get("floor"), environment.get("ceiling"))] * len(theta)
+    floor = None if environment["floor"] == "none" else environment["floor"]
+    bounds = [(floor, environment.get("ceiling"))] * len(theta)
     assert answer == maximiser(lambda x: theta @ x**2 + sigma @ x, bounds, eq=lambda x: x.sum() - capacity)
     assert len(answer) == (2 if shape == "two agents" else 4)
     assert (answer == pytest.approx([capacity / 2, 0, capacity / 2, 0])) == (shape == "corner")

@@ -97,7 +97,7 @@ def test_strategies_of_the_market_are_refused(capsys):
 
 
 @pytest.mark.parametrize("scenario", [problems.three_agents({"price_cap": 5.0}), DEVICES])
-def test_a_market_run_notes_that_the_cap_has_no_effect(scenario):
+def test_a_market_run_below_the_cap_passes_without_vcg_taxes(scenario):
     result = vicinal.run(problems.with_payments(scenario, "market"), lockstep=True, plot=False)
-    assert [notice for notice in result.notices if "price_cap has no effect" in notice]
+    assert result.passed
     assert not result.numbers.keys() & {"market_taxes", "payment_rule", "payment_summary"}

@@ -78,7 +78,7 @@ def test_a_sweep_gives_the_notice_once_and_a_strict_run_passes(scenario, tmp_pat
         scenario,
         grid={"topology.agents": [100, 105]},
         seeds=range(2),
-        overrides=["notices.strict=true", "notices.ignore=['random-inputs']", "record.every=0"],
+        overrides=["notices.strict=true", "environment.seed=0", "record.every=0"],
         lockstep=True,
         out=tmp_path / "sweep",
         library="pyarrow",

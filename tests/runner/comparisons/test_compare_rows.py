@@ -109,7 +109,7 @@ def test_without_names_a_graph_gets_the_default_problem(measure):
     assert list(rows)[:2] == ["private-goods", "summary"]
 
 
-def test_the_scenarios_mechanism_keeps_its_settings_and_the_others_are_told_of_their_loss(measure, caplog):
+def test_the_scenarios_mechanism_keeps_its_settings_under_any_label(measure):
     mechanisms = {
         "own": "private-goods",
         "other": {"name": "private-goods"},
@@ -119,7 +119,7 @@ def test_the_scenarios_mechanism_keeps_its_settings_and_the_others_are_told_of_t
     rows = compare("star-9", mechanisms, overrides=overrides, gain=True)
     own, other = list_posed(measure)
     assert (own.spec.mechanism.parameters, other.private) == ("eta", own.private)
-    assert [text.partition(":")[0] for text in caplog.messages] == ["other"]
+    assert other.spec.mechanism.parameters == "eta"
     assert "typo" in rows["invalid"]["reason"]
     assert rows["own"]["gain"] is None
 
@@ -162,7 +162,7 @@ def test_a_mechanism_that_reads_no_floors_does_not_compete_with_one_that_obeys_t
 
 
 def test_a_scenario_keeps_its_kind_of_problem_when_its_inputs_are_replaced(measure):
-    scenario = {"topology": {"edges": STAR}, "environment": {"capacities": [1]}}
+    scenario = {"topology": {"edges": STAR}, "environment": {"capacities": [1]}, "utilities": {"seed": 0}}
     rows = compare(scenario, ["maxmin", "summary", EqualShares], utilities=UTILITIES, capacities=6)
     assert "another kind" in rows["maxmin"]["reason"]
     compare(scenario, [EqualShares], capacities=7)

@@ -7,7 +7,7 @@ import networkx as nx
 import pytest
 
 import vicinal
-from tests.runner.small_problems import ARROWS, BIDS, PAIR, SHARING, Outbid, count, list_named
+from tests.runner.small_problems import ARROWS, BIDS, PAIR, SHARING, Outbid, count
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
@@ -17,7 +17,7 @@ def work_in_a_new_folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.extended("a whole play of best replies")
-@pytest.mark.parametrize("mechanism", [Outbid, {"name": Outbid, "fee": 9.0}], ids=["class", "dict"])
+@pytest.mark.parametrize("mechanism", [Outbid, {"name": Outbid, "fee": 0.5}], ids=["class", "dict"])
 def test_equilibria_have_the_arrows_nodes_and_rules_of_a_run(mechanism):
     problem = {"private": BIDS, "rules": {"fee": 0.5}}
     result = vicinal.run(nx.DiGraph(ARROWS), mechanism, lockstep=True, out=False, **problem)
@@ -38,12 +38,12 @@ def test_the_search_for_lies_has_the_arrows_and_nodes_of_a_run():
     assert finding.as_dict()["agent"] == "10"
 
 
-def test_a_search_says_that_it_has_drawn_the_utilities(caplog):
+def test_a_search_draws_no_utilities():
     Path("drawn.toml").write_text(
         'topology.edges = [["a", "b"]]\nenvironment.capacities = [4]\nmechanism.name = "summary"'
     )
-    vicinal.search_false_inputs("drawn.toml", ["a"], 1)
-    assert len(list_named(caplog, "random-inputs")) == 1
+    with pytest.raises(vicinal.ScenarioError, match=r"utilities\.agents: missing"):
+        vicinal.search_false_inputs("drawn.toml", ["a"], 1)
 
 
 def test_a_bundled_mechanism_is_named_as_the_second_argument():

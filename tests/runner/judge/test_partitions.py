@@ -15,7 +15,7 @@ SPLIT = {"kind": "partition", "at": 0.0, "lasts": 5000.0, "groups": [AGENTS[:3]]
 WANTS = {i: {"theta": -0.5, "sigma": 7.0 + k} for k, i in enumerate(AGENTS)}
 GOODS = {"environment": {"capacities": [21.0]}, "utilities": {"agents": WANTS}}
 SUMMARY = {**GOODS, "mechanism": {"name": "summary"}}
-TYPES = {"kind": "types", "valuation": "linear", "types": [1.0, 2.0], "capacity": 21.0}
+TYPES = {"seed": 0, "kind": "types", "valuation": "linear", "types": [1.0, 2.0], "capacity": 21.0}
 DIVISIBLE = {
     "private-goods": GOODS,
     "summary": SUMMARY,

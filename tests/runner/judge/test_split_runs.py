@@ -110,6 +110,7 @@ def check_uses(first, second, **stopping):
     scenario = {
         "topology": {"generator": "path", "agents": 4},
         "environment": {"capacities": [4.0, 8.0, 0.0]},
+        "utilities": {"seed": 0},
         "stopping": {"tolerance": 0.125, **stopping},
     }
     components = [

@@ -248,8 +248,7 @@ def test_a_capacity_beside_the_cost_lifts_the_default():
         players = {"a": lambda d: 20 * d**0.5, "b": lambda d: 15 * d, "m": supplier, "n": supplier}
         return run(HUB, "proportional", utilities=players)
 
-    (notice,) = trade().notices
-    assert "beside its cost" in notice
+    assert "beside its cost" in trade().verdict
     result = trade(capacity=50)
     assert (result.passed, result.notices, result.allocation["m"][0] > 1) == (True, [], True)
 

@@ -271,6 +271,6 @@ def test_unused_weights_are_no_notice_for_a_users_function():
 
 
 def test_a_floor_is_not_advised_where_it_is_refused():
-    (notice,) = vicinal.run("bundles-12", lockstep=True, plot=False).notices
-    assert notice.name == "negative-share"
-    assert "floor" not in notice
+    checks = vicinal.run("bundles-12", lockstep=True, plot=False).checks
+    (sale,) = (check for check in checks if check.name == "negative share")
+    assert "floor" not in sale.statement

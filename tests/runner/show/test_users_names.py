@@ -1,5 +1,5 @@
 """Test that a run's outcome shows the user's names for flows, links and matched partners. Also test that
-the user is told when valuations are drawn at random by default.
+valuations are drawn only on request.
 """
 
 import networkx as nx
@@ -39,7 +39,7 @@ def run(source, **arguments):
 
 
 def test_flows_with_one_route_keep_their_names(folder):
-    (folder / "s.toml").write_text(FLOWS)
+    (folder / "s.toml").write_text(FLOWS + "valuations.seed = 0")
     result = run("s.toml")
     names = [row[0] for row in format_outcome(result, None).rows]
     assert names == ["backup: a to b", "video: a to b", "voice: b to a"]
@@ -50,13 +50,12 @@ def test_flows_with_one_route_keep_their_names(folder):
 
 
 @pytest.mark.parametrize("text", [FLOWS, LINKS], ids=["flows", "links"])
-def test_a_network_announces_valuations_that_are_drawn_by_default(text, folder):
+def test_a_network_draws_valuations_only_on_request(text, folder):
     (folder / "s.toml").write_text(text)
-    assert any("drawn at random" in note for note in load_scenario("s.toml").notes)
+    with pytest.raises(vicinal.ScenarioError, match=r"valuations\.agents: missing"):
+        load_scenario("s.toml")
     for stated in ("w=2.0", "seed=1"):
-        assert not any(
-            "drawn" in note for note in load_scenario("s.toml", f"environment.valuations.{stated}").notes
-        )
+        assert len(load_scenario("s.toml", f"environment.valuations.{stated}").private) == 3
 
 
 @pytest.mark.parametrize("needs", [None, {"a": ["Süd 1"], "b": ["Süd 1", "7"], "c": ["7"]}])

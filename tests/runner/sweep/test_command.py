@@ -105,10 +105,9 @@ def test_the_same_command_finds_its_directory_again(tmp_path, capsys, monkeypatc
 
 def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    file, body = (
-        Path("mine.toml"),
-        '[topology]\ngenerator = "star"\nagents = 4\n[environment]\ncapacities = [9.0]\n',
-    )
+    file = Path("mine.toml")
+    body = '[topology]\ngenerator = "star"\nagents = 4\n[utilities]\nseed = 0\n'
+    body += '[environment]\nfloor = "none"\ncapacities = [9.0]\n'
     command = ("sweep", file, "--seeds", "0", "--lockstep")
     for head in ('title = "One"\n', '# A comment\ntitle = "Two"\n'):
         file.write_text(head + body)

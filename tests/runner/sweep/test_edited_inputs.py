@@ -132,7 +132,7 @@ def load_own_scenarios(inputs):
 
     for seed in (1, 2):
         Path("own.toml").write_text(f"seed = {seed}")
-        overrides = {"topology.file": "first.csv", "environment.capacities": [1.0]}
+        overrides = {"topology.file": "first.csv", "environment.capacities": [1.0], "utilities.seed": 0}
         assert load_scenario("own.toml", overrides).spec.seed == seed
     return 0
 
