@@ -79,7 +79,7 @@ def test_rows_of_other_seeds_are_checked_before_new_ones_join_them(user_module, 
     module = user_module(MODEL.format(value=SOURCES["environment"]))
     sweep(module, out="study")
     monkeypatch.setenv("LOAD", "2")
-    with pytest.raises(vicinal.UserError, match="run seed=0 now differs in mean"):
+    with pytest.raises(vicinal.UserError, match=r"run seed=0 now differs in mean.*unseeded numbers"):
         sweep(module, out="study", seeds=[1])
 
 

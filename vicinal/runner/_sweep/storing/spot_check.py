@@ -50,7 +50,7 @@ class SpotCheck:
             raise StaleSweep(
                 directory,
                 f"whose run {cell._label} now {change}, so something that your code uses has changed, such "
-                "as a file, a package or an environment variable",
+                "as a file, a package or an environment variable, or your code draws unseeded numbers",
             )
 
     def _repeat(self, cell: SweepCell) -> Iterator[MetricsRow]:
