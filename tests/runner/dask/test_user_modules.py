@@ -151,7 +151,8 @@ def test_ignored_differences_keep_their_rows_only_for_workers(url, script, label
     assert totals(seeds=4, workers=url)["total"].to_pylist() == [2] * 4
     assert caplog.text.count(f"{label} has another value") == 1
     assert totals(seeds=4, workers=url)["total"].to_pylist() == [2] * 4
-    assert totals(seeds=5)["total"].to_pylist() == [6] * 5
+    with pytest.raises(vicinal.VicinalError, match=f"lacked your script's value of {label}"):
+        totals(seeds=5)
 
 
 def test_the_notice_on_islands_comes_once(url, script, caplog):
