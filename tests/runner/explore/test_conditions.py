@@ -28,10 +28,6 @@ def nobody_disagrees(net, value=42):
     assert all(result == value for result in net.results.values())
 
 
-def take_notes(net):
-    net.memory["time"] = net.now
-
-
 def generator(net):
     yield
 
@@ -53,21 +49,12 @@ class ReadsStates:
         (lambda net, other=None: other != net.states, "every agent was down"),
         (lambda net: not EMPTY.results, None),
         (lambda net: (net, "results") != (), None),
-        (take_notes, None),
         (operator.truth, None),
-        (lambda net, key="x": net.memory.get(key), "returned None"),
-        (lambda net, value=1: nobody_disagrees(net, value), None),
-        (lambda net, check=nobody_disagrees: check(net), None),
-        (lambda net: net.memory["test"].assert_called(), None),
     ],
 )
 def test_a_pass_on_an_empty_network_names_what_the_condition_has_missed(condition, gap):
-    class Test:
-        def assert_called(self):
-            pass
-
     checker = ConditionChecker()
-    assert checker.find_violation(condition, Snapshot(memory={"test": Test()})) is None
+    assert checker.find_violation(condition, EMPTY) is None
     assert [gap in found for found in checker.count_evidence(EMPTY).list_gaps()] == [True] * (gap is not None)
 
 

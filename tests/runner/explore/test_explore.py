@@ -120,6 +120,7 @@ def test_only_the_chosen_class_is_injected_and_it_ends_before_the_quiet_period(o
     def note(net):
         for state in net.states.values():
             latest.update({key: max(time, latest.get(key, 0)) for key, time in state.items()})
+        return True
 
     without = [name for name in FAULT_CLASSES if name != only]
     tried = explore(PAIR, witness, steps=4000, duration=2, quiet=0.6, without=without, eventually=[note])

@@ -93,6 +93,7 @@ def test_an_unmet_situation_mentions_its_own_memory_and_no_seed(monkeypatch):
 
     def take_notes(net):
         net.memory["noted"] = True
+        return True
 
     with pytest.raises(Failure, match=r"its own net\.memory") as caught:
         explore(ALONE, pinger, steps=1, always=[take_notes], sometimes=[lambda net: "noted" in net.memory])

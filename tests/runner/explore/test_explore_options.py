@@ -46,6 +46,7 @@ def test_held_messages_arrive_before_the_quiet_period():
 
     def note(net):
         latest.extend(state.get("delay", 0) for state in net.states.values())
+        return True
 
     options = {"duration": 2, "quiet": 0.6, "without": list(FAULT_CLASSES), "eventually": [note]}
     assert explore(PAIR, witness, hold=True, steps=4000, **options).faults.keys() == {"hold"}
@@ -84,6 +85,7 @@ def test_fewer_than_half_of_the_listed_agents_crash_for_ever():
 
     def note(net):
         missing.add(tuple(sorted({*range(5)} - net.states.keys())))
+        return True
 
     graph = [*TRIANGLE, (2, 3), (3, 4)]
     tried = explore(graph, metronome, minority=[0, 1, 2, 3], duration=0.5, steps=6000, eventually=[note])

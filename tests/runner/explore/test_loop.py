@@ -301,6 +301,7 @@ def test_timers_follow_a_drifting_clock_and_are_never_early():
         for name, state in net.states.items():
             if state.pop("clock", None) == net.time(name):
                 net.memory.setdefault(name, set()).add(round(net.time(name) / net.now, 9))
+        return True
 
     faults = {"drift": 0.3, "event": [{"kind": "crash", "at": 9, "agents": list("012345")}]}
     end = Simulation(nx.path_graph(6), agent, faults=faults, always=[rates]).run()

@@ -141,7 +141,6 @@ class Predicate:
 
 
 @pytest.mark.parametrize("result", [functools.partial(bool, 0), Predicate(), Predicate])
-@pytest.mark.vicinal_unchecked
-def test_a_condition_that_returns_a_callable_is_not_checked(caplog, result):
-    Simulation(GRAPH, chatter, duration=0.1, eventually=[lambda net: result]).run()
-    assert f"not checked: <lambda> returned a {type(result).__name__}, which counts as true" in caplog.text
+def test_a_condition_that_returns_a_callable_is_refused(result):
+    with pytest.raises(TypeError, match=f"<lambda> returned a {type(result).__name__}, which counts as true"):
+        Simulation(GRAPH, chatter, duration=0.1, eventually=[lambda net: result]).run()

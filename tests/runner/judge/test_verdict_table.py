@@ -57,10 +57,6 @@ def async_scenario(rules):
     return write_scenario({"agent": function, "duration": 1, "rules": rules, "eventually": [condition]})
 
 
-def check_by_assert(net):
-    assert all_ok(net)
-
-
 def simulate(rules=SOON, **options):
     return Simulation(PAIR, answer, rules=rules, duration=1, **options)
 
@@ -125,6 +121,13 @@ def settle(month):
 # (the verdict, a function that asks for it, the argument of the empty case, that of the twin, the notice)
 CASES = [
     ("Simulation", lambda at: simulate(faults=crash(at)).run(), 0.9, 0.2, "before any of its fault events"),
+    (
+        "search",
+        lambda given: search(PAIR, answer, seeds=1, rules=SOON, always=given),
+        [],
+        [all_ok],
+        "no cond",
+    ),
     ("Simulation", tell_story, False, True, "all_ok was never evaluated"),
     ("Simulation", lambda r: simulate(r, always=[all_return_42]).run(), NEVER, SOON, "no agent returned"),
     (
@@ -133,27 +136,6 @@ CASES = [
         "ab",
         "a",
         "every agent was down",
-    ),
-    (
-        "Simulation",
-        lambda condition: simulate(eventually=[condition]).run(),
-        lambda net: net.states["a"].get("decision"),
-        lambda net: check_by_assert(net),
-        "returned None, which counts as true",
-    ),
-    (
-        "Simulation",
-        lambda condition: simulate().run_until(condition),
-        lambda net: dict.fromkeys(net.states, False),
-        all_ok,
-        "returned a dict, which counts as true",
-    ),
-    (
-        "search",
-        lambda conditions: search(PAIR, answer, seeds=[0], rules=SOON, eventually=conditions),
-        [lambda net: all_ok],
-        [all_ok],
-        "returned a function",
     ),
     ("linearizable", search_store, ["write"], ["write", "read"], "no operation 'read' returned"),
     (
@@ -282,7 +264,6 @@ def as_parameter(case):
 
 @pytest.mark.extended(
     but=[
-        "Simulation: returned None, which counts as true",
         "check_linearizable: no operation returned",
         "Network.run_until: returned a generator",
         "Trace.assert_only_along: no message was delivered",
@@ -301,23 +282,6 @@ def test_only_the_empty_case_says_not_checked(ask, empty, sound, notice, tmp_pat
 
     assert notice in list_notices(empty)
     assert list_notices(sound) == ""
-
-
-def test_a_lambda_that_calls_the_method_of_an_object_may_assert(caplog):
-    class Checker:
-        def check(self, net):
-            check_by_assert(net)
-
-    checker = Checker()
-    simulate(eventually=[lambda net: checker.check(net)]).run()
-    assert caplog.messages == []
-
-
-def test_a_lambda_may_refer_to_a_variable_without_a_value(caplog):
-    simulation = simulate(always=[lambda net: None if net.states else later])
-    simulation.run()
-    later = True
-    assert caplog.messages == []
 
 
 def test_the_table_names_every_command_and_public_function():

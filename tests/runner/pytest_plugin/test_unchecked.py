@@ -7,18 +7,16 @@ import pytest
 
 TESTS = """
 import pytest
-from vicinal import Simulation
+from vicinal import search
 
 async def agent(node):
-    if node.rules["hangs"]:
-        await node.receive()
     return 42
 
 def all_return_42(net):
     return all(value == 42 for value in net.results.values())
 
-def run(hangs):
-    Simulation({"a": []}, agent, rules={"hangs": hangs}, eventually=[all_return_42]).run()
+def run(is_empty):
+    search({"a": []}, agent, seeds=1, eventually=[] if is_empty else [all_return_42])
 
 def test_empty():
     run(True)
@@ -30,7 +28,7 @@ def test_sound():
 def test_intended():
     run(True)
 """
-NOTICE = "not checked: a condition reads `results`, but no agent returned"
+NOTICE = "not checked: no condition was given, so only an exception in an agent could have failed"
 
 
 def run_pytest(folder, *options, tests=TESTS):
@@ -67,15 +65,12 @@ async def agent(node):
     node.broadcast("granted")
     await node.receive()
 
-def total(net):
-    return len(net.states)
-
-def forgets_return(net):
-    total(net) == 7
+def both_are_up(net):
+    return len(net.states) == 2
 
 @pytest.mark.parametrize("seed", [0, 1, pytest.param(2, marks=pytest.mark.vicinal_unchecked)])
 def test_lock(seed):
-    Simulation({"a": ["b"]}, agent, seed=seed, eventually=[forgets_return]).run()
+    Simulation({"a": ["b"]}, agent, seed=seed, eventually=[both_are_up]).run()
 """
 
 
@@ -84,5 +79,5 @@ def test_each_other_notice_is_listed_once_and_fails_no_strict_test(tmp_path):
     code, lines = run_pytest(tmp_path, "--vicinal-strict", tests=ADVISED_TESTS)
     report = "\n".join(lines)
     assert code == 0
-    assert [report.count(word) for word in ("forgets_return", "node.parse", "not checked")] == [1, 1, 0]
-    assert [report.count(f"test_lock[{seed}]") for seed in range(3)] == [2, 2, 0]
+    assert [report.count(word) for word in ("node.parse", "not checked")] == [1, 0]
+    assert [report.count(f"test_lock[{seed}]") for seed in range(3)] == [1, 1, 0]

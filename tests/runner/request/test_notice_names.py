@@ -20,7 +20,6 @@ import vicinal
 from tests.package import list_source_files
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
-from vicinal.node._async.none_results import NONE_AS_TRUE
 from vicinal.node._notice import NOTICE_NAMES, Notice
 from vicinal.runner._modes import unrecorded_run as _unrecorded_run
 from vicinal.runner._request.notices import log_notice
@@ -79,7 +78,7 @@ def run(agent=send_point, **settings):
 def test_the_source_uses_each_defined_name_and_no_other():
     call = re.compile(r'(?<![.\w])(?:Notice|with_name|name_notices)\(\s*"([\w-]+)"')
     used = {name for path in list_source_files() for name in call.findall(path.read_text("utf-8"))}
-    assert used | {NONE_AS_TRUE} == set(NOTICE_NAMES)
+    assert used == set(NOTICE_NAMES)
 
 
 def test_a_notice_is_its_text_and_keeps_its_name_in_a_pickle():
