@@ -53,24 +53,40 @@ def _asserts(code: CodeType) -> bool:
     return any(step.opname == "RAISE_VARARGS" for step in dis.get_instructions(code))
 
 
-def list_read_attributes(condition: Condition) -> frozenset[str]:
-    """Return the attributes that a condition's own code reads from its arguments, such as ``net.results``.
+def list_examined_attributes(condition: Condition) -> frozenset[str]:
+    """Return the attributes whose entries a condition's own code reads, such as ``results`` of ``net``.
 
-    The code is inspected, so that a condition gets the real ``results`` and ``states`` and no stand-ins.
+    A test for absence, such as ``not net.results``, reads no entry. The code is inspected, so that a
+    condition gets the real ``results`` and ``states`` and no stand-ins.
     """
     code = _find_code(condition)
-    return frozenset() if code is None else _list_attributes(code)
+    return frozenset() if code is None else _list_examined_attributes(code)
 
 
 @lru_cache(maxsize=256)
-def _list_attributes(code: CodeType) -> frozenset[str]:
+def _list_examined_attributes(code: CodeType) -> frozenset[str]:
     arguments = set(code.co_varnames[: code.co_argcount]) - {"self"}
     names = set()
-    pairs = (pair for nested in list_nested_code(code) for pair in pairwise(dis.get_instructions(nested)))
-    for loading, reading in pairs:
-        # From Python 3.13 on, one instruction may load two variables.
-        loaded = loading.argval[-1:] if isinstance(loading.argval, tuple) else (loading.argval,)
-        is_variable = "FAST" in loading.opname or loading.opname == "LOAD_DEREF"
-        if reading.opname == "LOAD_ATTR" and is_variable and arguments.issuperset(loaded):
-            names.add(reading.argval)
+    for nested in list_nested_code(code):
+        # pytest keeps each part of an assertion in a variable whose name begins with "@py_".
+        steps = [x for x in dis.get_instructions(nested) if "@py_" not in x.argrepr and x.opname != "PRECALL"]
+        for k, (loading, reading) in enumerate(pairwise(steps), 1):
+            # From Python 3.13 on, one instruction may load two variables.
+            loaded = loading.argval[-1:] if isinstance(loading.argval, tuple) else (loading.argval,)
+            is_variable = "FAST" in loading.opname or loading.opname == "LOAD_DEREF"
+            is_read = reading.opname == "LOAD_ATTR" and is_variable and arguments.issuperset(loaded)
+            if is_read and not _tests_absence(steps, k):
+                names.add(reading.argval)
     return frozenset(names)
+
+
+def _tests_absence(steps: list[dis.Instruction], k: int) -> bool:
+    """Return whether step k loads x in ``if x``, ``not x``, ``y in x``, ``x == {}`` or ``len(x) == 0``."""
+    following = steps[k + 1]
+    if "_IF_" in following.opname or following.opname in ("TO_BOOL", "UNARY_NOT", "CONTAINS_OP", "BUILD_MAP"):
+        return True
+    is_counted = any(step.argval == "len" for step in steps[max(k - 3, 0) : k + 2])
+    return is_counted and [step.argval for step in steps[k + 1 : k + 5] if step.argval in (0, "==")] == [
+        0,
+        "==",
+    ]

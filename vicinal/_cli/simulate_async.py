@@ -100,7 +100,9 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
     data = {**asdict(exploration), "failure": failure_to_dict(failure)}
     if failure is None:
         return _Report(str(exploration), data)
-    if failure.search_seed is None:  # no run has failed, but none has met a condition of --sometimes
+    if (
+        failure.search_seed is None
+    ):  # no run has failed, but a condition was never met or had nothing to examine
         return _Report(f"FAILED: {failure}", data, failure)
     data["search_seed"] = failure.search_seed
     has_many_seeds = request.seconds is not None or request.jobs > 1
@@ -131,6 +133,8 @@ def _search(loaded: LoadedScenario, seeds: Sequence[int], arguments: argparse.Na
     if outcome.failure is None:
         heading = f"{len(seeds)} seeds, 0 failed, up to {loaded.spec.mechanism.duration:g} virtual s each"
         return _Report(heading, outcome.as_dict())
+    if outcome.is_empty:
+        return _Report(f"FAILED: in all runs, {outcome.failure.reason}", outcome.as_dict(), outcome.failure)
     heading = f"seed {outcome.tried[-1]} FAILED after {len(outcome.tried) - 1} seeds passed"
     return _Report(
         heading, outcome.as_dict(), outcome.failure, _replay_command(outcome.failure, source, overrides)

@@ -1,4 +1,4 @@
-"""Test which conditions are accepted, what they see, and when a pass is marked as not checked."""
+"""Test which conditions are accepted, what they see, and when they have examined nothing."""
 
 import asyncio
 import functools
@@ -10,7 +10,7 @@ import pytest
 import vicinal
 from vicinal import Failure, Simulation, search
 from vicinal.agents import Nondeterministic, Register, Snapshot, linearizable
-from vicinal.node._async.condition_checker import ConditionChecker
+from vicinal.node._async.condition_checker import ALL_DOWN, count_examined
 from vicinal.node._async.conditions import find_violation, is_misled_by_json
 
 ALONE = {"a": []}
@@ -28,6 +28,13 @@ def nobody_disagrees(net, value=42):
     assert all(result == value for result in net.results.values())
 
 
+def nobody_returns(net):
+    assert not net.results
+    assert "a" not in net.results
+    assert net.results == {}
+    assert len(net.results) == 0
+
+
 def generator(net):
     yield
 
@@ -36,7 +43,7 @@ class ReadsStates:
     results = ()
 
     def __call__(self, net):
-        return not net.states and not self.results
+        return all(net.states.values()) and all(self.results)
 
 
 @pytest.mark.parametrize(
@@ -45,7 +52,13 @@ class ReadsStates:
         (nobody_disagrees, "no agent returned"),
         (functools.partial(nobody_disagrees, value=1), "no agent returned"),
         (ReadsStates(), "every agent was down"),
-        (lambda net: all(name not in net.states for name in "ab"), "every agent was down"),
+        (lambda net: all(net.states.get(name) for name in "ab"), "every agent was down"),
+        (lambda net: len(net.results) <= 1, "no agent returned"),
+        (lambda net: not net.results or net.results["a"], "no agent returned"),
+        (lambda net: all(name not in net.states for name in "ab"), None),
+        (lambda net: net.results == {}, None),
+        (lambda net: len(net.results) == 0, None),
+        (nobody_returns, None),
         (lambda net, other=None: other != net.states, "every agent was down"),
         (lambda net: not EMPTY.results, None),
         (lambda net: (net, "results") != (), None),
@@ -53,19 +66,19 @@ class ReadsStates:
     ],
 )
 def test_a_pass_on_an_empty_network_names_what_the_condition_has_missed(condition, gap):
-    checker = ConditionChecker()
-    assert checker.find_violation(condition, EMPTY) is None
-    assert [gap in found for found in checker.count_evidence(EMPTY).list_gaps()] == [True] * (gap is not None)
+    failure = count_examined(condition, EMPTY, without_states=ALL_DOWN).find_failure()
+    assert failure is None if gap is None else gap in failure[1]
 
 
-@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("when", ["always", "eventually"])
 def test_a_condition_that_was_never_evaluated_is_named(when, caplog):
     Simulation(ALONE, answer, **{when: [nobody_disagrees]}).run()
     assert not caplog.records
-    with Simulation(ALONE, answer, **{when: [nobody_disagrees]}):
+    with (
+        pytest.raises(Failure, match="nobody_disagrees was never evaluated"),
+        Simulation(ALONE, answer, **{when: [nobody_disagrees]}),
+    ):
         pass
-    assert "nobody_disagrees was never evaluated" in caplog.text
 
 
 @pytest.mark.parametrize("condition", [True, generator])

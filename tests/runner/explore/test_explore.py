@@ -286,9 +286,8 @@ def test_invalid_arguments_are_refused(options, text):
         explore(PAIR, metronome, **options)
 
 
-@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("answers", [True, False])
-def test_a_pass_says_whether_any_operation_returned(answers, caplog):
+def test_a_search_fails_unless_an_operation_returned(answers):
     async def agent(node):
         if node.id == "server":
             async for client, _ in node:
@@ -298,12 +297,12 @@ def test_a_pass_says_whether_any_operation_returned(answers, caplog):
             node.send("server", "read")
             read.result = (await node.receive()).body
 
-    tried = explore(
-        {"server": ["client"]}, agent, duration=1, steps=500, eventually=[linearizable(Register())]
-    )
-    assert bool(tried.operations) == answers
-    assert str(tried).startswith("No failure" if answers else "No operation returned")
-    assert ("linearizability was not tested" in caplog.text) != answers
+    options = {"duration": 1, "steps": 500, "eventually": [linearizable(Register())]}
+    if answers:
+        assert explore({"server": ["client"]}, agent, **options).operations
+    else:
+        with pytest.raises(Failure, match="nothing was tested: no operation returned"):
+            explore({"server": ["client"]}, agent, **options)
 
 
 @pytest.mark.parametrize("sender", ["a", "nobody"])

@@ -100,7 +100,6 @@ def test_shrinking_keeps_the_check():
     assert (found.check, list(found.faults)) == ("KeyError", ["event"])
 
 
-@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     "faults",
     [
@@ -108,10 +107,12 @@ def test_shrinking_keeps_the_check():
         {"event": [{"kind": "crash", "at": 3, "agents": ["a"]}]},
     ],
 )
-def test_faults_after_the_end_of_the_run_give_a_warning(faults, caplog):
-    with pytest.warns(RuntimeWarning, match="has no effect: it begins at 3 s"):
+def test_faults_after_the_end_of_the_run_fail_the_search(faults):
+    with (
+        pytest.warns(RuntimeWarning, match="has no effect: it begins at 3 s"),
+        pytest.raises(Failure, match="the run ended before any of its fault events struck"),
+    ):
         search(LINE, fragile, seeds=[0], faults=faults, **OPTIONS)
-    assert "not checked: the run ended before any of its fault events struck" in caplog.text
 
 
 def test_a_search_that_passes_returns_the_number_of_seeds():

@@ -1,6 +1,6 @@
 """Pair each public verdict with a case in which it checks nothing, and with a sound twin.
 
-Both pass. Only the empty case may say "not checked".
+The twin passes. The empty case fails if it tests a user's agents, and otherwise says "not checked".
 """
 
 import argparse
@@ -98,6 +98,35 @@ def run_in_processes(rules):
     vicinal.run(PAIR, answer, rules=rules, duration=0.5, hosts=1, eventually=[all_return_42])
 
 
+def search_answers(rules):
+    search(PAIR, answer, seeds=2, rules=rules, duration=1, eventually=[all_return_42])
+
+
+def sweep_answers(rules):
+    (row,) = vicinal.sweep(async_scenario(rules), seeds=[0], jobs=1, library="pyarrow").to_pylist()
+    assert row["kept"], row["verdict"]
+
+
+def run_virtually(rules, **options):
+    vicinal.run(PAIR, answer, rules=rules, duration=1, virtual=True, out=False, **options)
+
+
+def all_return_1(net):
+    return set(net.results.values()) == {1}
+
+
+def run_in_rounds(**options):
+    result = vicinal.run(
+        PATH, greet, overrides={"recovery.restart": True}, virtual=True, out=False, **options
+    )
+    assert result.passed, result.verdict
+
+
+def check_crashing_run(at):
+    vicinal.run(async_scenario(SOON), faults=crash(at), virtual=True, out="run")
+    command("check", "run")
+
+
 def run_and_then(verb, name):
     vicinal.run(auction(name), lockstep=True, out="run", warn=lambda text: None)
     command(verb, "run")
@@ -128,28 +157,10 @@ CASES = [
         [all_ok],
         "no cond",
     ),
-    ("Simulation", tell_story, False, True, "all_ok was never evaluated"),
-    ("Simulation", lambda r: simulate(r, always=[all_return_42]).run(), NEVER, SOON, "no agent returned"),
-    (
-        "Simulation",
-        lambda names: simulate(faults=crash(0.2, names, "forever"), eventually=[all_ok]).run(),
-        "ab",
-        "a",
-        "every agent was down",
-    ),
     ("linearizable", search_store, ["write"], ["write", "read"], "no operation 'read' returned"),
-    (
-        "check_linearizable",
-        lambda returned: agents.check_linearizable([Operation("a", "read", (), 0, returned)], Register()),
-        None,
-        1,
-        "no operation returned",
-    ),
     ("explore", explore_answers, 1, 1500, "tried no fault"),
     ("explore", explore_answers, 200, 1500, "fewer than 10 runs"),
-    ("explore", lambda rules: explore_answers(rules=rules), NEVER, SOON, "no agent returned"),
     ("explore", lambda given: explore_answers(eventually=given), [], [all_ok], "no condition was given"),
-    ("run", run_in_processes, NEVER, {"wait": 0}, "no agent returned"),
     ("Network.assert_equals_lockstep", compare_with_lockstep, 50, 0.01, "before any of its fault events"),
     ("Network.run_until", wait_for_results, iter, all, "returned a generator"),
     ("Trace.assert_only_along", check_edges, 0, 1, "no message was delivered"),
@@ -177,13 +188,6 @@ CASES = [
         0.01,
         "1 of 1 runs passed, but partly not checked",
     ),
-    (
-        "sweep",
-        lambda rules: vicinal.sweep(async_scenario(rules), seeds=[0], jobs=1, library="pyarrow"),
-        NEVER,
-        SOON,
-        "no agent returned",
-    ),
     ("check_claims", lambda name: kit.check_claims(auction(name)), "ForgetsReturn", "Auction", "efficiency"),
     (
         "check_scenario",
@@ -205,13 +209,6 @@ CASES = [
         1,
         None,
         "ended at the limit of 1 runs",
-    ),
-    (
-        "vicinal run",
-        lambda r: command("run", async_scenario(r), "--virtual"),
-        NEVER,
-        SOON,
-        "no agent returned",
     ),
     ("vicinal show", lambda name: run_and_then("show", name), "ForgetsAll", "Auction", "partly not checked"),
     ("vicinal check", lambda name: run_and_then("check", name), "ForgetsReturn", "Auction", "no optimum"),
@@ -239,6 +236,56 @@ CASES = [
     ("vicinal settle", settle, "2027-02", "2027-01", "no confirmed decision"),
 ]
 
+FAILING_CASES = [
+    (
+        "Simulation",
+        lambda at: simulate(faults=crash(at), always=[all_ok]).run(),
+        0.9,
+        0.2,
+        "its fault events",
+    ),
+    ("Simulation", tell_story, False, True, "all_ok was never evaluated"),
+    ("Simulation", lambda r: simulate(r, always=[all_return_42]).run(), NEVER, SOON, "no agent returned"),
+    (
+        "Simulation",
+        lambda names: simulate(faults=crash(0.2, names, "forever"), eventually=[all_ok]).run(),
+        "ab",
+        "a",
+        "every agent was down",
+    ),
+    ("linearizable", search_store, [], ["write", "read"], "no operation returned"),
+    (
+        "check_linearizable",
+        lambda returned: agents.check_linearizable([Operation("a", "read", (), 0, returned)], Register()),
+        None,
+        1,
+        "no operation returned",
+    ),
+    ("search", search_answers, NEVER, SOON, "no agent returned"),
+    ("explore", lambda rules: explore_answers(rules=rules), NEVER, SOON, "no agent returned"),
+    ("run", run_in_processes, NEVER, {"wait": 0}, "no agent returned"),
+    ("run", lambda rules: run_virtually(rules, always=[all_return_42]), NEVER, SOON, "`results`"),
+    ("run", lambda at: run_virtually(SOON, faults=crash(at), always=[all_ok]), 0.9, 0.2, "its fault events"),
+    ("run", lambda given: run_in_rounds(eventually=[given]), all_ok, all_return_1, "in rounds has none"),
+    ("run", lambda at: run_in_rounds(expected=1, faults=crash(at)), 50, 0.01, "let an event strike earlier"),
+    ("sweep", sweep_answers, NEVER, SOON, "no agent returned"),
+    (
+        "vicinal run",
+        lambda r: command("run", async_scenario(r), "--virtual"),
+        NEVER,
+        SOON,
+        "no agent returned",
+    ),
+    (
+        "vicinal simulate",
+        lambda r: command("simulate", async_scenario(r), "--seeds", 0),
+        NEVER,
+        SOON,
+        "no agent",
+    ),
+    ("vicinal check", check_crashing_run, 0.9, 0.2, "its fault events"),
+]
+
 WITHOUT_VERDICT = {
     *("join", "message", "mqtt_broker", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
     *("compose", "run_program"),
@@ -264,7 +311,6 @@ def as_parameter(case):
 
 @pytest.mark.extended(
     but=[
-        "check_linearizable: no operation returned",
         "Network.run_until: returned a generator",
         "Trace.assert_only_along: no message was delivered",
         "run: is_feasible()",
@@ -284,6 +330,39 @@ def test_only_the_empty_case_says_not_checked(ask, empty, sound, notice, tmp_pat
     assert list_notices(sound) == ""
 
 
+@pytest.mark.extended(only=["run: no agent returned", "sweep: no agent returned"])
+@pytest.mark.parametrize(("ask", "empty", "sound", "reason"), list(map(as_parameter, FAILING_CASES)))
+def test_only_the_empty_case_fails(ask, empty, sound, reason, tmp_path_factory, capsys):
+    with contextlib.chdir(tmp_path_factory.mktemp("case")):
+        ask(sound)
+    with contextlib.chdir(tmp_path_factory.mktemp("case")), pytest.raises(AssertionError) as caught:
+        ask(empty)
+    text = " ".join("\n".join([str(caught.value), *capsys.readouterr()]).split())
+    assert "nothing was tested" in text
+    assert reason in text
+
+
+def test_a_rate_of_loss_and_a_condition_on_absence_fail_no_run():
+    assert simulate(faults={"loss": 1e-9}, always=[all_ok]).run().results
+    assert not simulate(NEVER, always=[lambda net: not net.results]).run().results
+
+
+@pytest.mark.processes
+@pytest.mark.broker
+@pytest.mark.extended("starts processes")
+@pytest.mark.parametrize(
+    ("kind", "sections", "reason"),
+    [("always", {}, "the run has no other check"), ("eventually", {"faults": crash(50)}, "its fault events")],
+)
+def test_a_run_in_processes_fails_if_it_tests_nothing(kind, sections, reason, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    name = subjects.__name__
+    mechanism = {"agent": f"{name}:answer", "rules": {"wait": 0}, kind: [f"{name}:all_ok"]}
+    result = vicinal.run(write_scenario(mechanism, **sections), out=False)
+    assert not result.passed
+    assert reason in result.verdict
+
+
 def test_the_table_names_every_command_and_public_function():
     parser = entry_point._build_parser()
     (commands,) = (action for action in parser._actions if isinstance(action, argparse._SubParsersAction))
@@ -292,7 +371,9 @@ def test_the_table_names_every_command_and_public_function():
         public |= {name for name in module.__all__ if inspect.isfunction(getattr(module, name))}
     for kind in (Network, Trace):
         public |= {f"{kind.__name__}.{name}" for name in dir(kind) if name.startswith("assert")}
-    named = {case[0] for case in CASES} | WITHOUT_VERDICT | LIKE_RUN | NEVER_EMPTY | COUNTED
+    named = (
+        {case[0] for case in (*CASES, *FAILING_CASES)} | WITHOUT_VERDICT | LIKE_RUN | NEVER_EMPTY | COUNTED
+    )
     assert named - {"Simulation", "Network.run_until"} == public
 
 

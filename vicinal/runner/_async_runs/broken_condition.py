@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node._user_code.nodes import Nodes
+from vicinal.node.protocol._evidence import RUN_FLAWS_KEY
 from vicinal.node.protocol.imports import import_object
 from vicinal.runner._explore.errors import Failure
 from vicinal.runner._explore.reporting.diagram import draw_diagram
@@ -27,16 +28,19 @@ if TYPE_CHECKING:
 
 
 def require_conditions_to_hold(result: Result, loaded: LoadedScenario) -> None:
-    """Raise ``Failure`` for the first condition of a run that has failed."""
+    """Raise ``Failure`` for the first condition of a run that has failed, or could test nothing."""
+    for check, flaw in result.numbers.get(RUN_FLAWS_KEY, {}).items():
+        raise _build_failure(check, {"kind": "run", "flaw": flaw}, result, loaded)
     for condition in result.numbers.get("conditions", ()):
         if condition["flaw"]:
-            raise _build_failure(condition, result, loaded)
+            raise _build_failure(function_name(import_object(condition["name"])), condition, result, loaded)
 
 
-def _build_failure(condition: Mapping[str, Any], result: Result, loaded: LoadedScenario) -> Failure:
-    check = function_name(import_object(condition["name"]))
+def _build_failure(
+    check: str, condition: Mapping[str, Any], result: Result, loaded: LoadedScenario
+) -> Failure:
     time = result.numbers.get("ended_at", result.seconds)
-    verdict = f"{check}{' ' if loaded._has_async_agents else ': '}{condition['flaw']}"
+    verdict = f"{check}{' ' if condition['flaw'].startswith('at ') else ': '}{condition['flaw']}"
     if condition["kind"] == "eventually" and result.run_dir is not None:
         verdict += _describe_waits(Path(result.run_dir), loaded)
     paragraphs = [verdict]

@@ -97,6 +97,16 @@ def count_conditions(setup: Setup, other_conditions: int = 0) -> Evidence:
     return evidence
 
 
+def find_empty_check(setup: Setup, evidence: Evidence, seed: int, faults: FaultsSection) -> Failure | None:
+    """Return the failure of a search in which a check has examined nothing in any run, or None."""
+    if (failure := evidence.find_failure()) is None:
+        return None
+    check, reason = failure
+    table = faults.model_dump(mode="json", exclude_defaults=True)
+    text = f"{check}: in all runs, {reason}\n\nTo see one of them: {setup.describe_replay(seed, table)}"
+    return Failure(text, check=check, reason=reason, time=setup.duration, seed=seed, faults=table)
+
+
 def is_too_slow_to_repeat(failure: Failure) -> bool:
     """Return whether the watchdog ended the run. Each repetition would wait for it as long again."""
     return isinstance(failure.__cause__, StepTooLong)

@@ -214,6 +214,11 @@ class FaultInjector:
         self._spawn(self._run(), "chaos")
         stack.push_async_callback(self.close)
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether events are scheduled, but none has happened."""
+        return bool(self._events) and not self.done
+
     async def close(self) -> None:
         """Stop injecting faults and resume paused processes."""
         await cancel_and_wait(self._tasks)
