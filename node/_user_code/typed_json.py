@@ -255,13 +255,14 @@ def require_reportable(types: Any, value: object, subject: str) -> None:
         raise ValueError(f"{subject} is {value!r:.200}; expected {expected}")
 
 
-def split_types(value: Any, *, with_arrays: bool = False) -> tuple[Any, Any]:
+def split_types(value: Any, *, with_arrays: bool = False, with_sets: bool = False) -> tuple[Any, Any]:
     """Return a result with text for its keys, and its types: [kind, details], or None if JSON loses nothing.
 
     Sets become lists and dataclasses dicts. Infinity becomes "inf" or "-inf".
 
     Args:
         with_arrays: whether the arrays will become lists, so that the types must describe them.
+        with_sets: whether the types say which lists were sets.
     """
     if isinstance(value, (float, np.floating)):
         return (str(value), ["infinity", None]) if math.isinf(value) else (value, None)
@@ -276,13 +277,16 @@ def split_types(value: Any, *, with_arrays: bool = False) -> tuple[Any, Any]:
         return _split_array(value, with_arrays)
     value = _open_series_or_dataclass(value)
     if isinstance(value, Mapping):
-        return _split_mapping(value, with_arrays)
+        return _split_mapping(value, with_arrays, with_sets)
+    kind = "tuple" if isinstance(value, tuple) else "list"
     if isinstance(value, set | frozenset):
+        if with_sets:
+            kind = "set" if isinstance(value, set) else "frozenset"
         value = _sort_returned_set(value)
     if not isinstance(value, list | tuple | deque):
         return value, None
-    parts = [split_types(item, with_arrays=with_arrays) for item in value]
-    return _join_items("tuple" if isinstance(value, tuple) else "list", parts)
+    parts = [split_types(item, with_arrays=with_arrays, with_sets=with_sets) for item in value]
+    return _join_items(kind, parts)
 
 
 def _open_series_or_dataclass(value: Any) -> Any:
@@ -297,7 +301,7 @@ def _open_series_or_dataclass(value: Any) -> Any:
 def _join_items(kind: str, parts: list[tuple[Any, Any]]) -> tuple[Any, Any]:
     """Return a sequence and its types, given each item and its types."""
     details = [types for _, types in parts] if any(types for _, types in parts) else None
-    return [plain for plain, _ in parts], [kind, details] if details or kind == "tuple" else None
+    return [plain for plain, _ in parts], [kind, details] if details or kind != "list" else None
 
 
 def _split_instance(name: str, content: Any, *, with_arrays: bool) -> tuple[Any, Any]:
@@ -330,10 +334,10 @@ def _split_array(array: Any, with_arrays: bool) -> tuple[Any, Any]:
     return split_types(array.tolist()) if _becomes_list(array) else (array, None)
 
 
-def _split_mapping(value: Mapping[Any, Any], with_arrays: bool) -> tuple[Any, Any]:
+def _split_mapping(value: Mapping[Any, Any], with_arrays: bool, with_sets: bool) -> tuple[Any, Any]:
     plain, details = {}, []
     for name, (key, item) in zip(name_keys(value), value.items(), strict=True):
-        plain[name], types = split_types(item, with_arrays=with_arrays)
+        plain[name], types = split_types(item, with_arrays=with_arrays, with_sets=with_sets)
         details.append([name, key if type(key) in (int, str) else _pack_key(key), types])
     loses_nothing = all(name == key and types is None for name, key, types in details)
     return plain, None if loses_nothing else ["dict", details]
@@ -346,7 +350,7 @@ def holds_infinity(types: Any) -> bool:
         return holds_infinity(types[1][1])
     if kind == "dict":
         return any(holds_infinity(inner) for _, _, inner in details if inner)
-    if kind in ("list", "tuple"):
+    if kind in ("list", "tuple", "set", "frozenset"):
         return any(map(holds_infinity, details or ()))
     return kind in ("infinity", "infinite array")
 
@@ -370,5 +374,8 @@ def restore_types(plain: Any, types: Any) -> Any:
             return {_unpack_key(key): restore_types(plain[name], inner) for name, key, inner in details}
     except UnreadableInstance:  # a stored run opens also if its classes are gone or have changed
         return plain
-    items = plain if details is None else map(restore_types, plain, details)
-    return tuple(items) if kind == "tuple" else list(items)
+    items = list(plain if details is None else map(restore_types, plain, details))
+    if kind in ("set", "frozenset"):
+        with contextlib.suppress(TypeError):  # members that have become dicts stay in a list
+            return set(items) if kind == "set" else frozenset(items)
+    return tuple(items) if kind == "tuple" else items

@@ -109,8 +109,6 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
     heading = f"--seed {failure.search_seed} FAILED" if has_many_seeds else f"run {exploration.runs} FAILED"
     if is_undecided(failure):
         heading = f"no failure in {exploration.runs:,} runs, but one is UNDECIDED"
-    if loaded.spec.mechanism.eventually:
-        overrides = [*overrides, "mechanism.live_states=true"]
     return _Report(heading, data, failure, _replay_command(failure, source, overrides))
 
 

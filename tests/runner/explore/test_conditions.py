@@ -11,11 +11,9 @@ import vicinal
 from vicinal import Failure, Simulation, search
 from vicinal.agents import Nondeterministic, Register, Snapshot, linearizable
 from vicinal.node._async.condition_checker import ALL_DOWN, count_examined
-from vicinal.node._async.conditions import find_violation, is_misled_by_json
 
 ALONE = {"a": []}
 EMPTY = Snapshot()
-NOTES = []
 
 
 async def answer(node):
@@ -87,12 +85,6 @@ def test_what_cannot_fail_is_refused_as_a_condition(condition):
         sim.run_until(condition)
 
 
-def test_none_passes_and_one_false_item_in_a_list_is_noticed():
-    assert find_violation(nobody_disagrees, EMPTY) is None
-    with pytest.raises(TypeError, match="counts as true"):
-        find_violation(lambda net: [True, False], EMPTY)
-
-
 def test_always_sees_the_first_state_and_the_result():
     seen = []
 
@@ -103,21 +95,6 @@ def test_always_sees_the_first_state_and_the_result():
     with pytest.raises(Failure, match="'a': 42"):
         Simulation(ALONE, answer, always=[note]).run()
     assert (seen[0], seen[-1]) == ((0, ["a"], {}), (1, ["a"], {"a": 42}))
-
-
-def test_a_condition_that_may_keep_notes_gets_no_extra_calls_to_compare_json_with_live_states():
-    notes = []
-
-    def is_set(net):
-        return net.states["a"] == {1}
-
-    conditions = [
-        lambda net: is_set(net),
-        lambda net: notes.append(net) or is_set(net),
-        lambda net: NOTES.append(net) or (answer and is_set(net)),
-    ]
-    snapshots = Snapshot(states={"a": [1]}), Snapshot(states={"a": {1}})
-    assert [is_misled_by_json(condition, *snapshots) for condition in conditions] == [True, False, False]
 
 
 def test_a_failure_of_a_later_seed_that_does_not_repeat_is_nondeterministic():

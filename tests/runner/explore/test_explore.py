@@ -11,6 +11,7 @@ import pytest
 
 import vicinal
 from benchmarks.planted_bugs import PROTOCOLS
+from tests.runner.user_module import user_module as user_module
 from vicinal import Failure, Simulation, explore, search
 from vicinal.agents import Nondeterministic, Register, linearizable
 from vicinal.runner._explore.arguments import build_setup
@@ -224,15 +225,35 @@ def one_leader(net):
     return sum(state["role"] == Role.LEADER for state in net.states.values()) <= 1
 
 
-def test_eventually_sees_live_states_and_search_gives_one_notice(caplog):
-    with pytest.raises(Failure, match="live_states=True"):
-        explore(PAIR, usurper, eventually=[one_leader])
-    with pytest.raises(Failure):
-        Simulation(PAIR, usurper, eventually=[one_leader], live_states=True).run()
-    assert search(PAIR, usurper, seeds=range(3), eventually=[lambda net: len(net.states) == 2]) == 3
-    assert ["each Role arrives as its value" in message for message in caplog.messages] == [True]
-    assert search(PAIR, usurper, seeds=range(3), eventually=[one_leader]) == 3
-    assert caplog.text.count("one_leader sees the final states as JSON") == 1
+@pytest.mark.parametrize(
+    "test",
+    [
+        explore,
+        search,
+        lambda *arguments, **options: Simulation(*arguments, **options).run(),
+        lambda *arguments, **options: vicinal.run(*arguments, virtual=True, out=False, **options),
+    ],
+)
+def test_eventually_sees_the_states_as_they_are(test):
+    with pytest.raises(Failure, match=r"one_leader.*Role\.LEADER"):
+        test(PAIR, usurper, eventually=[one_leader])
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts processes")
+def test_in_processes_a_condition_sees_sets_and_fails_on_a_converted_enum(user_module):
+    module = user_module(
+        "import enum\n"
+        "class Role(enum.Enum): LEADER = 1\n"
+        "async def agent(node): node.state.update(role=Role.LEADER, peers={(1, 2)}); return 1\n"
+        "def one_leader(net): return sum(x['role'] is Role.LEADER for x in net.states.values()) <= 1\n"
+        "def all_return(net): return set(net.results.values()) == {1}\n"
+    )
+    names = [f"{module.__name__}:{name}" for name in ("one_leader", "all_return")]
+    result = vicinal.run(PAIR, module.agent, overrides={"mechanism.eventually": names}, hosts=1, out=False)
+    assert [check.verdict for check in result.checks[:2]] == ["fail", "pass"]
+    assert "loses each Role" in result.verdict
+    assert result.states["a"]["peers"] == {(1, 2)}
 
 
 def test_an_exception_in_the_background_is_found_in_a_run_that_would_end_early():

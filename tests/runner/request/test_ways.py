@@ -83,7 +83,7 @@ def test_a_word_that_no_call_has_is_taken_for_a_misspelling(call):
         getattr(vicinal, call)(PAIR, greet, privat={}, **required)
 
 
-@pytest.mark.parametrize("name", ["live_states", "intercept", "max_message_mib", "step_timeout", "directed"])
+@pytest.mark.parametrize("name", ["intercept", "max_message_mib", "step_timeout", "directed"])
 def test_the_override_that_run_names_is_accepted(name):
     (key,) = re.findall(r'overrides=\{"([\w.]+)"', explain_keyword("run", name))
     value = 2 if name in ("max_message_mib", "step_timeout") else True

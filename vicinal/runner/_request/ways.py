@@ -43,7 +43,7 @@ _HOMES = {
     "requirements": "compose",
     "mechanisms": "compare",
     "directed max_message_mib step_timeout intercept datagram_kind": _SIMULATIONS,
-    "live_states audit": "Simulation search",
+    "audit": "Simulation search",
     "shrink": "explore search",
     "steps seconds without quiet drift hold stall short_reads minority spare sometimes": "explore",
     "agents runs": _GAMES,
@@ -54,7 +54,6 @@ SCENARIO_KEYS = {
     "duration": "mechanism.duration",
     "fifo": "mechanism.fifo",
     "intercept": "mechanism.intercept",
-    "live_states": "mechanism.live_states",
     "datagram_kind": "mechanism.datagram_kind",
     "max_message_mib": "mechanism.max_message_mib",
     "step_timeout": "synchrony.step_timeout",
@@ -62,7 +61,7 @@ SCENARIO_KEYS = {
     "directed": "topology.directed",
 }
 _WAYS = (
-    _Way("run sweep", "live_states intercept", 'for async agents, pass overrides={"KEY": ...}'),
+    _Way("run sweep", "intercept", 'for async agents, pass overrides={"KEY": ...}'),
     _Way("run sweep", "datagram_kind", 'for async agents, pass overrides={"KEY": "module:function"}'),
     _Way(_RUNS, "max_message_mib", 'for your own function, pass overrides={"KEY": ...}'),
     _Way(_RUNS, "step_timeout", 'pass overrides={"KEY": ...}'),
