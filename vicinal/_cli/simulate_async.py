@@ -109,7 +109,7 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
     heading = f"--seed {failure.search_seed} FAILED" if has_many_seeds else f"run {exploration.runs} FAILED"
     if is_undecided(failure):
         heading = f"no failure in {exploration.runs:,} runs, but one is UNDECIDED"
-    return _Report(heading, data, failure, _replay_command(failure, source, overrides))
+    return _Report(heading, data, failure, _replay_command(loaded, failure, source, overrides))
 
 
 def _split_names(options: Sequence[str] | None) -> list[str]:
@@ -129,13 +129,16 @@ def _search(loaded: LoadedScenario, seeds: Sequence[int], arguments: argparse.Na
             skip_ignored(loaded, make_warning_printer(error_console)),
         )
     if outcome.failure is None:
-        heading = f"{len(seeds)} seeds, 0 failed, up to {loaded.spec.mechanism.duration:g} virtual s each"
+        heading = f"{len(seeds)} seeds, 0 failed, up to {loaded.rules['duration']:g} virtual s each"
         return _Report(heading, outcome.as_dict())
     if outcome.is_empty:
         return _Report(f"FAILED: in all runs, {outcome.failure.reason}", outcome.as_dict(), outcome.failure)
     heading = f"seed {outcome.tried[-1]} FAILED after {len(outcome.tried) - 1} seeds passed"
     return _Report(
-        heading, outcome.as_dict(), outcome.failure, _replay_command(outcome.failure, source, overrides)
+        heading,
+        outcome.as_dict(),
+        outcome.failure,
+        _replay_command(loaded, outcome.failure, source, overrides),
     )
 
 
@@ -180,11 +183,13 @@ def _format_report(report: _Report) -> str:
     return "\n".join(lines)
 
 
-def _replay_command(failure: Failure, source: str, overrides: Sequence[str]) -> str:
+def _replay_command(loaded: LoadedScenario, failure: Failure, source: str, overrides: Sequence[str]) -> str:
     """Return the shell command that repeats and records a shrunk failure."""
     other_overrides = [
         text for text in overrides if text.partition("=")[0].partition(".")[0].strip() != "faults"
     ]
+    if loaded.spec.mechanism.duration is None:  # a search runs for the whole default, unlike `run`
+        other_overrides.append(f"mechanism.duration={loaded.rules['duration']:g}")
     settings = [*other_overrides, f"mechanism.seed={failure.seed}", f"faults={format_value(failure.faults)}"]
     return shlex.join(["vicinal", "run", source, "--virtual", *(x for s in settings for x in ("--set", s))])
 

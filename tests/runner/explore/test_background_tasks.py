@@ -45,7 +45,7 @@ def test_an_exception_in_a_task_group_fails_only_if_the_group_is_stuck(cleaning_
                 tasks.create_task(fail())
 
     with pytest.raises(Failure, match="TaskGroup") if fails else contextlib.nullcontext():
-        Simulation(ALONE, agent).run()
+        Simulation(ALONE, agent, duration=60).run()
 
 
 @pytest.mark.parametrize("always", [[], [lambda net: net.now < 4]])

@@ -10,7 +10,7 @@ import pytest
 import vicinal
 from vicinal import Failure, Simulation, search
 from vicinal.agents import Nondeterministic, Register, Snapshot, linearizable
-from vicinal.node._async.condition_checker import ALL_DOWN, count_examined
+from vicinal.node._async.condition_checker import ALL_DOWN, ConditionChecker, count_examined
 
 ALONE = {"a": []}
 EMPTY = Snapshot()
@@ -124,7 +124,7 @@ def test_linearizable_needs_a_model_and_a_history_which_may_be_empty_until_the_e
         linearizable(Register)
     with pytest.raises(RuntimeError, match="keep a history"):
         linearizable(Register())(EMPTY)
-    assert find_violation(linearizable(Register()), Snapshot(history=[])) is None
+    assert ConditionChecker().find_violation(linearizable(Register()), Snapshot(history=[])) is None
 
 
 def test_an_exception_is_reported_instead_of_the_broken_state_that_it_leaves():

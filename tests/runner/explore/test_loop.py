@@ -304,7 +304,7 @@ def test_timers_follow_a_drifting_clock_and_are_never_early():
         return True
 
     faults = {"drift": 0.3, "event": [{"kind": "crash", "at": 9, "agents": list("012345")}]}
-    end = Simulation(nx.path_graph(6), agent, faults=faults, always=[rates]).run()
+    end = Simulation(nx.path_graph(6), agent, faults=faults, duration=60, always=[rates]).run()
     assert {tuple(found) for found in end.memory.values()} == {(0.7,), (1.3,)}
 
 

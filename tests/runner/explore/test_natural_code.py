@@ -96,13 +96,12 @@ def test_a_condition_that_could_never_be_evaluated_is_an_error(play):
 
 
 @pytest.mark.parametrize("run", [simulate, search, pytest.param(vicinal.run, marks=IN_PROCESSES)])
-def test_a_failure_names_the_type_that_the_states_have_lost(run):
-    with pytest.raises(Failure, match=r"changed each set\."):
-        run(PAIR, keep_set, eventually=[both_have_set])
+def test_a_condition_sees_a_set_in_the_final_states(run):
+    assert run(PAIR, keep_set, eventually=[both_have_set])
 
 
 @pytest.mark.parametrize("virtual", [True, pytest.param(False, marks=IN_PROCESSES)])
-def test_a_scenario_waits_for_the_start_and_names_the_lost_type(tmp_path, virtual):
+def test_a_scenario_waits_for_the_start_and_keeps_a_set(tmp_path, virtual):
     (tmp_path / "kept_sets.py").write_text(inspect.getsource(keep_set) + inspect.getsource(both_have_set))
     scenario = tmp_path / "sets.toml"
     scenario.write_text(
@@ -112,7 +111,7 @@ def test_a_scenario_waits_for_the_start_and_names_the_lost_type(tmp_path, virtua
     )
     always, eventually = vicinal.run(scenario, virtual=virtual, plot=False).numbers["conditions"]
     assert always["flaw"] is None
-    assert "changed each set." in eventually["flaw"]
+    assert (eventually["checked"], eventually["flaw"]) == (True, None)
 
 
 @pytest.mark.parametrize(("value", "lost"), [({1: (2,)}, ""), ([Service()], "Service")])

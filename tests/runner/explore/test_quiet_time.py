@@ -173,7 +173,7 @@ def test_cancelled_readers_do_not_pile_up():
 
         await asyncio.gather(*(listen(math.sqrt(k)) for k in (2, 3, 5)))
 
-    assert vicinal.Simulation([(0, 1)], wait_in_vain).run().states[0]["most"] <= 4
+    assert vicinal.Simulation([(0, 1)], wait_in_vain, duration=60).run().states[0]["most"] <= 4
 
 
 @pytest.mark.processes

@@ -96,4 +96,6 @@ def test_a_count_of_seeds_stands_for_the_first_ones(count):
         return True
 
     assert vicinal.search(PAIR, count_starts, seeds=count, eventually=[note_start]) == 3
-    assert starts == {Simulation(PAIR, count_starts, seed=k).run().states[0]["began"] for k in range(3)}
+    assert starts == {
+        Simulation(PAIR, count_starts, seed=k, duration=60).run().states[0]["began"] for k in range(3)
+    }

@@ -143,7 +143,7 @@ def test_another_seed_makes_do_with_fewer_and_earlier_events(when, lifetime):
     def works(net):
         return not net.states["a"].get("broken")
 
-    rules = {"first draw": Simulation(ALONE, agent).run().states["a"]["draw"]}
+    rules = {"first draw": Simulation(ALONE, agent, duration=60).run().states["a"]["draw"]}
     faults = {"event": [crash(4), crash(5), crash(6)]}
     found = find_failure(ALONE, agent, faults=faults, rules=rules, duration=10, **{when: [works]})
     (event,) = found.faults["event"]

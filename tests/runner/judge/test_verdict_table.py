@@ -330,9 +330,12 @@ def test_only_the_empty_case_says_not_checked(ask, empty, sound, notice, tmp_pat
     assert list_notices(sound) == ""
 
 
-@pytest.mark.extended(only=["run: no agent returned", "sweep: no agent returned"])
+@pytest.mark.extended(
+    only=["run: no agent returned", "sweep: no agent returned", "vicinal simulate: no agent"]
+)
 @pytest.mark.parametrize(("ask", "empty", "sound", "reason"), list(map(as_parameter, FAILING_CASES)))
-def test_only_the_empty_case_fails(ask, empty, sound, reason, tmp_path_factory, capsys):
+def test_only_the_empty_case_fails(ask, empty, sound, reason, tmp_path_factory, capsys, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[3]))  # `simulate` repeats a seed elsewhere
     with contextlib.chdir(tmp_path_factory.mktemp("case")):
         ask(sound)
     with contextlib.chdir(tmp_path_factory.mktemp("case")), pytest.raises(AssertionError) as caught:

@@ -30,6 +30,7 @@ class VirtualClock:
         self._queue: list[ScheduledEvent] = []
         self._serial = itertools.count()
         self._cancelled = 0
+        self._looks = 0  # the events of `call_every`
         self._end = 0.0  # that of the latest `run`
 
     def time(self) -> float:
@@ -52,6 +53,7 @@ class VirtualClock:
         Between two events, only the first and the last of these calls are made. The action may return the
         next k that it needs even so.
         """
+        self._looks += 1
         self.call_at(seconds, self._look, seconds, action, 1)
 
     def _look(self, seconds: float, action: Callable[[int], float | None], number: int) -> None:
@@ -65,6 +67,14 @@ class VirtualClock:
                 last -= 1
             number = max(number, int(min(last, needed or last)))
         self.call_at(number * seconds, self._look, seconds, action, number)
+
+    def is_idle(self) -> bool:
+        """Return whether no event is left, apart from the calls of ``call_every``."""
+        return len(self._queue) <= self._cancelled + self._looks
+
+    def has_events_ahead(self) -> bool:
+        """Return whether any event would still happen. One at an infinite time would not."""
+        return any(when < math.inf and action not in (None, self._look) for when, _, action, _ in self._queue)
 
     def find_next_event_time(self) -> float:
         """Return a time before which nothing happens, apart from the calls of ``call_every``."""
