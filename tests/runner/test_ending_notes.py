@@ -49,12 +49,25 @@ def all_hops(config):
 
 
 @pytest.mark.extended("240 rounds")
-@pytest.mark.parametrize("phases", [False, True])
-def test_phases_cure_an_early_stop(phases):
+def test_phases_cure_an_early_stop():
     graph = nx.convert_node_labels_to_integers(nx.grid_2d_graph(4, 4))
-    result = run(graph, all_hops, rules={"phases": phases})
-    assert (result.values == dict(nx.shortest_path_length(graph))) == phases
-    assert name_notices(result) == ([] if phases else ["early-stop"])
+    with pytest.raises(vicinal.RunFailed, match=r"condition is false.*phase=k"):
+        run(graph, all_hops, rules={"phases": False})
+    result = run(graph, all_hops, rules={"phases": True})
+    assert result.values == dict(nx.shortest_path_length(graph))
+    assert name_notices(result) == []
+
+
+def test_a_condition_that_turns_false_again_fails_unless_it_is_kept():
+    def flicker(config):
+        done, step = False, 0
+        while not config.all_settled(done):
+            yield Say(step := step + 1)
+            done = (config.rules["keep"] and done) or step == 1
+
+    with pytest.raises(vicinal.RunFailed, match="`done = done or"):
+        run(nx.path_graph(4), flicker, rules={"keep": False})
+    assert run(nx.path_graph(4), flicker, rules={"keep": True}).passed
 
 
 def test_a_phase_that_cannot_be_a_key_is_named():

@@ -45,10 +45,6 @@ def count_waits(island, calls):
     return len(waiting_rounds) if all(last_answers.values()) else None
 
 
-def has_early_stop(result):
-    return any(notice.name == "early-stop" for notice in result.notices)
-
-
 @pytest.mark.parametrize("seed", range(24))
 def test_a_right_program_gets_right_answers_and_counts(seed):
     rng = random.Random(seed)
@@ -60,15 +56,18 @@ def test_a_right_program_gets_right_answers_and_counts(seed):
         waits = count_waits(graph.subgraph(island), calls)
         counts.append(None if waits is None else max(result.values[i][1] for i in island) - waits)
     assert result.rounds_without_waits == (None if None in counts else max(counts))
-    assert not has_early_stop(result)
 
 
-def test_without_phases_exactly_the_early_stops_get_the_notice():
+def test_without_phases_a_run_fails_or_has_no_early_stop():
     outcomes = set()
     for seed in range(12):
-        rng = random.Random(seed)
-        result, calls = run_and_interpret(draw_graph(rng), [("limited_without_phases", 2 + seed)], seed)
-        is_early = any(call.answer and not call.condition for own in calls.values() for call in own)
-        assert has_early_stop(result) == is_early
-        outcomes.add(is_early)
+        try:
+            _, calls = run_and_interpret(
+                draw_graph(random.Random(seed)), [("limited_without_phases", 2 + seed)], seed
+            )
+        except vicinal.RunFailed as error:
+            outcomes.add("condition is false" in str(error) or error)
+        else:
+            assert not any(call.answer and not call.condition for own in calls.values() for call in own)
+            outcomes.add(False)
     assert outcomes == {False, True}
