@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 
 def measure_array_agreement(results: Results) -> dict[str, object]:
     """Return the mean and the spread of the return values, if they are equally many numbers."""
-    if results and all(type(result["value"]) in (int, float) for result in results.values()):
+    if not results:
+        return {}
+    if all(type(result["value"]) in (int, float) for result in results.values()):
         numbers = np.array([float(result["value"]) for result in results.values()])
         return {"mean": float(numbers.mean()), "spread": float(np.ptp(numbers))}
     means: list[float] = []

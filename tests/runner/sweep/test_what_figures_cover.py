@@ -64,15 +64,13 @@ def test_agents_get_a_line_each_and_the_legend_fits_a_column():
     assert figure.axes[0].get_legend().get_window_extent().x1 <= figure.bbox.x1
 
 
-def test_a_spread_that_includes_an_excepted_agent_gets_a_notice():
+def test_the_mean_and_the_spread_leave_out_an_excepted_agent():
     options = {"rules": {"crashing": []}, "lockstep": True}
     overrides = {"mechanism.expected_except": [0]}
     result = vicinal.run(nx.complete_graph(7), resist, expected=4.0, overrides=overrides, **options)
-    assert (result.spread, result.passed) == (95.5, True)
-    (notice,) = result.notices
-    assert notice.name == "doubtful-record"
-    assert "include agent 0" in notice
-    assert not vicinal.run(nx.complete_graph(7), resist, expected=4.0, **options).notices
+    assert (result.mean, result.spread, result.passed, result.notices) == (4.5, 0, True, [])
+    assert vicinal.run(nx.complete_graph(7), resist, overrides=overrides, **options).spread == 0
+    assert vicinal.run(nx.complete_graph(7), resist, **options).spread == 95.5
 
 
 def test_lines_that_end_early_get_a_dot_that_the_key_names():

@@ -14,7 +14,6 @@ import numpy as np
 from vicinal._functions.agent_sample import count_sample, describe_sample
 from vicinal._functions.expected_answer import find_excepted_agents
 from vicinal.broker._spelling import spell_option
-from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice
 from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
 from vicinal.runner._show.figures.bands import RunLine
@@ -126,12 +125,9 @@ def extract_curves(
         return _extract_error(run, placed)
     columns = _extract_error(run, placed) if loaded._expected is not None else {}
     names = _list_scalar_names(run.record)
-    # With an expected answer, `_describe_included_agents` says that the mean covers all agents.
-    excepted = find_excepted_agents(loaded) if loaded._expected is None else set()
+    excepted = find_excepted_agents(loaded) if loaded._expected is None else loaded._expected.left_out
     for name in names[:MAX_RECORDED_NAMES]:
         columns |= _extract_recorded(run, placed, name, excepted)
-    if notice := _describe_included_agents(run, names[:MAX_RECORDED_NAMES]):
-        warn(Notice("doubtful-record", notice))
     if others := names[MAX_RECORDED_NAMES:]:
         warn(
             Notice(
@@ -172,23 +168,6 @@ def _extract_error(run: PlottedRun, placed: Mapping[str, PlottedRun]) -> Metrics
     if (uncounted_from := error_per_round(run).uncounted_from) is not None:
         columns[UNCOUNTED_FROM] = [float(uncounted_from)]
     return columns
-
-
-def _describe_included_agents(run: PlottedRun, names: Sequence[str]) -> str | None:
-    """Return a notice if the means of these names include agents that the expected answer leaves out."""
-    expected, record = run.loaded._expected, run.record
-    if expected is None or not (left_out := set(expected.left_out)):
-        return None
-    is_left_out = np.array([agent in left_out for agent in record.agents], bool)
-    has_rows = record._mark_recorded_names() & is_left_out[:, None] & np.isin(record.names, names)
-    if not has_rows.any():
-        return None
-    means = [FINAL_PREFIX + name for name in compress(record.names, has_rows.any(axis=0))]
-    agents = list(compress(record.agents, has_rows.any(axis=1)))
-    return (
-        f"the mean over the agents in {format_name_list(means)} includes agent {format_name_list(agents)}, "
-        "which the expected answer leaves out; to leave an agent out of a mean too, let it record nothing"
-    )
 
 
 def _extract_recorded(
