@@ -16,8 +16,8 @@ AGENT_SAMPLE = "agent_sample"
 
 def count_sample(loaded: LoadedScenario) -> list[int] | None:
     """Return the number of recorded agents and that of all agents, or None if all or none are recorded."""
-    record, total = loaded.spec.record, len(loaded.graph)
-    return [record.agents, total] if record.every and record.agents < total else None
+    recorded, total = loaded._max_recorded, len(loaded.graph)
+    return [recorded, total] if loaded.spec.record.every and recorded < total else None
 
 
 def format_sample(sample: Sequence[int]) -> str:
