@@ -28,7 +28,6 @@ from vicinal._cli import entry_point
 UNSHOWN_WARNINGS = {
     "the images will have Python": "it depends on the reader's Python",
     "all_agree: needs --virtual": "the guide explains that only a simulation checks `always`",
-    "finished, not checked": "it is the verdict of a sweep or comparison without an expected answer",
     " periods of 15 min, from ": "every run on meter files says how it has read them",
     "holds the agents' messages": "every saved page of a trace says so, and the guide does under its limits",
 }

@@ -44,7 +44,6 @@ def with_computed_answer(
         spec=loaded.spec.model_copy(update={"mechanism": section}),
         text=_write_answer(loaded, answer),
         array_files={**loaded.array_files, **array_files},
-        has_computed_answer=True,
     )
 
 

@@ -273,15 +273,11 @@ def average(config):
     return x
 
 
-@pytest.mark.vicinal_unchecked
-def test_an_expected_answer_that_skips_a_departed_agent_can_say_so(read_terminal):
+def test_an_expected_answer_may_skip_a_departed_agent(read_terminal):
     leave = {"event": [{"kind": "leave", "at": 0.01, "agents": [2]}]}
     keywords = {**MEAN, "expected": average_of_the_first_two, "faults": leave, "virtual": True}
-    run(PATH, average, **keywords)
-    (line,) = (line for line in read_terminal().splitlines() if line.endswith("[departed-inputs]"))
-    assert run(PATH, average, **keywords, overrides=read_overrides(line)).passed
-    shown = read_terminal()
-    assert ("[departed-inputs]" in shown, "not judged: 2" in shown) == (False, True)
+    assert run(PATH, average, **keywords).passed
+    assert "not judged: 2" in read_terminal()
 
 
 # The caller's language
