@@ -143,8 +143,8 @@ def test_a_condition_on_states_in_rounds_points_to_the_results():
     def all_large(net):
         return all(state["x"] > 100 for state in net.states.values())
 
-    result = vicinal.run(PAIR, in_rounds, eventually=[all_large], lockstep=True, out=False)
-    assert [notice for notice in result.notices if "not checked" in notice and "`net.results`" in notice]
+    with pytest.raises(vicinal.Failure, match=r"nothing was tested.*`net\.results`"):
+        vicinal.run(PAIR, in_rounds, eventually=[all_large], lockstep=True, out=False)
 
 
 @pytest.mark.parametrize("agent", [in_rounds, Fee])
