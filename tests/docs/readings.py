@@ -63,9 +63,7 @@ def work_through_pages(names: list[str], runs: bool) -> None:
         logged = [x.getMessage() for x in log.buffer if (x.name, x.levelno) == ("vicinal", logging.WARNING)]
         log.flush()
         _require_shown(ROOT / name, warnings + logged)
-        # Only the guide to these notices provokes one.
-        is_unchecked = any("not checked: " in text for text in logged)
-        assert not runs or is_unchecked == name.endswith("/check.md"), f"{name}: {logged}"
+        assert not (runs and any("not checked: " in text for text in logged)), f"{name}: {logged}"
     if sandbox.tests and len(names) == 1:  # the tutorial's pages run their tests themselves
         sandbox._run("python -m pytest -q -p no:cacheprovider " + " ".join(sandbox.tests))
         assert sandbox.code == 0, sandbox.said
