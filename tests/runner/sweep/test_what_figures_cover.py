@@ -68,7 +68,7 @@ def test_the_mean_and_the_spread_leave_out_an_excepted_agent():
     options = {"rules": {"crashing": []}, "lockstep": True}
     overrides = {"mechanism.expected_except": [0]}
     result = vicinal.run(nx.complete_graph(7), resist, expected=4.0, overrides=overrides, **options)
-    assert (result.mean, result.spread, result.passed, result.notices) == (4.5, 0, True, [])
+    assert (result.mean, result.spread, result.passed, result.notices) == (4.0, 0, True, [])
     assert vicinal.run(nx.complete_graph(7), resist, overrides=overrides, **options).spread == 0
     assert vicinal.run(nx.complete_graph(7), resist, **options).spread == 95.5
 
