@@ -100,3 +100,22 @@ def test_in_processes_only_an_agent_that_waits_for_a_message_passes(name, user_m
     result = vicinal.run([(0, 1)], getattr(user_module(AGENTS), name), hosts=1, out=False)
     assert result.passed == (name == "waits")
     assert result.passed or "set `duration`" in result.verdict
+
+
+def test_an_early_end_hides_no_exception_in_a_stuck_task_group():
+    async def linger(node):
+        try:
+            await node.receive()
+        finally:
+            await node.receive()
+
+    async def fail():
+        raise KeyError
+
+    async def agent(node):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(linger(node))
+            tasks.create_task(fail())
+
+    with pytest.raises(Failure, match="TaskGroup"):
+        Simulation(PATH, agent).run()
