@@ -338,6 +338,7 @@ def test_an_exception_that_a_task_group_cannot_raise_fails_the_run():
             tasks.create_task(fail())
             with contextlib.suppress(asyncio.CancelledError):
                 await node.receive()
+            await asyncio.sleep(0.3)
             await node.receive()
 
     with pytest.raises(Failure, match="Before, a task of agent a raised KeyError"):

@@ -135,7 +135,7 @@ def test_parse_validates_plain_data_whatever_the_class():
 
 def test_parse_gets_what_an_undeclared_class_would_give():
     net = prepare_sending(Box([{1: Entry(2, Role.LEADER)}, {3}]), parse=lambda body: body).run()
-    assert net.states[1]["got"] == [{"item": [{1: (2, 2)}, [3]]}]
+    assert net.states[1]["got"] == [{"item": [{1: (2, 2)}, {3}]}]
 
 
 def test_without_parse_an_unknown_class_is_named():
