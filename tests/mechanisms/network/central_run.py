@@ -84,7 +84,7 @@ def run_centrally(
         # protocol, in which agents learn each gap one iteration late.
         if fallback is not None and fallback.observe_gap(previous_gap, moves):
             for i in agents:
-                takers[i].switch_rule(rule.fallback_settings if fallback.calm else rule)
+                takers[i].switch_rule(rule.fallback_settings)
         previous_gap = gap
         yield CentralIteration(tables, factor, shares, gap, claims, residual)
 

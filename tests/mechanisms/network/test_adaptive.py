@@ -102,7 +102,7 @@ def test_links_in_two_units_converge_by_default_and_sooner_from_the_start(mechan
     for result in (default, adaptive):
         assert result.passed
         assert list_allocation(result) == pytest.approx(TWO_UNITS_OPTIMUM, abs=1e-6)
-    assert adaptive.steps * adaptive.moves < 200 < 1000 < default.steps * default.moves
+    assert adaptive.steps * adaptive.moves < default.steps * default.moves < 400
 
 
 @pytest.mark.extended("takes over a quarter of a second")

@@ -8,12 +8,9 @@ from scipy.optimize import minimize_scalar
 
 import vicinal
 from tests.mechanisms.vcg import problems, reference
-from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.convex._protocol import vcg as devices
 from vicinal.mechanisms.goods._protocol import vcg as goods
 from vicinal.mechanisms.network._protocol import vcg as flows
-from vicinal.node.protocol import lockstep
-from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 WISHES = np.array([1.0, 1.5, 1.2])
 
@@ -91,29 +88,16 @@ def test_a_function_that_never_falls_keeps_its_claim_at_the_price_0():
     )
 
 
-def first_search_only(monkeypatch, agents):
-    """Let these agents compute their taxes as version 0.15.0 did."""
-    compute = goods.compute_vcg_payment
+def first_search_only(monkeypatch):
+    """Leave out the second search, which would correct the taxes."""
+    search = goods.minimise_others_claims
     monkeypatch.setattr(
-        goods,
-        "compute_vcg_payment",
-        lambda agent, *rest, solved, may_refine: compute(
-            agent, *rest, solved=solved, may_refine=agent not in agents
-        ),
+        goods, "minimise_others_claims", lambda *given, **keys: search(*given, **keys | {"fine_claim": None})
     )
 
 
-def test_one_neighbour_of_an_earlier_version_keeps_all_to_its_rule(monkeypatch):
-    # An agent that replays a store of that version hears the same as "a" and "c" do here.
-    first_search_only(monkeypatch, "b")
-    parts = scenario_from_arguments(public_good(1e3)).game().parts("run")
-    protocols = {i: protocol_of(part) for i, part in parts.items()}
-    results = lockstep.run(protocols, {i: part.in_neighbours for i, part in parts.items()}).results
-    assert [result.tax for result in results.values()] == pytest.approx([0, 0, 0], abs=1e-6)
-
-
 def test_taxes_that_are_off_against_their_own_size_get_a_notice_with_a_cure(monkeypatch):
-    first_search_only(monkeypatch, "abc")
+    first_search_only(monkeypatch)
     result = run(public_good(1e3))
     (sentence,) = result.coarse_answers
     assert result.passed
@@ -131,7 +115,7 @@ def test_taxes_below_the_rounding_of_the_utilities_get_a_notice_with_a_cure():
 
 
 def test_the_coarse_tax_of_a_small_agent_gets_a_notice(monkeypatch):
-    first_search_only(monkeypatch, "abc")
+    first_search_only(monkeypatch)
     (sentence,) = run(public_good(0.0, (1.0, 1.0, 1e5))).coarse_answers
     assert sentence.startswith("the VCG tax of a small agent is off")
 

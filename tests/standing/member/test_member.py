@@ -230,13 +230,16 @@ ANNOUNCEMENT_OF_0_2 = bytes.fromhex(
 )
 
 
-@pytest.mark.parametrize(("payload", "number"), [(ANNOUNCEMENT_OF_0_2, 1), (codec.pack({"wire": 99}), 99)])
+@pytest.mark.parametrize(
+    ("payload", "number"),
+    [(ANNOUNCEMENT_OF_0_2, 1), (codec.pack({"wire": 2}), 2), (codec.pack({"wire": 99}), 99)],
+)
 def test_other_message_format_is_named(street, payload, number):
     street.crash("a")
     street.run_until(1000.1)
     street.sites["b"].member.deliver("street/a/status", payload)
     street.run_until(1005)
-    assert f"format {number}, and this member uses 2" in street.sites["b"].member.problems["neighbour a"]
+    assert f"format {number}, and this member uses 3" in street.sites["b"].member.problems["neighbour a"]
     assert street.entry("b", 101).status == "confirmed"
 
 
@@ -244,7 +247,7 @@ def test_malformed_messages_are_counted_and_dropped(street):
     rng = random.Random(0)
     payloads = [b"", b"{}", bytes(3 << 20), *(rng.randbytes(20) for _ in range(100))]
     for value in (None, 1, np.zeros(2), (1, 2, 3, 4), ((101, "x", True, "["),), ((2**63, "x"),)):
-        payloads.append(codec.pack({"wire": 2, "status": value, "queries": (), "outcomes": value}))
+        payloads.append(codec.pack({"wire": 3, "status": value, "queries": (), "outcomes": value}))
         payloads.append(codec.pack({"wire": value, "queries": value, "outcomes": ()}))
     payloads.append(message_formats.MemberAnnouncement(101, CONFIG.digest(), ("b",), b"\x01").pack())
     street.run_until(1000.035)

@@ -4,7 +4,7 @@ Each reader of a topic gets its own ChaCha20-Poly1305 ciphertext, under a key th
 derive. The topic is the associated data, so the broker can neither move a message to another topic nor
 reflect it to its sender. It can still drop, delay and repeat messages, which the protocol tolerates.
 
-Every payload is replaced by ``{"wire": 2, "encrypted": {READER: BYTES, ...}}``. If that map would exceed 1
+Every payload is replaced by ``{"wire": 3, "encrypted": {READER: BYTES, ...}}``. If that map would exceed 1
 MiB, it is split by reader into several payloads. The bytes are a random 96-bit nonce, followed by the
 ciphertext. The key is HKDF-SHA256 of the X25519 secret of sender and reader, without salt. Its info is
 ``vicinal links 1``, a zero byte and the network's name.
