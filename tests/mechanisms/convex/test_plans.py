@@ -135,6 +135,32 @@ def test_energy_that_no_charger_can_deliver_is_reported():
     assert [check.reason[-3:] for check in result.checks if check.name == "missing-energy"] == ["car"]
 
 
+@pytest.mark.parametrize(
+    ("car", "plan", "cost"),
+    [
+        ({"energy": 3}, [0, 4.14, 0], 0.3),
+        ({"energy": 2.7, "efficiency": 0.9}, [0, 4.14, 0], 0.3),
+        ({"energy": 6, "power": 4.14}, [0, 4.14, 4.14], 0.414 + 0.2 * 1.86),
+    ],
+)
+def test_a_need_that_no_whole_periods_meet_is_charged_and_billed_exactly(car, plan, cost):
+    agents = {"car": CAR | car, "house": LOAD}
+    result = run(instances.scenario(street(agents, 3, upper=10, tariff=[0.3, 0.1, 0.2])), out="run")
+    assert result.verdict == "kept"
+    assert result.allocation["car"] == pytest.approx(plan, abs=1e-5)
+    bill = result.bills["car"]
+    assert bill["bought"] * car.get("efficiency", 1) == pytest.approx(car["energy"], abs=1e-5)
+    assert bill["total"] == pytest.approx(cost, abs=1e-5)
+    assert main(["check", "run"]) == 0
+
+
+def test_a_short_charge_needs_room_for_the_whole_minimum():
+    agents = {"car": CAR | {"energy": 3}, "house": LOAD}
+    result = run(instances.scenario(street(agents, 2, upper=[4.5, 6], tariff=[0.1, 0.3])))
+    assert result.verdict == "kept"
+    assert result.allocation["car"] == pytest.approx([0, 4.14], abs=1e-5)
+
+
 def test_a_booked_power_pays_a_charge_on_the_peak():
     tariff, office = np.array([0.3, 0.1, 0.2, 0.3]), np.array([4, 2, 2, 4])
     for charge in (0.12, 0.6):

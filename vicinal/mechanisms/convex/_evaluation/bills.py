@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
+from vicinal.mechanisms.convex._evaluation.spare_power import compute_tariff_cost, find_spare_power
 from vicinal.mechanisms.convex._protocol.batteries import locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import list_devices, split_variables
@@ -39,9 +40,10 @@ def tabulate_bills_and_periods(
     tariff = broadcast_to_vector(common["tariff"], periods)
     export = broadcast_to_vector(common.get("export_price", tariff), periods)
     uses = {i: np.array(results[i]["allocation"]) for i in sorted(results)}
+    drawn = {i: use - find_spare_power(private[i], results[i]) for i, use in uses.items()}
     bills = {}
-    for agent, use in uses.items():
-        cost, tax = hours * float(np.where(use > 0, tariff, export) @ use), results[agent]["tax"]
+    for agent, use in drawn.items():
+        cost, tax = compute_tariff_cost(private[agent], use), results[agent]["tax"]
         bills[agent] = {
             "bought": hours * float(use.clip(0).sum()),
             "sold": hours * float((-use).clip(0).sum()),
@@ -49,7 +51,7 @@ def tabulate_bills_and_periods(
             "congestion_payment": tax,
             "total": cost + tax,
         }
-    bought, sold = (hours * (sign * np.array([*uses.values()])).clip(0).sum(0) for sign in (1, -1))
+    bought, sold = (hours * (sign * np.array([*drawn.values()])).clip(0).sum(0) for sign in (1, -1))
     missing = {i: _find_missing_energy(private[i], results[i]) for i in uses}
     if any(missing.values()):
         bills = {i: bill | {"missing": missing[i]} for i, bill in bills.items()}
@@ -119,9 +121,7 @@ def _find_missing_energy(private_input: ClearingInput, result: ClearingResultDat
     needs = [device["energy"] for device in list_devices(private_input["device"]) if "min_power" in device]
     pairs = zip(needs, result.get("energies", ()), strict=False)
     return math.fsum(
-        need - received
-        for need, received in pairs
-        if not math.isclose(need, received, rel_tol=_NEGLIGIBLE_SHORTFALL)
+        need - received for need, received in pairs if need - received > _NEGLIGIBLE_SHORTFALL * need
     )
 
 

@@ -8,6 +8,7 @@ household that rounding moves to a more expensive period is compensated through 
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
@@ -55,6 +56,8 @@ class _Vehicle:
         self.stay = (device.get("arrive", 0) <= periods) & (periods < device.get("depart", len(plan)))
         self.need, self.least = device["energy"] / self.gain, device["min_power"]
         self.power, self.noise = largest_entry(np.array(device["power"])), _NEGLIGIBLE * self.least
+        # A need that no whole periods can meet gets the next larger amount. The car stops when it is full.
+        self.need = max(self.need, math.ceil(self.need / self.power - 1e-9) * self.least)
         self.plan, self.granted = np.where(plan > self.noise, plan, 0.0), np.zeros(len(plan))
         order = np.argsort(
             -np.ceil(self.plan / self.noise - 0.4), kind="stable"

@@ -1,0 +1,40 @@
+"""The power that a charger with a minimum is granted beyond its car's need.
+
+The plan reserves whole periods at ``min_power``, so that the limits hold while the charger runs. The car
+stops when it is full, so the rest of its last period is neither drawn nor bought.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
+from vicinal.mechanisms.convex._protocol.device_programs import list_devices
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
+
+_ROUNDING = 1e-9  # of a need, relative to it
+
+
+def find_spare_power(private_input: ClearingInput, result: ClearingResultData) -> Array:
+    """Return for each period the mean power that an agent's vehicles are granted and do not draw."""
+    spare = np.zeros(private_input["periods"])
+    vehicles = [device for device in list_devices(private_input["device"]) if "min_power" in device]
+    for device, energy, running in zip(
+        vehicles, result.get("energies", ()), result.get("running", ()), strict=False
+    ):
+        if (excess := energy - device["energy"]) > _ROUNDING * device["energy"]:
+            spare[np.flatnonzero(running)[-1]] += excess / (
+                device.get("efficiency", 1.0) * private_input["hours"]
+            )
+    return spare
+
+
+def compute_tariff_cost(private_input: ClearingInput, use: Array) -> float:
+    """Return what an agent pays the supplier for a use."""
+    tariff = broadcast_to_vector(private_input["tariff"], len(use))
+    export = broadcast_to_vector(private_input.get("export_price", tariff), len(use))
+    return private_input["hours"] * float(np.where(use > 0, tariff, export) @ use)
