@@ -12,6 +12,7 @@ from vicinal.mechanisms.proportional import mechanism as markets
 from vicinal.mechanisms.proportional import network_mechanism as network_markets
 
 HUB = {"topology": {"links": "hub"}}
+GOSSIPING = {"name": "proportional-gossip", "sums": "gossip"}
 PATH = [("c", "d"), ("d", "s1"), ("s1", "s2")]
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.extended("more units")) for seed in range(1, 5))]
 
@@ -64,10 +65,8 @@ def route(valuation, capacity, money=1.0, unit=1.0):
     [
         ("proportional", HUB),
         ({"name": "proportional", "answers": "price-taking"}, HUB),
-        pytest.param(
-            {"name": "proportional-gossip", "sums": "tree"}, PATH, marks=pytest.mark.extended("slow")
-        ),
-        pytest.param("proportional-gossip", PATH, marks=pytest.mark.extended("gossips for 3,000 rounds")),
+        pytest.param("proportional-gossip", PATH, marks=pytest.mark.extended("slow")),
+        pytest.param(GOSSIPING, PATH, marks=pytest.mark.extended("gossips for 3,000 rounds")),
     ],
 )
 def test_an_unused_capacity_does_not_spoil_a_market(mechanism, graph):
@@ -75,9 +74,7 @@ def test_an_unused_capacity_does_not_spoil_a_market(mechanism, graph):
     assert result.passed
     assert not coarse(result)
     # Gossip sums the bids to 1e-12 of the capacity of 2e8.
-    assert amounts(result) == pytest.approx(
-        COMPETITIVE, abs=4e-4 if mechanism == "proportional-gossip" else 1e-5
-    )
+    assert amounts(result) == pytest.approx(COMPETITIVE, abs=4e-4 if mechanism == GOSSIPING else 1e-5)
 
 
 @pytest.mark.extended("fits functions over a wide range")

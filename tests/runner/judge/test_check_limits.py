@@ -35,7 +35,7 @@ LIMITS = {
     "maxmin": {"feasibility": 1e-12},
     **dict.fromkeys(("unicast", "multicast", "linear"), NETWORK_LIMITS | {"proved gap": 4e-11}),
     "proportional": SINGLE_MARKET_LIMITS | {"feasibility": 1e-12, "taxes": 1e-12},
-    "proportional-gossip": SINGLE_MARKET_LIMITS | {"feasibility": 1e-6, "taxes": 1e-6},
+    "proportional-gossip": SINGLE_MARKET_LIMITS | {"feasibility": 1e-12, "taxes": 1e-12},
     "proportional-network": MARKET_LIMITS | {"feasibility": 1e-12, "taxes": 1e-12},
     "trading-post": {"efficiency": 1e-6, "best-deviation": 1e-6, "feasibility": 1e-12, "budgets": 1e-9},
 }
