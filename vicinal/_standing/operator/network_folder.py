@@ -26,6 +26,7 @@ from vicinal._standing.service.credentials import BrokerLogin
 from vicinal._standing.service.state_folder import file_version, lock_folder
 from vicinal._standing.topics import OPERATOR, network_grants, owner_user
 from vicinal.broker import access
+from vicinal.broker._system.atomic_files import replace_atomically
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
@@ -272,20 +273,16 @@ def replace_file_atomically(path: Path, content: bytes, mode: int = 0o600) -> No
             if is_root:
                 _copy_owner(path.parent.parent, path.parent, path.parent)
         descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".new-")
-        try:
-            with open(descriptor, "wb") as file:
-                file.write(content)
-                file.flush()
-                if path.exists():
-                    mode = path.stat().st_mode & 0o777
-                    _copy_owner(path, descriptor, path)
-                elif is_root:
-                    _copy_owner(path.parent, descriptor, path)
-                os.fchmod(descriptor, mode)
-                os.fsync(descriptor)
-            os.replace(temporary, path)
-        finally:
-            Path(temporary).unlink(missing_ok=True)
+        with replace_atomically(path, Path(temporary)), open(descriptor, "wb") as file:
+            file.write(content)
+            file.flush()
+            if path.exists():
+                mode = path.stat().st_mode & 0o777
+                _copy_owner(path, descriptor, path)
+            elif is_root:
+                _copy_owner(path.parent, descriptor, path)
+            os.fchmod(descriptor, mode)
+            os.fsync(descriptor)
     except OSError as error:
         raise UserError(f"{path}: cannot be written: {error.strerror}") from None
 
