@@ -28,7 +28,7 @@ DIAMETERS = {110: 65, 900: 165}  # by the number of buses
 MAX_ROUNDS = 20_000  # `ratio` would run for many minutes on the larger feeder
 MECHANISMS = {
     "`ratio`": {"primitive": "ratio"},
-    "`metropolis`, accelerated": {"primitive": "metropolis", "accelerate": True},
+    "`metropolis`, accelerated (default)": {},
     "`tree`": {"primitive": "tree"},
 }
 

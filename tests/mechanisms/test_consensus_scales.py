@@ -20,6 +20,7 @@ NOW = 1.7e9
 BALANCES = [1e6, -4e5, 2.5e5, -849_999.95, 0.0]  # their mean is 0.01
 EQUAL_WEIGHTS = {"weights": dict.fromkeys(PATH, 1)}
 WITH_RELAY = {"weights": {0: 1, 1: 1, 2: 0, 3: 1, 4: 1}}
+PUSH_SUM = {"primitive": "ratio"}
 FREE = {"synchrony.mode": "free"}
 
 
@@ -102,7 +103,7 @@ def test_timestamps_meet_a_stated_tolerance_of_four_rounding_steps(primitive, mo
 )
 def test_only_an_offset_that_endangers_a_stated_tolerance_costs_rounds(offset, tolerance, floods, tmp_path):
     overrides = {"stopping.tolerance": tolerance}
-    result = average([offset, offset + 1], nx.path_graph(2), overrides=overrides, out=tmp_path / "run")
+    result = average([offset, offset + 1], nx.path_graph(2), PUSH_SUM, overrides, out=tmp_path / "run")
     # With the diameter 1, discovery takes four rounds, the degrees none, and a flood one.
     assert result.rounds - result.primitive_rounds == 4 + floods
     assert not verify_run_directory(tmp_path / "run").failed
@@ -110,10 +111,10 @@ def test_only_an_offset_that_endangers_a_stated_tolerance_costs_rounds(offset, t
 
 def test_a_tolerance_that_is_lost_to_a_smaller_offset_fails_with_advice_that_works():
     inputs = 1e9 + np.array([0.1, 3e6, 1e6, 9e6, 5e6])
-    result = average(inputs, overrides={"stopping.tolerance": 1e-6})
+    result = average(inputs, mechanism=PUSH_SUM, overrides={"stopping.tolerance": 1e-6})
     (failed,) = [check for check in result.checks if check.verdict == "fail"]
     assert "subtract a common offset" in failed.reason
-    assert average(inputs - 1e9, overrides={"stopping.tolerance": 1e-6}).passed
+    assert average(inputs - 1e9, mechanism=PUSH_SUM, overrides={"stopping.tolerance": 1e-6}).passed
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ _OWN_EXAMPLES = tomllib.loads("""
 [consensus]
 topology.edges = [["attic", "bedroom"], ["bedroom", "kitchen"], ["kitchen", "cellar"]]
 environment = { kind = "consensus", values = { attic = 26.0, bedroom = 19.0, kitchen = 22.0, cellar = 13.0 } }
-mechanism = { name = "consensus", primitive = "ratio" }
+mechanism.name = "consensus"
 
 [protocol]
 topology = { generator = "ring", agents = 8 }

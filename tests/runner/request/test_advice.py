@@ -82,14 +82,6 @@ def test_a_logged_key_is_shown_in_overrides_that_work(read_terminal):
     assert (second.values, read_terminal()) == ({0: (1,), 1: (0, 2), 2: (0,)}, "")
 
 
-def test_keys_that_belong_together_are_shown_together(read_terminal):
-    # On a path of 8 agents, plain gossip needs over 150 rounds, and accelerated gossip fewer.
-    limit, inputs = {"stopping.max_rounds": 150}, {i: float(i) for i in range(8)}
-    assert not run(nx.path_graph(8), "consensus", private=inputs, overrides=limit).passed
-    advised = read_overrides(read_terminal())
-    assert run(nx.path_graph(8), "consensus", private=inputs, overrides=limit | advised).passed
-
-
 @pytest.mark.parametrize(
     ("notice", "overrides"),
     [
@@ -99,6 +91,10 @@ def test_keys_that_belong_together_are_shown_together(read_terminal):
         ('it is odd; set topology.columns = ["a", "b"] for those', '{"topology.columns": ["a", "b"]}'),
         ('it is odd; add "direction" to notices.ignore', '{"notices.ignore": ["direction"]}'),
         ("it is large; set mechanism.max_message_mib = 3 or more", '{"mechanism.max_message_mib": 3}'),
+        (
+            'it is odd; set mechanism.primitive = "metropolis" and mechanism.accelerate = true',
+            '{"mechanism.primitive": "metropolis", "mechanism.accelerate": True}',
+        ),
         ("it is large; set record.agents = 1,001", '{"record.agents": ...}'),
         ("stopping.max_rounds = 3 has no effect; remove it", None),
         ("1 run failed; the first: stopping.max_rounds = 3 has ended it", None),
