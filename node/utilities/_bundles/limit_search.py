@@ -9,9 +9,12 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.utilities._bundles.newton import DivisionSearch
+from vicinal.node.utilities._exact_fit import measure_room
 from vicinal.node.utilities._fitted_slope import EPSILON
 
 if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities._bundles.differences import Values
 
@@ -19,6 +22,21 @@ if TYPE_CHECKING:
 _KEPT_CURVATURE = 0.1
 # The final steps may circle around a price that is 0 but for rounding. Otherwise, two or three suffice.
 _MAX_FINAL_STEPS = 6
+# A price moves no share noticeably if the capacity is worth less than this fraction of all utilities at it.
+_NEGLIGIBLE_WORTH = 1e-8
+
+
+def _add_steps(
+    own_steps: Generator[Matrix, Matrix, None], unused_steps: Generator[Matrix, Matrix, None]
+) -> Generator[Matrix, Matrix, None]:
+    """Run an agent's steps, and add the terms of the unused share to each sum that it receives."""
+    own, unused = next(own_steps), next(unused_steps)
+    with suppress(StopIteration):
+        while True:
+            total = (yield own) + unused
+            with suppress(StopIteration):  # both searches end after the same sum
+                unused = unused_steps.send(total)
+            own = own_steps.send(total)
 
 
 class LimitSearch(DivisionSearch):
@@ -47,21 +65,26 @@ class LimitSearch(DivisionSearch):
         self._max_final_steps = self._unused._max_final_steps = _MAX_FINAL_STEPS
 
     def run(self) -> Generator[Matrix, Matrix, None]:
-        own_steps, unused_steps = super().run(), self._unused.run()
-        own, unused = next(own_steps), next(unused_steps)
-        with suppress(StopIteration):
-            while True:
-                total = (yield own) + unused
-                with suppress(StopIteration):  # both searches end after the same sum
-                    unused = unused_steps.send(total)
-                own = own_steps.send(total)
+        yield from _add_steps(super().run(), self._unused.run())
         if self.stalled:
             return
+        # Of a price and an unused amount, one is 0 but for rounding: the relatively smaller one.
+        worth = self.price * self._capacities / self._money
+        is_free = worth < self._unused.x / self._capacities
+        if (is_pressed := is_free & (np.abs(worth) > _NEGLIGIBLE_WORTH)).any():
+            yield from self._release(is_pressed)
         # Subtracting the unused amount from a huge capacity would lose the digits of the shares.
         self.used, ceilings = yield np.array([self.x, np.minimum(self._high, 2.0 * self._capacities)])
-        # Of a price and an unused amount, one is 0 but for rounding: the relatively smaller one.
-        is_free = self.price * self._capacities / self._money < self._unused.x / self._capacities
-        self.price = np.where(is_free | (ceilings <= self._capacities), 0.0, self.price)
+        self.price = np.where(is_free | (measure_room(self._capacities, [ceilings]) >= 0.0), 0.0, self.price)
+
+    def _release(self, goods: NDArray[np.bool_]) -> Generator[Matrix, Matrix, None]:
+        """Repeat the last steps with the price 0 for goods of which very little is left over. That little has
+        been taken for nothing, or its barrier has kept a price.
+        """
+        self._unused.x = np.where(goods, 0.0, self._unused.x)
+        for search in (self, self._unused):
+            search._is_free, search.price = goods, np.where(goods, 0.0, search.price)
+        yield from _add_steps(self._finish(), self._unused._finish())
 
     def _differentiate(self) -> tuple[Vector, Matrix, float]:
         """Let the curvature fall only gradually. An agent that has just passed the amount at which its

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._protocol.schema import goods_results
+from vicinal.node.utilities._exact_fit import measure_room
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game, Results
@@ -46,7 +47,7 @@ def why_indivisible(game: Game) -> str | None:
         share = capacity / len(game.private)
         for agent, private_input in game.private.items():
             for key, sign in bounds.items():
-                if key in private_input and sign * private_input[key][k] > sign * share:
+                if key in private_input and sign * measure_room(share, [private_input[key][k]]) < 0.0:
                     return (
                         f"the {key} {private_input[key][k]:g} of agent {agent} excludes its equal share "
                         f"{share:g} of good {k}, so its component may have no feasible allocation"
