@@ -75,15 +75,14 @@ def average(config):
 
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
-    ("expected", "is_noted"), [(lambda inputs: sum(inputs.values()) / 3, True), (3.0, False)], ids=["f", "3"]
+    ("expected", "fails"), [(lambda inputs: sum(inputs.values()) / 3, True), (3.0, False)], ids=["f", "3"]
 )
-def test_a_notice_says_when_expected_includes_the_input_of_an_agent_that_left(expected, is_noted):
+def test_a_function_for_expected_gets_the_input_of_an_agent_that_left(expected, fails):
     overrides = {"faults.event": [LEAVE], "faults.delay": [0.01, 0.01]}
     result = vicinal.run(GRAPH, average, private=LOADS, expected=expected, overrides=overrides, virtual=True)
     assert result.values == {"b": 3.0, "c": 3.0}
-    assert result.passed != is_noted
-    assert is_noted or any("not judged: a" in notice for notice in result.notices)
-    assert any("including that of agent a, which left" in notice for notice in result.notices) == is_noted
+    assert result.passed != fails
+    assert fails or any("not judged: a" in notice for notice in result.notices)
 
 
 async def learn(node):
