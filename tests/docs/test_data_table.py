@@ -64,18 +64,24 @@ def run_rounds(*, sent=0, private=0, rule=0, returned=0):
     return seen | {"returned": result.values["a"]}
 
 
-def run_async(*, sent=0, stored=0, state=0, returned=0):
+def run_async(*, sent=0, stored=0, returned=0):
     seen = {}
 
     async def agent(node):
         node.broadcast(sent)
         node.store["x"] = stored
-        node.state["x"] = state
         seen.update(sent=(await node.receive()).body, stored=node.store["x"])
         return returned
 
     net = vicinal.Simulation([("a", "b")], agent).run()
-    return seen | {"state": net.states["a"]["x"], "returned": net.results["a"]}
+    return seen | {"returned": net.results["a"]}
+
+
+def run_for_state(*, state):
+    async def agent(node):
+        node.state["x"] = state
+
+    return {"state": vicinal.run([("a", "b")], agent, virtual=True).states["a"]["x"]}
 
 
 # The places of one column must agree.
@@ -84,7 +90,8 @@ COLUMNS = [
     [(run_async, "sent"), (run_async, "stored")],
     [(run_rounds, "private"), (run_rounds, "rule")],
     [(run_rounds, "returned")],
-    [(run_async, "returned"), (run_async, "state")],
+    [(run_async, "returned")],
+    [(run_for_state, "state")],
 ]
 
 
