@@ -154,3 +154,17 @@ def test_a_message_with_a_grid_is_dropped():
     tables = np.zeros((1, 4)), np.full((1, 8), 0.5)
     assert accepts((0, True, 1, (), *tables), "a")
     assert not accepts((0, True, 1, ((0.5,), (0.5,)), *tables), "a")
+
+
+@pytest.mark.parametrize(
+    ("overrides", "leaves"),
+    [({}, True), ({"mechanism.grid": 11}, False), ({"mechanism.refine": 0}, False)],
+    ids=["plain", "stated grid", "no refinement"],
+)
+def test_only_the_plain_call_leaves_a_slow_grid(monkeypatch, overrides, leaves):
+    monkeypatch.setattr(solver, "SLOW_GRID_WORK", 0)
+    loaded = load(matrix_game([[3, 0], [0, 1]]), overrides)
+    solver._solver_for_json.cache_clear()
+    policy = solver.cached_solver(loaded.rules, loaded.agents).solve_policy()
+    solver._solver_for_json.cache_clear()
+    assert isinstance(policy, solver.HistoryPolicy) == leaves
