@@ -156,37 +156,35 @@ class TestTheFallback:
         assert found.allocation == run(SMALL, {"mechanism.prices": "admm"}).allocation
 
 
-class TestTheOffer:
-    def test_a_day_that_selects_admm_gets_it(self):
-        loaded = load(DAY)
-        (notice,) = list_slow_notices(loaded.notes)
-        assert re.search('32 limits over 24 periods .*"admm".*"working-set"', notice)
-        assert not any("working_set" in own for own in loaded.private.values())
+def uses_working_set(loaded):
+    (choice,) = {own.get("working_set", False) for own in loaded.private.values()}
+    return choice
 
+
+class TestThePlainCall:
     @slow
-    def test_an_hour_that_needs_much_memory_gets_it(self):
-        (notice,) = list_slow_notices(load(generate_grid(200, seed=0)).notes)
-        assert re.search('memory.*"working-set"', notice)
+    @pytest.mark.parametrize("grid", [DAY, generate_grid(60, seed=0)], ids=["day", "hour"])
+    def test_a_large_grid_gets_it(self, grid):
+        assert_agrees_with_highs(grid, run(grid, {}))
 
     @pytest.mark.parametrize(
         "overrides",
         [
-            ASKED,
             {"mechanism.prices": "admm"},
             {"environment.agents.3": CONE},
             {"privacy.sums": "masked"},
             {"mechanism.payments": "vcg", "environment.price_cap": 100},
         ],
-        ids=["asked", "admm", "cone", "masked", "vcg"],
+        ids=["admm", "cone", "masked", "vcg"],
     )
-    def test_a_run_that_has_chosen_or_could_not_use_it_is_quiet(self, overrides):
-        assert not list_slow_notices(load(DAY, overrides).notes)
+    def test_a_run_that_has_chosen_or_could_not_use_it_does_without(self, overrides):
+        assert not uses_working_set(load(DAY, overrides))
 
-    def test_a_small_grid_is_quiet(self):
-        assert not list_slow_notices(load(SMALL).notes)
+    def test_a_small_grid_does_without(self):
+        assert not uses_working_set(load(SMALL))
 
     @pytest.mark.parametrize("is_nested", [False, True], ids=["feeders", "one cable"])
-    def test_a_fleet_is_quiet(self, is_nested):
+    def test_a_fleet_does_without(self, is_nested):
         environment = instances.fleet(20, 96)
         cars = list(environment["agents"])
         for k, car in enumerate(cars):
@@ -195,7 +193,7 @@ class TestTheOffer:
             instances.scenario(environment), overrides={"mechanism": {"name": "clearing"}}
         )
         assert loaded.private[cars[0]]["rule"] == "admm"
-        assert not list_slow_notices(loaded.notes)
+        assert not uses_working_set(loaded)
 
 
 @pytest.mark.parametrize(
@@ -216,4 +214,4 @@ def test_a_run_is_refused_if_the_memory_for_its_limits_is_lacking(monkeypatch):
     # These agents need 2 MB without their limits, and 30 MB with them.
     monkeypatch.setenv("VICINAL_MEMORY", "8M")
     with pytest.raises(vicinal.UserError, match="fewer agents or limits"):
-        run(generate_grid(18, seed=0, periods=24), {})
+        run(generate_grid(18, seed=0, periods=24), {"mechanism.prices": "newton"})
