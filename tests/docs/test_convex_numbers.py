@@ -33,20 +33,18 @@ def test_a_limit_with_room_has_a_price_near_zero():
     assert "a price near 0, such as 1e-8." in read("mechanisms/convex.md")
 
 
-def test_a_small_plant_beside_a_large_one_is_far_off_in_a_run_that_passes():
+def test_a_small_plant_beside_a_large_one_is_accurate():
     devices = {"small": plant(0.06, 4), "large": plant(0.08, 2e6), "town": load(1e6)}
     result = run({"town": ["small", "large"]}, "clearing", utilities=devices, environment=BALANCE)
-    assert (result.passed, [notice.name for notice in result.notices]) == (True, ["coarse-answer"])
-    assert f"make {-result.allocation['small'][0]:.1f} kW instead of 4." in read("mechanisms/accuracy.md")
+    assert (result.passed, result.notices) == (True, [])
+    assert f"makes its {-result.allocation['small'][0]:.3g} kW if" in read("mechanisms/accuracy.md")
 
 
-def test_a_finer_tolerance_cures_a_run_that_prices_of_zero_leave_too_little_turnover():
+def test_right_schedules_pass_although_prices_of_zero_leave_little_turnover():
     gas = plant(2000, 100_000) | {"quadratic": 0.002, "ramp": 20_000}
     devices = {0: load([0, 40_000, 0]), 1: plant(0, [50_000, 40_000, 10_000]), 2: gas}
     problem = {"utilities": devices, "environment": BALANCE | {"periods": 3}}
-    assert run({0: [1, 2]}, "clearing", **problem).verdict.startswith("efficiency ")
-    assert run({0: [1, 2]}, "clearing", **problem, overrides={"stopping.tolerance": 1e-8}).passed
-    assert "Then try `stopping.tolerance = 1e-8`." in read("mechanisms/convex.md")
+    assert run({0: [1, 2]}, "clearing", **problem).passed
 
 
 @pytest.mark.extended("clears four times")

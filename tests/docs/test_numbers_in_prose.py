@@ -66,13 +66,13 @@ def test_the_verdict_is_kept_even_if_nothing_was_checked():
 
 
 @pytest.mark.parametrize(
-    ("overrides", "notices"), [({}, 1), ({"stopping.tolerance": 1e-5}, 0), ({"stopping.scale": 1e5}, 0)]
+    ("overrides", "passes"),
+    [({}, False), ({"stopping.tolerance": 1e-5}, True), ({"stopping.scale": 1e5}, True)],
 )
-def test_an_accepted_error_gets_no_notice(overrides, notices):
+def test_an_accepted_error_passes(overrides, passes):
     answers = {"rules": {"answer": [2000, 0.5015]}, "expected": [2000, 0.5]}
     result = run(PAIR, return_the_answer, **answers, overrides=overrides)
-    assert result.passed
-    assert ["off by 0.0015" in notice for notice in result.notices] == [True] * notices
+    assert (result.passed, "off by 0.0015" in result.verdict) == (passes, not passes)
     assert "you expect `[2000, 0.5]`, and your function returns 0.5015" in read("mechanisms/accuracy.md")
 
 
@@ -83,15 +83,15 @@ def test_a_stated_tolerance_of_a_mean_is_absolute():
     assert "each agent ends within 0.1 of the mean" in read("mechanisms/accuracy.md")
 
 
-@pytest.mark.parametrize(("tolerance", "notices"), [(1e-7, 1), (1e-6, 0), (1e-4, 1)])
-def test_trimmed_takes_a_stated_default_tolerance_as_relative(tolerance, notices):
+@pytest.mark.parametrize(("tolerance", "passes"), [(1e-7, False), (1e-6, True), (1e-4, False)])
+def test_trimmed_takes_a_stated_default_tolerance_as_relative(tolerance, passes):
     result = run(
         nx.path_graph(3),
         {"name": "consensus", "primitive": "trimmed", "f": 0},
         private={0: 0, 1: 0, 2: 10_000},
         overrides={"stopping.max_rounds": 21, "stopping.tolerance": tolerance},
     )
-    assert ["still disagree" in notice for notice in result.notices] == [True] * notices
+    assert (result.passed, "still disagree" in result.verdict) == (passes, not passes)
     assert f"from 0 to 10,000, a disagreement of {result.spread:.3f}\n" in StoppingSection.__doc__
 
 

@@ -1,29 +1,31 @@
-"""Test the rule that holds a quantity against its own size, where its notice arrives, and ``expected``."""
+"""Test the rule that holds a quantity against its own size, where its failure shows, and ``expected``."""
 
 import json
 import re
+import shutil
+from pathlib import Path
 
 import networkx as nx
 import numpy as np
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from vicinal import averages
 from vicinal.interface._coarse_answers import (
     Tolerance,
     as_numbers,
+    check_accuracy,
     describe_coarse_answer,
-    list_coarse_answer_notices,
 )
 from vicinal.runner._check.run_checks import verify_run_directory
 
 BALANCES = {
-    "private": dict(enumerate([1e6, -4e5, -599_999.97])),  # their mean is 0.01
+    "private": dict(enumerate([1e9, -4e8, -599_999_997.0])),  # their mean is 1
     "environment": {"weights": dict.fromkeys(range(3), 1)},
-    "overrides": {"notices.strict": True},
     "lockstep": True,
 }
-NOTICE = "the mean is off by"
+FLAW = "the mean is off by"
 NOW = 1.7e9
 
 
@@ -45,55 +47,56 @@ def test_an_error_is_coarse_beyond_a_thousandth_of_the_largest_amount(found, set
 
 
 def test_many_coarse_answers_fit_on_a_screen():
-    notices = list_coarse_answer_notices(as_numbers(f"good {k % 40}" for k in range(80)))
-    assert notices[:5] == [f"good {k}" for k in range(5)]
-    assert len(notices) == 6
-    assert notices[5].startswith("35 more")
+    check = check_accuracy(as_numbers(f"good {k % 40}" for k in range(80)))
+    assert (check.number, check.flaw) == (40, "good 0. The result's coarse_answers lists 39 more")
 
 
-@pytest.mark.parametrize("metric", [3, [0.5], "many"])
-def test_a_metric_of_the_same_name_gives_no_notice(metric):
-    assert list_coarse_answer_notices({"coarse_answers": metric}) == []
+@pytest.mark.parametrize("metric", [3, [0.5], [], "many"])
+def test_a_metric_of_the_same_name_fails_nothing(metric):
+    assert check_accuracy({"coarse_answers": metric}) is None
 
 
 @pytest.mark.extended("stores a run, checks it and saves its page")
-def test_the_notice_reaches_a_strict_run_its_directory_its_check_and_its_page(tmp_path, caplog):
+def test_the_failure_reaches_a_run_its_directory_its_check_and_its_page(tmp_path):
     result = vicinal.run(nx.path_graph(3), "consensus", **BALANCES, out=tmp_path / "run", plot=False)
     stored = vicinal.open_run(tmp_path / "run")
     for each in (result, stored):
-        assert not each.passed
-        assert "notices.strict forbids coarse-answer" in each.verdict
-        assert [(text.name, text[: len(NOTICE)]) for text in each.notices] == [("coarse-answer", NOTICE)]
-        assert NOTICE not in each.to_csv()
+        (sentence,) = list_coarse_answers(each)
+        assert (sentence.startswith(FLAW), each.notices) == (True, [])
+        assert FLAW not in each.to_csv()
         assert "coarse_answers" not in each.to_frame()
-    assert json.loads(json.dumps(result.as_dict()))["coarse_answers"] == result.notices
-    caplog.clear()
-    assert not verify_run_directory(tmp_path / "run").failed
-    assert caplog.messages == result.notices
+    assert json.loads(json.dumps(result.as_dict()))["coarse_answers"] == [sentence]
+    assert verify_run_directory(tmp_path / "run").failed == ("accuracy",)
     stored.save_page(tmp_path / "page.html")
-    assert NOTICE in (tmp_path / "page.html").read_text("utf-8")
+    assert FLAW in (tmp_path / "page.html").read_text("utf-8")
+
+
+def test_a_coarse_run_that_an_earlier_version_has_passed_keeps_its_verdict_beside_the_finding(tmp_path):
+    directory = shutil.copytree(Path(__file__).parents[1] / "released/c2ad85c1/runs/coarse", tmp_path / "run")
+    stored, report = vicinal.open_run(directory), verify_run_directory(directory)
+    assert (stored.passed, report.failed) == (True, ())
+    for checks in (stored.checks, report.lines):
+        (finding,) = [check for check in checks if check.name == "accuracy"]
+        assert (finding.verdict, FLAW in finding.reason) == ("shown", True)
 
 
 @pytest.mark.extended("runs and resumes a sweep")
-def test_the_notice_fails_a_strict_sweep_also_when_it_resumes(tmp_path, caplog):
+def test_a_coarse_answer_fails_a_sweep_also_when_it_resumes(tmp_path):
     for _ in range(2):
-        caplog.clear()
         table = vicinal.sweep(nx.path_graph(3), "consensus", **BALANCES, out=tmp_path / "sweep")
         assert list(table["kept"]) == [False]
         assert "coarse_answers" not in table
-        assert NOTICE in caplog.text
 
 
-def test_a_failed_run_gets_no_notice():
+def test_a_run_that_fails_otherwise_does_not_blame_the_tolerance():
     cut_short = BALANCES | {"overrides": {"stopping.max_rounds": 2}}
     result = vicinal.run(nx.path_graph(3), "consensus", **cut_short, out=False)
-    assert not result.passed
-    assert not any(NOTICE in text for text in result.notices)
+    assert (result.passed, FLAW in result.verdict) == (False, False)
 
 
 @pytest.mark.extended("splits a network in virtual time")
-def test_each_component_is_held_against_its_own_mean(tmp_path, caplog):
-    inputs = dict(enumerate([1e6, -4e5, -599_999.97, 5.0, 1e9, 2e9]))
+def test_each_component_is_held_against_its_own_mean(tmp_path):
+    inputs = dict(enumerate([1e9, -4e8, -599_999_997.0, 5.0, 1e9, 2e9]))
     overrides = {
         "recovery.on_down": "continue",
         "faults.event": [{"kind": "leave", "agents": ["3"], "at": 0.0}],
@@ -108,11 +111,9 @@ def test_each_component_is_held_against_its_own_mean(tmp_path, caplog):
         out=tmp_path / "run",
         plot=False,
     )
-    (notice,) = [text for text in result.notices if getattr(text, "name", None) == "coarse-answer"]
-    assert notice.startswith("the mean in the component of agent 0 is off by")
-    caplog.clear()
-    assert not verify_run_directory(tmp_path / "run").failed
-    assert notice in caplog.messages
+    (sentence,) = list_coarse_answers(result)
+    assert sentence.startswith("the mean in the component of agent 0 is off by")
+    assert verify_run_directory(tmp_path / "run").failed == ("accuracy",)
 
 
 def give_back(config):
@@ -133,14 +134,13 @@ def answer(returned, expected, overrides=(), **more):
         (lambda x: {"time": NOW, "room": "hall", "degrees": [x]}, "entry ['degrees'][0] of"),
     ],
 )
-def test_an_entry_beside_a_timestamp_gets_a_notice_whose_setting_exposes_it(wrap, name):
-    result = answer(wrap(52.6), wrap(50.0))
-    assert result.passed
-    (notice,) = result.notices
-    assert notice.startswith(f"{name} the returned value is off by 2.6, although its own size is only 50.")
-    cure = {"stopping.tolerance": float(re.search(r"tolerance = ([\de.-]+)", notice)[1])}
-    assert not answer(wrap(50.06), wrap(50.0), cure).passed
-    assert not answer(wrap(50.04), wrap(50.0)).notices
+def test_an_entry_beside_a_timestamp_fails_unless_its_error_is_accepted(wrap, name):
+    (sentence,) = list_coarse_answers(answer(wrap(52.6), wrap(50.0)))
+    assert sentence.startswith(f"{name} the returned value is off by 2.6, although its own size is only 50.")
+    accepted = {"stopping.scale": float(re.search(r"scale = (\S+)", sentence)[1])}
+    assert answer(wrap(52.6), wrap(50.0), accepted).passed
+    assert not answer(wrap(50.06), wrap(50.0)).passed
+    assert answer(wrap(50.04), wrap(50.0)).passed
 
 
 @pytest.mark.parametrize(
@@ -154,18 +154,17 @@ def test_an_entry_beside_a_timestamp_gets_a_notice_whose_setting_exposes_it(wrap
         ([NOW, 52.6], [NOW, 50.0], {"stopping.tolerance": 1e-8}, True),  # it is met only by the timestamp
     ],
 )
-def test_zero_and_a_stated_accuracy_stay_quiet(returned, expected, overrides, is_coarse):
+def test_zero_and_a_stated_accuracy_pass(returned, expected, overrides, is_coarse):
     result = answer(returned, expected, overrides)
-    assert result.passed
-    assert ("coarse_answers" in result.numbers) == is_coarse
+    assert bool(list_coarse_answers(result)) == is_coarse
 
 
 def test_an_entry_has_the_size_of_its_largest_value_at_any_agent():
     result = answer(1e-7, {0: 1e-7, 1: 2e-7})
-    assert "off by 1e-07, although its own size is only 2e-07" in result.notices[0]
+    assert "off by 1e-07, although its own size is only 2e-07" in result.verdict
 
 
-def test_the_mean_of_rounded_z_scores_stays_quiet():
+def test_the_mean_of_rounded_z_scores_passes():
     scores = {0: 1.224745, 1: 0.0, 2: -1.224744}
     problem = {"private": scores, "rules": {"rounds": 36}, "expected": 1e-6 / 3}
     result = vicinal.run(nx.path_graph(3), averages.metropolis, **problem, lockstep=True, out=False)

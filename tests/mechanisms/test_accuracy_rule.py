@@ -1,11 +1,12 @@
-"""Hold every judge to the one rule on ``coarse-answer``.
+"""Hold every judge to the one rule of the check ``accuracy``.
 
-Each row of ``JUDGES`` is a run that passes although a small quantity is far off. A new judge that gives the
-notice needs a row.
+Each row of ``JUDGES`` is a run that meets its tolerance although a small quantity is far off. A new judge
+that lists coarse answers needs a row.
 """
 
 from collections.abc import Callable
 from typing import NamedTuple
+from unittest import mock
 
 import networkx as nx
 import numpy as np
@@ -13,11 +14,13 @@ import pytest
 
 import vicinal
 from tests.mechanisms import test_market_scales as markets
+from tests.mechanisms.coarse import list_coarse_answers
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.test_own_sizes import small_beside_large
 from tests.mechanisms.dynamic.test_own_conditions import revealing_rewards
 from tests.mechanisms.vcg.test_own_sizes import public_good
 from vicinal.interface._coarse_answers import Tolerance, advise_tolerance, compute_quiet_error
+from vicinal.mechanisms.convex._protocol import price_search
 from vicinal.runner._check.run_checks import verify_run_directory
 
 PATH = nx.path_graph(3)
@@ -37,7 +40,7 @@ def run_function(answer=(1e6, 0.0015), expected=(1e6, 0.001), **settings):
 
 
 def run_mean(**settings):
-    balances = dict(enumerate([1e6, -4e5, -599_999.97]))  # their mean is 0.01
+    balances = dict(enumerate([1e9, -4e8, -599_999_997.0]))  # their mean is 1
     return run(
         PATH, "consensus", private=balances, environment={"weights": dict.fromkeys(PATH, 1)}, **settings
     )
@@ -77,8 +80,10 @@ def run_network_market(**settings):
     return run(markets.HUB, "proportional-network", **problem, **settings)
 
 
-def run_clearing(**settings):
-    return run(instances.scenario(small_beside_large(0.06)), **settings)
+def run_clearing(grid=None, **settings):
+    """The agents stop at the tolerance, as if their further steps had failed."""
+    with mock.patch.object(price_search, "_must_settle", return_value=False):
+        return run(instances.scenario(grid or small_beside_large(0.06)), **settings)
 
 
 def run_vcg(**settings):
@@ -94,7 +99,7 @@ def run_dynamic_game(**settings):
 
 
 class Judge(NamedTuple):
-    """A coarse run, and the settings that silence it.
+    """A coarse run, and the settings that accept its error.
 
     Attributes:
         loose: a tolerance whose allowance covers the error, if there is one.
@@ -127,15 +132,12 @@ every_judge = pytest.mark.extended("the rule itself is in the core", but=["expec
 
 
 def count_coarse_answers(result):
-    assert result.passed, result.verdict
-    notices = [text for text in result.notices if getattr(text, "name", None) == "coarse-answer"]
-    assert notices == result.numbers.get("coarse_answers", [])
-    return len(notices)
+    return len(list_coarse_answers(result))
 
 
 @every_judge
 @pytest.mark.parametrize("name", JUDGES)
-def test_a_tolerance_at_or_below_the_default_silences_nothing(name):
+def test_a_tolerance_at_or_below_the_default_accepts_nothing(name):
     judge = JUDGES[name]
     assert count_coarse_answers(judge.run(overrides={})) == 1
     for tolerance in (1e-6, 9e-7):
@@ -147,14 +149,14 @@ def test_a_tolerance_at_or_below_the_default_silences_nothing(name):
 
 @every_judge
 @pytest.mark.parametrize("name", JUDGES)
-def test_a_looser_tolerance_silences_its_allowance(name):
+def test_a_looser_tolerance_accepts_its_allowance(name):
     judge = JUDGES[name]
     assert count_coarse_answers(judge.run(overrides={judge.key: judge.loose})) == 0
 
 
 @pytest.mark.extended("the rule itself is in the core", but=["expected"])
 @pytest.mark.parametrize("name", [name for name, judge in JUDGES.items() if judge.scale])
-def test_a_stated_scale_silences_what_it_permits_at_any_tolerance(name):
+def test_a_stated_scale_accepts_what_it_permits_at_any_tolerance(name):
     judge = JUDGES[name]
     for tolerance in (1e-6, 9e-7):
         overrides = {"stopping.scale": judge.scale, judge.key: tolerance}
@@ -170,10 +172,9 @@ def test_a_failed_run_lists_no_coarse_answers(name):
 
 
 @pytest.mark.extended("stores a run and checks it")
-def test_the_check_of_a_failed_run_does_not_blame_the_tolerance(tmp_path, caplog):
+def test_the_check_of_a_failed_run_does_not_blame_the_tolerance(tmp_path):
     assert not run_mean(overrides={"stopping.max_rounds": 2}, out=tmp_path / "run").passed
-    verify_run_directory(tmp_path / "run")
-    assert "own size" not in caplog.text
+    assert "accuracy" not in verify_run_directory(tmp_path / "run").failed
 
 
 @pytest.mark.parametrize(
@@ -192,7 +193,7 @@ def test_the_quiet_error_is_a_thousandth_or_what_the_user_has_accepted(size, tol
     assert compute_quiet_error(size, tolerance, rounding=1e-9) == pytest.approx(quiet)
 
 
-def test_a_looser_tolerance_silences_no_more_than_its_allowance():
+def test_a_looser_tolerance_accepts_no_more_than_its_allowance():
     # The entry 50 counts with a scale of at most 50,000, so the tolerance allows it an error of 0.5.
     loose = {"expected": (1.7e9, 50), "overrides": {"stopping.tolerance": 1e-5}}
     assert count_coarse_answers(run_function((1.7e9, 75), **loose)) == 1
@@ -205,11 +206,11 @@ def test_the_advice_names_only_a_tolerance_that_is_finer_and_within_reach():
     assert advise_tolerance(9e-10, finest=1e-9, last_resort="rescale") == "rescale"
 
 
-def test_one_agent_on_several_lines_gives_one_notice():
+def test_one_agent_on_several_lines_is_listed_once():
     grid = small_beside_large(0.06)
     for k, factor in enumerate([1.0, 0.5, -0.2]):
         grid["limits"][f"line{k}"] = {"upper": 10.0, "lower": -10.0, "coefficients": {"small": factor}}
-    (sentence,) = run(instances.scenario(grid)).coarse_answers
+    (sentence,) = list_coarse_answers(run_clearing(grid))
     assert sentence.startswith("small's use")
 
 

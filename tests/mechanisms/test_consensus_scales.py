@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from tests.node.consensus.small_graph import configure
 from vicinal.node.consensus import trimmed
 from vicinal.node.consensus._gossip.accuracy import flood_input_range, ignores_relays
@@ -18,6 +19,7 @@ from vicinal.runner._check.run_checks import verify_run_directory
 PATH = nx.path_graph(5)
 NOW = 1.7e9
 BALANCES = [1e6, -4e5, 2.5e5, -849_999.95, 0.0]  # their mean is 0.01
+HUGE_BALANCES = [1e9, -4e8, 2.5e8, -849_999_995.0, 0.0]  # their mean is 1
 EQUAL_WEIGHTS = {"weights": dict.fromkeys(PATH, 1)}
 WITH_RELAY = {"weights": {0: 1, 1: 1, 2: 0, 3: 1, 4: 1}}
 PUSH_SUM = {"primitive": "ratio"}
@@ -39,9 +41,8 @@ def average(inputs, graph=PATH, mechanism=(), overrides=None, out=False, **more)
 
 
 def read_cure(result):
-    (notice,) = result.notices
-    assert notice.name == "coarse-answer"
-    return {"stopping.tolerance": float(re.search(r"stopping.tolerance = ([\d.e-]*\d)", notice)[1])}
+    (sentence,) = list_coarse_answers(result)
+    return {"stopping.tolerance": float(re.search(r"stopping.tolerance = ([\d.e-]*\d)", sentence)[1])}
 
 
 @pytest.mark.parametrize("placeholder", [0.0, 1e200])
@@ -125,18 +126,22 @@ def test_a_tolerance_that_is_lost_to_a_smaller_offset_fails_with_advice_that_wor
         {"inputs": [[20.0 + k, x] for k, x in enumerate(BALANCES)]},
     ],
 )
-def test_a_mean_near_zero_gets_a_notice_whose_setting_cures_it(problem):
-    coarse = average(**problem)
-    assert coarse.passed
-    cured = average(**problem, overrides=read_cure(coarse))
-    assert cured.passed
-    assert not cured.notices
-    assert [np.ravel(x)[-1] for x in cured.values.values()] == pytest.approx([0.01] * 5, rel=1e-3)
+def test_the_agents_go_on_until_a_mean_near_zero_is_accurate(problem):
+    result = average(**problem)
+    assert (result.passed, result.notices) == (True, [])
+    assert [np.ravel(x)[-1] for x in result.values.values()] == pytest.approx([0.01] * 5, abs=1e-3)
+
+
+def test_a_mean_that_is_tiny_beside_its_inputs_fails_with_a_setting_that_cures_it():
+    problem = {"inputs": HUGE_BALANCES, "environment": EQUAL_WEIGHTS}
+    cured = average(**problem, overrides=read_cure(average(**problem)))
+    assert (cured.passed, cured.notices) == (True, [])
+    assert list(cured.values.values()) == pytest.approx([1.0] * 5, rel=1e-3)
 
 
 def test_an_entry_is_sent_to_a_run_of_its_own_if_another_cannot_meet_its_tolerance():
-    result = average([[1.7e12 + k, x] for k, x in enumerate(BALANCES)])
-    assert re.match(r"entry 1 of the mean is off by .* in a run of its own$", result.notices[0])
+    result = average([[1.7e12 + k, x] for k, x in enumerate(HUGE_BALANCES)])
+    assert re.match(r"entry 1 of the mean is off by .* in a run of its own$", list_coarse_answers(result)[0])
 
 
 @pytest.mark.parametrize(
@@ -169,11 +174,11 @@ def test_an_integer_that_a_float_cannot_hold_gets_a_notice(wrap):
     ("settings", "disagree"),
     [({"max_rounds": 10}, True), ({"max_rounds": 150}, False), ({"max_rounds": 10, "tolerance": 2.0}, False)],
 )
-def test_trimmed_agents_who_still_disagree_get_a_notice(settings, disagree):
+def test_trimmed_agents_who_still_disagree_fail(settings, disagree):
     overrides = {f"stopping.{key}": value for key, value in settings.items()}
     result = average(range(5), PATH, {"primitive": "trimmed", "f": 0}, overrides)
-    assert result.passed
-    assert [f"disagree by {result.spread:.3g}" in text for text in result.notices] == [True] * disagree
+    sentences = list_coarse_answers(result)
+    assert [f"disagree by {result.spread:.3g}" in text for text in sentences] == [True] * disagree
 
 
 @pytest.mark.parametrize("fault", [lambda kept: [1.02 * x for x in kept], lambda kept: kept[1:]])

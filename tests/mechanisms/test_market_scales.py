@@ -8,6 +8,7 @@ import random
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from vicinal.mechanisms.proportional import mechanism as markets
 from vicinal.mechanisms.proportional import network_mechanism as network_markets
 
@@ -25,10 +26,6 @@ def run(mechanism, graph=HUB, **problem):
 
 def amounts(result):
     return {name: amount for name, (amount,) in result.allocation.items()}
-
-
-def coarse(result):
-    return result.numbers.get("coarse_answers", [])
 
 
 def draw_units(seed, count):
@@ -72,7 +69,7 @@ def route(valuation, capacity, money=1.0, unit=1.0):
 def test_an_unused_capacity_does_not_spoil_a_market(mechanism, graph):
     result = run(mechanism, graph, utilities=players(1e8))
     assert result.passed
-    assert not coarse(result)
+    assert not list_coarse_answers(result)
     # Gossip sums the bids to 1e-12 of the capacity of 2e8.
     assert amounts(result) == pytest.approx(COMPETITIVE, abs=4e-4 if mechanism == GOSSIPING else 1e-5)
 
@@ -90,7 +87,7 @@ def test_an_unused_capacity_does_not_hide_a_small_buyer_with_an_infinite_slope()
 def test_an_unused_capacity_does_not_spoil_a_flow():
     result = run("proportional-network", **route({"form": "log", "weight": 3.0, "scale": 1.0}, 1e8))
     assert result.passed
-    assert not coarse(result)
+    assert not list_coarse_answers(result)
     assert amounts(result)["anna"] == pytest.approx(1.0, abs=1e-5)  # 3 / (1 + d) = 1.5 d
 
 
@@ -113,7 +110,7 @@ def test_agents_that_version_0_15_launched_do_not_bid_again(monkeypatch, mechani
 @pytest.mark.extended("two runs each")
 @pytest.mark.parametrize("capacity", [1e4, 1e8])
 @pytest.mark.parametrize("mechanism", ["proportional", "proportional-gossip", "proportional-network"])
-def test_a_round_limit_that_suffices_for_one_search_passes(monkeypatch, mechanism, capacity):
+def test_a_round_limit_that_suffices_for_one_search_keeps_its_result(monkeypatch, mechanism, capacity):
     problem = {"mechanism": mechanism, "utilities": players(capacity)}
     if mechanism == "proportional-gossip":
         problem |= {"mechanism": {"name": mechanism, "sums": "tree"}, "graph": PATH}
@@ -124,27 +121,26 @@ def test_a_round_limit_that_suffices_for_one_search_passes(monkeypatch, mechanis
             patch.setattr(module, "safeguard_rules", lambda spec: {"safeguarded": True})
         once = run(**problem)
     limited = run(**problem, overrides={"stopping.max_rounds": once.play_rounds + 3})
-    assert limited.passed, limited.verdict
     assert limited.allocation == once.allocation
-    assert coarse(limited) == coarse(once)
-    assert coarse(limited) or capacity < 1e8
+    assert len(list_coarse_answers(limited)) == len(list_coarse_answers(once))
+    assert limited.passed or "stopping.max_rounds" in limited.verdict
+    assert list_coarse_answers(limited) or capacity < 1e8
 
 
-def test_a_trade_that_is_lost_in_rounding_gets_a_notice_whose_advice_works():
+def test_a_trade_that_is_lost_in_rounding_fails_with_advice_that_works():
     result = run("proportional", utilities=players(1e18))
-    assert result.passed
-    (notice,) = coarse(result)
-    assert "is off by 1.91" in notice
-    cured = run("proportional", utilities=players(float(notice.split()[-1])))
+    (sentence,) = list_coarse_answers(result)
+    assert "is off by 1.91" in sentence
+    cured = run("proportional", utilities=players(float(sentence.split()[-1])))
     assert cured.passed
-    assert not coarse(cured)
+    assert not list_coarse_answers(cured)
 
 
-def test_a_market_without_gains_from_trade_gets_no_notice():
+def test_a_market_without_gains_from_trade_passes():
     cost = {"cost": {"form": "linear", "slope": 4.0}, "capacity": 1e8}  # as much as d's first unit is worth
     result = run("proportional", utilities={**players(1e8), "s1": cost, "s2": cost})
     assert result.passed
-    assert not coarse(result)
+    assert not list_coarse_answers(result)
 
 
 @pytest.mark.extended("the judge solves a tie, which is slow")
@@ -154,7 +150,7 @@ def test_a_network_without_gains_from_trade_does_not_bid_again():
         problem["utilities"][f"ab-{k}"]["cost"] = {"form": "linear", "slope": 8.0}
     result = run("proportional-network", **problem)
     assert result.passed
-    assert not coarse(result)
+    assert not list_coarse_answers(result)
     assert result.play_rounds < 100  # a second search would take as many again
 
 
@@ -207,7 +203,7 @@ def assert_follows(result, plain, units):
     """Assert that a run in other units gives the plain run's amounts."""
     assert plain.passed
     assert result.passed
-    assert not coarse(result)
+    assert not list_coarse_answers(result)
     expected = {name: amount * units[name] for name, amount in amounts(plain).items()}
     assert amounts(result) == pytest.approx(expected, rel=1e-3, abs=0.0)
 
@@ -271,7 +267,7 @@ def test_jobs_do_not_depend_on_the_units_of_resources(seed, mechanism):
     assert_follows(result, run_in(1.0, 1.0), {"x": 1.0, "y": 1.0})
 
 
-def test_a_small_flow_beside_large_ones_gets_a_notice_whose_advice_works():
+def test_a_small_flow_beside_large_ones_fails_with_advice_that_works():
     # At the price 1, a and b want 1 each, and c wants 2e-5.
     weights = {"a": 2.0, "b": 2.0, "c": 1.00002}
     problem = {
@@ -280,10 +276,9 @@ def test_a_small_flow_beside_large_ones_gets_a_notice_whose_advice_works():
     }
     mechanism = {"name": "unicast", "prices": "proved"}
     result = run(mechanism, **problem)
-    assert result.passed
-    (notice,) = coarse(result)
-    assert notice.startswith("the amount of c is off")
-    advice = {"stopping.rule": "observed", "stopping.tolerance": float(notice.split()[-1])}
+    (sentence,) = list_coarse_answers(result)
+    assert sentence.startswith("the amount of c is off")
+    advice = {"stopping.rule": "observed", "stopping.tolerance": float(sentence.split()[-1])}
     cured = run(mechanism, **problem, overrides=advice)
     assert cured.passed
     assert amounts(cured)["c"] == pytest.approx(2e-5, rel=1e-3)

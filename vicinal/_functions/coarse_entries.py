@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -12,10 +13,8 @@ from vicinal._functions.answer_forms import pair_numbers
 from vicinal._functions.expected_answer import to_number_array
 from vicinal._functions.start_check import find_start
 from vicinal.interface._coarse_answers import (
-    OWN_SIZE_TOLERANCE,
     ROUNDING,
     Tolerance,
-    advise_tolerance,
     allow_error_of_mean,
     compute_quiet_error,
     count_other_entries,
@@ -50,7 +49,7 @@ class _Entries:
 
 
 def describe_coarse_entries(expected: ExpectedAnswer, results: Results, error: float) -> Iterator[str | None]:
-    """Describe the entries that are furthest off for their own size, in a run that passes with ``error``."""
+    """Describe the entries that are furthest off for their own size, if the check allows ``error``."""
     by_shape: dict[tuple[int, ...], list[str]] = {}
     for agent, target in expected.values.items():
         if agent in results:
@@ -109,7 +108,7 @@ def _compute_quiet_errors(
     start_size: NDArray[np.float64] | float = 0.0,
     start_width: NDArray[np.float64] | float = 0.0,
 ) -> NDArray[np.float64]:
-    """Return the error that gets no notice, for each entry. See ``_Entries`` for the arguments."""
+    """Return the error that is allowed, for each entry. See ``_Entries`` for the arguments."""
     scale = _entry_scales(expected, size)
     return compute_quiet_error(
         size,
@@ -129,8 +128,7 @@ def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | 
         quantity = f"entry {entries.names[worst]} of the returned value"
     else:
         quantity = f"entry {worst} of the returned value" if entries.size.size > 1 else "the returned value"
-    wanted = np.maximum(OWN_SIZE_TOLERANCE * entries.size, ROUNDING * _entry_scales(expected, entries.size))
-    cure = advise_tolerance(wanted[coarse].min() / expected.scale)
-    cure += ", with which such an error fails the run"
+    scale = 10.0 ** math.ceil(math.log10(expected.scale))
+    cure = f"let the agents compute it more accurately, or set stopping.scale = {scale:g} to accept the error"
     sentence = word_coarse_answer(quantity, entries.size[worst], entries.error[worst], cure)
     return count_other_entries(sentence, coarse.size - 1)

@@ -91,7 +91,7 @@ def tolerance_schedule(
     if not bounds or "centred" in config.private or (width := bounds[1] - bounds[0]) <= 1.0:
         return None
     absolute, relative = float(stopping["tolerance"]), float(stopping["tolerance"]) * width
-    last_chance = stopping.get("max_rounds", sys.maxsize) - 2 * diameter - 3
+    last_chance = find_last_chance(stopping, diameter)
 
     def tolerance(rounds: int) -> float:
         steps = rounds * TICKS_PER_ROUND if config.free else rounds
@@ -99,6 +99,11 @@ def tolerance_schedule(
         return relative if steps >= last_chance else min(relative, max(absolute, rounding))
 
     return tolerance
+
+
+def find_last_chance(stopping: Mapping[str, Any], diameter: int) -> int:
+    """Return the round from which agents settle for the relative tolerance, to stop before ``max_rounds``."""
+    return int(stopping.get("max_rounds", sys.maxsize)) - 2 * diameter - 3
 
 
 def undo_centring(offset: Estimate, bounds: InputRange) -> Estimate:

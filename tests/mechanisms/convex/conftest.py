@@ -14,7 +14,8 @@ def _leave_out_rules(monkeypatch, *later):
     rules = Clearing.rules
 
     def list_earlier_rules(self, spec):
-        return {key: value for key, value in rules(self, spec).items() if key not in later}
+        coarser = rules(self, spec) | {"settled_prices": True}
+        return {key: value for key, value in coarser.items() if key not in later}
 
     monkeypatch.setattr(Clearing, "rules", list_earlier_rules)
 
@@ -29,3 +30,9 @@ def earlier_search(monkeypatch):
 def earlier_choice(monkeypatch):
     """Give the agents the rules of version 0.19, under which their choice misses some smaller prices."""
     _leave_out_rules(monkeypatch, "tied_prices")
+
+
+@pytest.fixture
+def earlier_accuracy(monkeypatch):
+    """Give the agents the rules of version 0.20, under which small agents may be far off."""
+    _leave_out_rules(monkeypatch)

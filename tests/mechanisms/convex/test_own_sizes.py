@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from tests.mechanisms.convex import instances
 from vicinal.mechanisms.convex._evaluation.nearest_optimum import AgentOptimum
 from vicinal.mechanisms.convex._protocol import agent
@@ -45,11 +46,10 @@ def test_a_small_market_beside_a_large_one_is_right():
     assert measure_error(result, "small", 1e-3, 1e-3) < 1e-3
 
 
-def test_an_unsettled_small_market_beside_a_large_one_gets_a_notice_with_a_cure(earlier_search):
+def test_an_unsettled_small_market_beside_a_large_one_fails_with_a_cure(earlier_search):
     markets = market("large", 1e3, 1e3), market("small", 1e-3, 1e-3)
     result = clear(*markets)
-    (sentence,) = result.coarse_answers
-    assert result.passed
+    (sentence,) = list_coarse_answers(result)
     assert "of the limit small is off by" in sentence
     assert measure_error(result, "small", 1e-3, 1e-3) > 1e-3
     cured = clear(*markets, stopping={"tolerance": float(sentence.rpartition("= ")[2])})
@@ -58,13 +58,13 @@ def test_an_unsettled_small_market_beside_a_large_one_gets_a_notice_with_a_cure(
 
 
 @pytest.mark.extended("clears twice")
-def test_nearly_linear_costs_get_a_notice_with_a_cure():
+def test_unsettled_nearly_linear_costs_fail_with_a_cure(earlier_search):
     # Both start at the cost 20, and the second rises twice as fast, so they share the load of 70 by 2 to 1.
     generator = {"device": "generator", "high": 50.0, "linear": 20.0}
     agents = {f"g{k}": generator | {"quadratic": k * 1e-6} for k in (1, 2)}
     agents["load"] = {"device": "load", "power": 70.0}
     flat = {"agents": agents, "limits": {"balance": {"equal": 0.0}}}
-    (sentence,) = clear(flat).coarse_answers
+    (sentence,) = list_coarse_answers(clear(flat))
     cured = clear(flat, stopping={"tolerance": float(sentence.rpartition("= ")[2])})
     assert cured.passed
     assert cured.allocation["g1"][0] == pytest.approx(-70 * 2 / 3, rel=1e-3)
@@ -78,9 +78,8 @@ def test_each_market_follows_its_units_or_the_run_says_why_not(seed):
     # Both markets have one unit of money, but one of them may be worth much less.
     units = {name: (10.0 ** rng.integers(-3, 4), money * 10.0 ** rng.integers(-3, 4)) for name in "xy"}
     result = clear(*(market(name, *unit) for name, unit in units.items()))
-    assert result.passed
     for name, unit in units.items():
-        is_named = any(f"limit {name} " in text for text in result.numbers.get("coarse_answers", ()))
+        is_named = any(f"limit {name} " in text for text in list_coarse_answers(result))
         assert is_named == (measure_error(result, name, *unit) > 1e-3)
 
 
@@ -131,11 +130,18 @@ def small_beside_large(cost):
 
 @pytest.mark.extended(but=["0.06-4.0"])
 @pytest.mark.parametrize(("cost", "output"), [(0.06, 4.0), (0.081, 0.0), (0.1, 0.0)])
-def test_a_small_agent_beside_a_large_one_gets_a_notice_with_a_cure(cost, output):
+def test_a_small_agent_beside_a_large_one_is_accurate(cost, output):
     result = clear(small_beside_large(cost))
-    (sentence,) = result.coarse_answers
-    error = abs(result.allocation["small"][0] + output)
     assert result.passed
+    assert result.allocation["small"][0] == pytest.approx(-output, abs=4e-3)
+
+
+@pytest.mark.extended(but=["0.06-4.0"])
+@pytest.mark.parametrize(("cost", "output"), [(0.06, 4.0), (0.081, 0.0), (0.1, 0.0)])
+def test_an_unsettled_small_agent_beside_a_large_one_fails_with_a_cure(earlier_search, cost, output):
+    result = clear(small_beside_large(cost))
+    (sentence,) = list_coarse_answers(result)
+    error = abs(result.allocation["small"][0] + output)
     assert sentence.startswith(f"small's use of the limit balance is off by {error:.3g},")
     cured = follow_advice(small_beside_large(cost), sentence)
     assert cured.allocation["small"][0] == pytest.approx(-output, abs=4e-3)
@@ -169,12 +175,11 @@ def test_the_price_of_a_very_steep_cost_is_right():
 
 
 @pytest.mark.extended("compiles a model, and clears twice")
-def test_an_unsettled_price_of_a_very_steep_cost_gets_a_notice_with_a_cure(earlier_search):
+def test_an_unsettled_price_of_a_very_steep_cost_fails_with_a_cure(earlier_search):
     environment = exponential_plant(20, 11.0)
     result = clear(environment)
-    (sentence,) = result.coarse_answers
+    (sentence,) = list_coarse_answers(result)
     price = np.exp(11)  # the marginal cost of the load
-    assert result.passed
     assert sentence.startswith("a price of the limit balance is off by ")
     error = float(sentence.split("off by ")[1].split(",")[0])
     assert error == pytest.approx(abs(result.limit_prices["balance"][0] - price), rel=0.05)
@@ -202,13 +207,13 @@ def test_a_vehicle_shows_the_error_of_a_price_but_not_a_common_shift():
     assert optimum.measure_price_error(np.array([5.0, 5.0]), negligible=0.0) == pytest.approx([0, 0])
 
 
-def test_a_barely_used_plant_that_sets_the_price_gets_a_notice_with_a_cure():
+def test_an_unsettled_barely_used_plant_that_sets_the_price_fails_with_a_cure(earlier_search):
     # The third plant is content with any output, but the others leave it the last 500.
     plants = {"a": (0, 2.15e7), "b": (700, 2.6e5), "c": (2470, 9e4), "d": (2590, 1.6e5)}
     agents = {i: {"device": "generator", "linear": cost, "high": high} for i, (cost, high) in plants.items()}
     environment = balance(**agents, town={"device": "load", "power": 2.15e7 + 2.6e5 + 500})
     result = clear(environment)
-    (sentence,) = result.coarse_answers
+    (sentence,) = list_coarse_answers(result)
     assert sentence.startswith(
         f"c's use of the limit balance is off by {abs(result.allocation['c'][0] + 500):.3g},"
     )

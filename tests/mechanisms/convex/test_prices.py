@@ -55,7 +55,7 @@ def trade(bound, limit=None):
 
 
 def test_a_failure_names_the_wide_bound_and_one_that_works():
-    advice = re.search(r"bound 1e\+09 of outside .* write (\S+)", trade(1e9).verdict)
+    advice = re.search(r"bound 1e\+12 of outside .* write (\S+)", trade(1e12).verdict)
     result = trade(float(advice[1]))
     assert result.passed
     assert "wide_bound" not in result.numbers

@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from tests.runner.launch.stage import strike_in_rounds
 from vicinal.mechanisms.convex._evaluation import nearest_optimum
 from vicinal.mechanisms.convex._protocol import agent, newton, price_search
@@ -112,13 +113,8 @@ def is_right(result, problem):
     return bool((np.abs(list_prices(result) - right) <= 1e-3 * sizes).all())
 
 
-def list_coarse_answers(result):
-    assert result.passed, result.verdict
-    return [notice for notice in result.notices if notice.name == "coarse-answer"]
-
-
-def follow_advice(problem, search, notice):
-    return run(problem, search, {"stopping.tolerance": float(notice.rpartition("= ")[2])})
+def follow_advice(problem, search, sentence):
+    return run(problem, search, {"stopping.tolerance": float(sentence.rpartition("= ")[2])})
 
 
 @pytest.mark.parametrize(("dear", "room"), [(1000, 0.01), (3000, 0.01), (3000, 2)])
@@ -128,8 +124,8 @@ def test_a_cheap_towns_price_is_not_held_against_that_of_a_dear_city(dear, room)
     first, second = {"upper": 150 + room, "agents": ["town", "city"]}, {"upper": 130, "agents": ["city"]}
     problem = Problem(devices, {"limits": BALANCE | {"first": first, "second": second}}, [10, 0, dear - 10])
     result = run(problem)
-    if notices := list_coarse_answers(result):
-        result = follow_advice(problem, "newton", notices[0])
+    if sentences := list_coarse_answers(result):
+        result = follow_advice(problem, "newton", sentences[0])
     assert not list_coarse_answers(result)
     assert sum(list_prices(result)[:2]) == pytest.approx(10, rel=1e-3)
 
@@ -144,7 +140,7 @@ class TestTheSearch:
 
     @pytest.mark.extended(but=["0", "1", "6"])
     @pytest.mark.parametrize("seed", range(36))
-    def test_seeded_prices_that_pass_are_right_or_get_a_notice(self, seed):
+    def test_seeded_prices_that_pass_are_right(self, seed):
         rng = np.random.default_rng(seed)
         room, large = 10 ** rng.uniform(-3, 0), round(10 ** rng.uniform(2, 4))
         tied = tie(room / 10, large=large)
@@ -153,7 +149,7 @@ class TestTheSearch:
         result = run(problem, search)
         if problem is tied:  # any price up to the idle plant's cost is valid
             problem = tied._replace(prices=np.clip(list_prices(result), tied.prices, 60))
-        assert is_right(result, problem) or not result.passed or list_coarse_answers(result)
+        assert is_right(result, problem) or not result.passed
         assert search == "admm" or (result.passed and is_right(result, problem))
 
     @pytest.mark.extended(but=["0-0.001-line0", "0-0.001-line1"])
@@ -184,13 +180,12 @@ class TestTheSearch:
         ],
         ids=["line", "plant", "a large unit", "a small unit", "wide bound"],
     )
-    def test_a_run_with_ample_room_keeps_its_bits_and_rounds(self, request, problem, search):
+    def test_a_run_with_ample_room_takes_few_more_steps(self, request, problem, search):
         now = run(problem, search)
         request.getfixturevalue("earlier_search")
         before = run(problem, search)
         assert list_coarse_answers(now) == []
-        for key in ("rounds", "allocation", "limit_prices", "taxes"):
-            assert getattr(now, key) == getattr(before, key)
+        assert before.steps <= now.steps <= before.steps + 5
 
     @pytest.mark.parametrize(
         ("build", "rounds", "price"),
@@ -204,9 +199,9 @@ class TestTheSearch:
         assert (result.rounds, round(result.limit_prices["balance"][0], 2)) == (rounds, price)
 
     def test_it_takes_at_most_eight_more_steps(self, monkeypatch):
-        monkeypatch.setattr(price_search, "has_settled", lambda state, limits: True)
+        monkeypatch.setattr(price_search, "_must_settle", lambda task, state: False)
         steps = run(merit_order()).steps
-        monkeypatch.setattr(price_search, "has_settled", lambda state, limits: False)
+        monkeypatch.setattr(price_search, "_must_settle", lambda task, state: True)
         result = run(merit_order())
         assert (result.passed, result.steps) == (True, steps + 8)
 
@@ -237,10 +232,10 @@ class TestTheSearch:
 
         monkeypatch.setattr(newton._InteriorPoint, "run_predictor", spoil_once_optimal)
         result = run(merit_order())
-        assert (result.passed, result.steps) == (True, optimal_steps[0] + 8)
+        assert (len(list_coarse_answers(result)), result.steps) == (1, optimal_steps[0] + 8)
         assert result.limit_prices["balance"] == pytest.approx([30.16], abs=0.01)
 
-    def test_a_search_that_has_to_go_on_settles_with_the_margin_of_the_released_run(self):
+    def test_a_search_that_has_to_go_on_settles_with_the_margin_of_the_released_run(self, earlier_accuracy):
         # Without the margin it ends a step sooner, and the stores of version 0.19 do not replay.
         release = Path(__file__).parents[2] / "released/8b1a1265"
         stored = json.loads((release / "runs/merit/result.json").read_text())
@@ -253,7 +248,7 @@ class TestTheSearch:
         "problem",
         [three_buses(0.005), three_buses(0.1), merit_order(), barely_used_hour(), tie(), shedding()],
     )
-    def test_masked_sums_give_right_prices_or_a_notice(self, problem):
+    def test_masked_sums_give_right_prices_or_fail(self, problem):
         ring = list(zip(problem.devices, np.roll(list(problem.devices), 1).tolist(), strict=True))
         settings = {"overrides": {"privacy.sums": "masked"}, "lockstep": True, "out": False}
         result = vicinal.run(
@@ -298,11 +293,11 @@ class TestTheJudge:
         ],
         ids=["line", "plant", "hour", "tie"],
     )
-    def test_a_planted_price_gets_the_notice(self, monkeypatch, problem, wrong, search):
+    def test_a_planted_price_fails(self, monkeypatch, problem, wrong, search):
         plant_prices(monkeypatch, wrong)
-        notices = list_coarse_answers(run(problem, search))
-        assert notices
-        assert all("price of the limit" in notice for notice in notices)
+        sentences = list_coarse_answers(run(problem, search))
+        assert sentences
+        assert all("price of the limit" in sentence for sentence in sentences)
 
     @pytest.mark.parametrize("search", SEARCHES)
     def test_a_limit_with_room_may_have_no_price_even_if_no_other_has_one(self, monkeypatch, search):
@@ -312,10 +307,10 @@ class TestTheJudge:
         )
         assert list_coarse_answers(run(problem, search)) == []
         plant_prices(monkeypatch, [0.02, 0, 0, 0])
-        (notice,) = list_coarse_answers(run(problem, search))
-        assert notice.startswith("the price of the limit cable is off by ")
-        assert float(notice.split("off by ")[1].split(",")[0]) == pytest.approx(0.02, rel=0.01)
-        assert "its own size is only 0. " in notice
+        (sentence,) = list_coarse_answers(run(problem, search))
+        assert sentence.startswith("the price of the limit cable is off by ")
+        assert float(sentence.split("off by ")[1].split(",")[0]) == pytest.approx(0.02, rel=0.01)
+        assert "its own size is only 0. " in sentence
 
     def test_a_lines_unique_price_is_held_against_its_own_size(self, monkeypatch):
         # Both plants are marginal, so the line's price is 1020 - 1000. The error of 0.5 is 2.5 % of that, but
@@ -326,9 +321,9 @@ class TestTheJudge:
         problem = Problem(devices, {"limits": limits}, [1000, 20])
         assert list_coarse_answers(run(problem)) == []
         plant_prices(monkeypatch, [1000, 20.5])
-        (notice,) = list_coarse_answers(run(problem))
-        assert notice.startswith("the unique price of the limit line is off by 0.5,")
-        assert "its own size is only 20. " in notice
+        (sentence,) = list_coarse_answers(run(problem))
+        assert sentence.startswith("the unique price of the limit line is off by 0.5,")
+        assert "its own size is only 20. " in sentence
 
     @pytest.mark.parametrize("night", [2, 0.5, 0.25])
     def test_a_cheap_period_is_held_against_its_own_price(self, monkeypatch, night):
@@ -336,22 +331,26 @@ class TestTheJudge:
         devices = {"cheap": plant(night, 100), "dear": plant(100, 5000), "town": load([99.99, 3000])}
         problem = Problem(devices, {"periods": 2, "limits": BALANCE}, [night, 100])
         plant_prices(monkeypatch, [night + 0.02, 100])
-        (notice,) = list_coarse_answers(run(problem))
-        assert f"is off by 0.02, although its own size is only {night}. " in notice
+        (sentence,) = list_coarse_answers(run(problem))
+        assert f"is off by 0.02, although its own size is only {night}. " in sentence
+
+    def test_admm_goes_on_until_its_prices_are_right(self):
+        result = run(shedding(), "admm")
+        assert (result.passed, is_right(result, shedding())) == (True, True)
 
     @pytest.mark.extended("clears twice")
     @pytest.mark.parametrize("problem", [shedding(), three_buses(0.005)], ids=["plant", "line"])
-    def test_admm_gets_a_notice_whose_advice_works(self, problem):
+    def test_unsettled_admm_fails_with_advice_that_works(self, earlier_search, problem):
         result = run(problem, "admm")
-        (notice,) = list_coarse_answers(result)
+        (sentence,) = list_coarse_answers(result)
         assert not is_right(result, problem)
-        cured = follow_advice(problem, "admm", notice)
+        cured = follow_advice(problem, "admm", sentence)
         assert (list_coarse_answers(cured), is_right(cured, problem)) == ([], True)
 
     @pytest.mark.parametrize("build", [three_buses, merit_order, barely_used_hour])
     def test_the_advice_cures_the_earlier_search_too(self, earlier_search, build):
-        notice, *_ = list_coarse_answers(run(build()))
-        cured = follow_advice(build(), "newton", notice)
+        sentence, *_ = list_coarse_answers(run(build()))
+        cured = follow_advice(build(), "newton", sentence)
         assert (list_coarse_answers(cured), is_right(cured, build())) == ([], True)
 
     def test_an_unsolved_program_leaves_the_test_of_free_shifts(self, monkeypatch):

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from tests.mechanisms.convex.test_settled_prices import (
     BALANCE,
     SEARCHES,
     Problem,
     is_right,
-    list_coarse_answers,
     list_prices,
     load,
     merit_order,
@@ -108,8 +108,13 @@ def spoil_second_search(monkeypatch, spoil):
     monkeypatch.setattr(agent, "_search_and_refine", search_and_spoil)
 
 
+def list_missed_ties(result):
+    assert result.passed, result.verdict
+    return [notice for notice in result.notices if notice.name == "mechanism-caveat"]
+
+
 def read_verdict(result):
-    return result.price_choice, list_coarse_answers(result)
+    return result.price_choice, list_missed_ties(result)
 
 
 class TestTheJudge:
@@ -124,7 +129,7 @@ class TestTheJudge:
     def test_the_notice_has_the_worst_price_for_a_unit_of_energy_and_its_time(self, monkeypatch):
         skip_choice(monkeypatch, NEAREST_ZERO, [[15, 20]])  # for half an hour
         problem = full_plant(periods=2, hours=0.5, start="2026-01-05T18:00")
-        (notice,) = list_coarse_answers(run(problem))
+        (notice,) = list_missed_ties(run(problem))
         assert "the limit balance has the price 40 at 18:30, and could have 20." in notice
 
     @pytest.mark.parametrize(("price", "choice"), [(20.19, NEAREST_ZERO), (20.21, UNDECIDED)])
@@ -173,8 +178,9 @@ class TestTheJudge:
 
     def test_a_price_that_is_only_inaccurate_is_no_missed_tie(self, monkeypatch):
         skip_choice(monkeypatch, NEAREST_ZERO, 30.5)
-        choice, (notice,) = read_verdict(run(merit_order(spare=0.001)))
-        assert (choice, "is off by" in notice) == (NEAREST_ZERO, True)
+        result = run(merit_order(spare=0.001))
+        (sentence,) = list_coarse_answers(result)
+        assert (result.price_choice, "is off by" in sentence) == (NEAREST_ZERO, True)
 
     @pytest.mark.parametrize(("price", "choice"), [(8, NEAREST_ZERO), (12, UNDECIDED)])
     def test_the_tip_of_a_cone_supports_only_some_prices(self, monkeypatch, price, choice):
@@ -185,7 +191,7 @@ class TestTheJudge:
         skip_choice(monkeypatch, NEAREST_ZERO, price)
         result = run(Problem({0: buyer, 1: plant(20, 10)}, {"limits": BALANCE}, []), "admm")
         assert result.price_choice == choice
-        assert all("could have 8." in notice for notice in list_coarse_answers(result))
+        assert all("could have 8." in notice for notice in list_missed_ties(result))
 
     @pytest.mark.parametrize(("price", "choice"), [(3, NEAREST_ZERO), (12, UNDECIDED)])
     def test_the_tip_of_an_exponential_cone_supports_only_some_prices(self, monkeypatch, price, choice):
@@ -196,7 +202,7 @@ class TestTheJudge:
         skip_choice(monkeypatch, NEAREST_ZERO, price)
         result = run(Problem({0: buyer, 1: plant(20, 10)}, {"limits": BALANCE}, []), "admm")
         assert result.price_choice == choice
-        assert all("could have 3." in notice for notice in list_coarse_answers(result))
+        assert all("could have 3." in notice for notice in list_missed_ties(result))
 
     def test_a_cone_with_room_supports_no_other_price(self):
         # The buyer takes the plant's 5 of the 10 that it could, so the price is its value.
@@ -218,13 +224,15 @@ class TestTheJudge:
         result = run(problem)
         assert (is_right(result, problem), read_verdict(result)) == (True, (NEAREST_ZERO, []))
 
-    def test_the_advice_cures_a_miss_under_a_loose_tolerance(self):
+    def test_the_advice_cures_a_miss_under_a_loose_tolerance(self, earlier_accuracy):
         problem = full_plant(dear=22)
-        (notice,) = list_coarse_answers(run(problem, overrides={"stopping.tolerance": 1e-3}))
+        (notice,) = list_missed_ties(run(problem, overrides={"stopping.tolerance": 1e-3}))
         assert notice.endswith("set stopping.tolerance = 1e-06")
         assert is_right(run(problem, overrides={"stopping.tolerance": 1e-6}), problem)
 
-    def test_an_earlier_run_passes_its_check_and_gets_the_notice(self, monkeypatch, caplog):
+    def test_an_earlier_run_passes_its_check_although_it_has_missed_a_tie(
+        self, monkeypatch, earlier_accuracy
+    ):
         rules = Clearing.rules
 
         def rules_without_ties(self, spec):
@@ -240,7 +248,14 @@ class TestTheJudge:
         content["versions"]["vicinal"] = "0.19.0"
         meta.write_text(json.dumps(content))
         assert main(["check", str(meta.parent)]) == 0
-        assert "nearer to zero" in caplog.text
+
+    def test_a_missed_tie_that_version_0_20_has_stored_is_no_coarse_answer(self, monkeypatch):
+        skip_choice(monkeypatch, NEAREST_ZERO, 35)
+        path = Path(run(full_plant(), lockstep=True, out="earlier", plot=False).run_dir, "result.json")
+        content = json.loads(path.read_text())
+        content["coarse_answers"] = [content.pop("missed_tie")]
+        path.write_text(json.dumps(content))
+        assert "accuracy" not in [check.name for check in vicinal.open_run(path.parent).checks]
 
 
 class TestTheAgents:
@@ -303,7 +318,7 @@ class TestTheAgents:
 
     @pytest.mark.parametrize("search", SEARCHES)
     @pytest.mark.parametrize("build", [three_buses, merit_order])
-    def test_a_run_without_a_tie_keeps_its_bits_and_rounds(self, request, build, search):
+    def test_a_run_without_a_tie_keeps_its_bits_and_rounds(self, earlier_accuracy, request, build, search):
         now = run(build(), search)
         request.getfixturevalue("earlier_choice")
         before = run(build(), search)
@@ -329,6 +344,7 @@ class TestTheAgents:
         assert (choice, "nearer to zero" in notice) == (UNDECIDED, True)
 
 
+@pytest.mark.usefixtures("earlier_accuracy")  # a finer first search would leave nothing to do here
 class TestTheSecondSearch:
     def test_max_rounds_holds_for_each_search(self):
         # The first search takes 5 steps, and the second 7.

@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from vicinal.mechanisms.dynamic._protocol import policy, reachable_beliefs, sampling, solver
 from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame
 
@@ -108,16 +109,15 @@ def test_the_equilibrium_follows_each_players_unit_or_the_run_says_why_not(seed)
     assert (common.passed, common.numbers.get("coarse_answers")) == (True, None)
     assert measure_gains(rewards, common).max() < 1e-5
     result = play(rewards * units, stages=1)
-    assert result.passed
     is_off = measure_gains(rewards, result) > 1e-3 * np.ptp(rewards.reshape(2, -1), axis=1)
-    assert len(result.numbers.get("coarse_answers", ())) == is_off.sum()
+    assert len(list_coarse_answers(result)) == is_off.sum()
 
 
 @pytest.mark.parametrize(("unit", "constant"), [(1e-7, 0.0), (1.0, 1e7)])
-def test_a_player_whose_stake_is_hidden_gets_a_notice_with_a_cure(unit, constant):
+def test_a_player_whose_stake_is_hidden_fails_with_a_cure(unit, constant):
     usual = revealing_rewards(2.0)
     rewards = np.array([usual[0], unit * usual[1] + constant])
-    sentence = play(rewards, stages=1).coarse_answers[-1]
+    sentence = list_coarse_answers(play(rewards, stages=1))[-1]
     assert sentence.startswith("what b earns by its choices is off by")
     if "mechanism.tolerance" in sentence:
         cured = play(rewards, mechanism={"tolerance": float(sentence.rpartition("= ")[2])}, stages=1)

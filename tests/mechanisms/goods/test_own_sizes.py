@@ -10,6 +10,7 @@ import pytest
 from scipy.optimize import brentq
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from vicinal.mechanisms.goods import mechanism as goods
 from vicinal.mechanisms.goods._protocol.scales import without_own_scales
 from vicinal.mechanisms.goods._scenario import scalar_ranges
@@ -155,15 +156,14 @@ def test_an_unused_capacity_does_not_blur_the_shares(utility, capacity):
         ([[-0.02, -1]] * 3, [[0.7, 2e15], [0.8, 3e15], [1.8, 1e15]], "mechanism.solver"),  # lost in rounding
     ],
 )
-def test_a_coarse_level_gets_a_notice_whose_setting_cures_it(thetas, sigmas, key):
+def test_a_coarse_level_fails_with_a_setting_that_cures_it(thetas, sigmas, key):
     features = len(sigmas[0])
     utilities = [{"theta": theta, "sigma": sigma} for theta, sigma in zip(thetas, sigmas, strict=True)]
     problem = {"environment": {"features": features}, "warn": lambda text: None}
     coarse = run("public-goods", utilities, **problem)
-    (notice,) = coarse.notices
-    assert coarse.passed
-    assert notice.startswith("the level of feature 0 is off by")
-    value = json.loads(re.search(f"set {key} = ([^,]+)", notice)[1])
+    (sentence,) = list_coarse_answers(coarse)
+    assert sentence.startswith("the level of feature 0 is off by")
+    value = json.loads(re.search(f"set {key} = ([^,]+)", sentence)[1])
     cured = run("public-goods", utilities, **problem, overrides={key: value})
     assert (cured.passed, cured.notices) == (True, [])
     assert cured.allocation[0] == pytest.approx(
@@ -184,12 +184,12 @@ def test_rounding_is_no_peak_of_a_utility_that_only_falls(falling):
     assert [x for (x,) in result.allocation.values()] == pytest.approx([0, 2])
 
 
-def test_a_notice_calls_a_good_by_its_name():
+def test_a_failure_calls_a_good_by_its_name():
     # The water is lost in the rounding of the air.
     utilities = [{"theta": [-0.02, -1], "sigma": [sigma, 2e15]} for sigma in (0.7, 0.8, 1.8)]
     problem = {"capacities": [30, 3e15], "environment": {"names": ["water", "air"]}}
-    (notice,) = run("private-goods", utilities, **problem, warn=lambda text: None).notices
-    assert notice.startswith("a share of good water is off by")
+    (sentence,) = list_coarse_answers(run("private-goods", utilities, **problem, warn=lambda text: None))
+    assert sentence.startswith("a share of good water is off by")
 
 
 @pytest.mark.parametrize(

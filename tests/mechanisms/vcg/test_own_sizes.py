@@ -7,6 +7,7 @@ import pytest
 from scipy.optimize import minimize_scalar
 
 import vicinal
+from tests.mechanisms.coarse import list_coarse_answers
 from tests.mechanisms.vcg import problems, reference
 from vicinal.mechanisms.convex._protocol import vcg as devices
 from vicinal.mechanisms.goods._protocol import vcg as goods
@@ -96,27 +97,26 @@ def first_search_only(monkeypatch):
     )
 
 
-def test_taxes_that_are_off_against_their_own_size_get_a_notice_with_a_cure(monkeypatch):
+def test_taxes_that_are_off_against_their_own_size_fail_with_a_cure(monkeypatch):
     first_search_only(monkeypatch)
     result = run(public_good(1e3))
-    (sentence,) = result.coarse_answers
-    assert result.passed
+    (sentence,) = list_coarse_answers(result)
     assert sentence.startswith("a VCG tax is off by 0.0252, although its own size is only 0.0252")
     cured = run(public_good(1e3) | {"stopping": {"tolerance": float(sentence.rpartition("= ")[2])}})
     assert list(cured.taxes.values()) == pytest.approx(list_clarke_taxes(), abs=2.5e-5)
 
 
-def test_taxes_below_the_rounding_of_the_utilities_get_a_notice_with_a_cure():
+def test_taxes_below_the_rounding_of_the_utilities_fail_with_a_cure():
     # The utilities are about 1e12, and the level's error of a ten-thousandth moves each tax.
-    (sentence,) = run(public_good(1e6)).coarse_answers
+    (sentence,) = list_coarse_answers(run(public_good(1e6)))
     cured = run(public_good(1e6) | {"stopping": {"tolerance": float(sentence.rpartition("= ")[2])}})
     assert (cured.passed, cured.numbers.get("coarse_answers")) == (True, None)
     assert list(cured.taxes.values()) == pytest.approx(list_clarke_taxes(), abs=2.5e-5)
 
 
-def test_the_coarse_tax_of_a_small_agent_gets_a_notice(monkeypatch):
+def test_the_coarse_tax_of_a_small_agent_fails(monkeypatch):
     first_search_only(monkeypatch)
-    (sentence,) = run(public_good(0.0, (1.0, 1.0, 1e5))).coarse_answers
+    (sentence,) = list_coarse_answers(run(public_good(0.0, (1.0, 1.0, 1e5))))
     assert sentence.startswith("the VCG tax of a small agent is off")
 
 
@@ -173,3 +173,17 @@ def test_a_fault_in_the_markets_without_an_agent_fails(scenario, owner, name, ch
     monkeypatch.setitem(function.__globals__, "planted", lambda *arguments: change(original(*arguments)))
     monkeypatch.setattr(function, "__code__", (lambda *arguments: planted(*arguments)).__code__)  # noqa: F821
     assert [check.name for check in run(scenario).checks if check.verdict == "fail"] == ["vcg-payoffs"]
+
+
+def test_the_central_solvers_noise_is_no_tax_where_nothing_is_traded():
+    devices = {
+        "town": {"device": "load", "power": [0, 0]},
+        "wind": {"device": "generator", "high": [30, 40]},
+        "gas": {"device": "generator", "linear": 10, "high": 20, "ramp": 20},
+    }
+    environment = {"periods": 2, "price_cap": 2000, "limits": {"balance": {"equal": 0}}}
+    mechanism = {"name": "clearing", "payments": "vcg"}
+    problem = {"utilities": devices, "environment": environment}
+    result = vicinal.run({"town": ["wind", "gas"]}, mechanism, **problem, lockstep=True, out=False)
+    assert result.passed, result.verdict
+    assert list(result.taxes.values()) == pytest.approx([0, 0, 0], abs=1e-6)

@@ -1,4 +1,4 @@
-"""Find the averages that pass only because their tolerance is relative to a wide range of inputs."""
+"""Find the averages that meet their tolerance only because it is relative to a wide range of inputs."""
 
 from __future__ import annotations
 
@@ -23,12 +23,15 @@ if TYPE_CHECKING:
     from vicinal.node.consensus._analysis.reference_results import ConsensusProblem
 
 
-def describe_coarse_mean(problem: ConsensusProblem, values: list[list[float]], place: str) -> str | None:
-    """Describe the entry of a mean that is furthest off for its own size, if that calls for a notice.
+def describe_coarse_mean(
+    problem: ConsensusProblem, values: list[list[float]], place: str, *, is_cut_short: bool
+) -> str | None:
+    """Describe the entry of a mean that is furthest off for its own size, if it is off by too much.
 
     Args:
         values: each agent's estimate.
         place: the words that name the component, or "".
+        is_cut_short: whether the agents have settled for the tolerance, because their rounds ran out.
     """
     mean, low, high = np.array((problem.mean, problem.minimum, problem.maximum))
     estimates = np.array(values)
@@ -51,6 +54,8 @@ def describe_coarse_mean(problem: ConsensusProblem, values: list[list[float]], p
     cure = advise_tolerance(needed)
     if needs_own_run:
         cure += ", and average that entry in a run of its own"
+    if is_cut_short:
+        cure = "raise stopping.max_rounds, which has ended the run"
     quantity = f"entry {worst} of the mean" if len(mean) > 1 else "the mean"
     sentence = word_coarse_answer(quantity + place, abs(mean[worst]), errors[worst], cure)
     return count_other_entries(sentence, coarse.size - 1)

@@ -28,6 +28,7 @@ from vicinal.mechanisms.convex._protocol.price_search import (
     agree_on_scales,
     solve_linear_or_nan,
 )
+from vicinal.mechanisms.convex._protocol.settled_prices import SETTLING_MARGIN, is_small_move
 from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
 
 _MAX_STEPS = 3000
@@ -35,6 +36,13 @@ _ANDERSON_MEMORY = 10
 _PROOF_WAIT = 5  # iterations between two tests of optimality
 _PROBE_WAIT = 25  # iterations between two tests of infeasibility
 _PENALTY_WAIT = 20  # iterations between two changes of the penalty
+# Beyond an optimal state, the search aims at one that is so many times finer. It ends at the usual accuracy
+# if the prices have hardly moved since the last, and otherwise at the finest.
+_REFINEMENT = 10.0
+_USUAL_ACCURACY = 1e-8
+_FINEST_ACCURACY = 1e-10
+# It may take so many more steps while it lacks the usual accuracy, and afterwards as many as it has taken.
+_MAX_SETTLING_STEPS = 400
 
 
 def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any, None]:
@@ -54,17 +62,18 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
             least_turnover=float(scales.size.min()) / agents,
         )
     method, next_proof = _AdmmState(task, scales, squares, use_scale_sum / agents or 1.0), 0
+    tolerance, last_price = task.tolerance, np.zeros(limits.lower.shape)
     for step in range(1, _MAX_STEPS + 1):
         state = yield from method.solve_proximal_step(step)
         excess = limits.excess(state.load)
         violation = 0.0 if task.soft else largest_entry(np.abs(excess) / scales.size)
-        feasible = violation <= task.tolerance
+        feasible = violation <= tolerance
         slack = float(
             np.abs(
                 limits.monetary_value(state.price) - state.price * state.load + task.soft * np.abs(excess)
             ).sum()
         )
-        allowed = task.tolerance * state.turnover
+        allowed = tolerance * state.turnover
         # With soft limits, the search minimises the excess load. If that excess is small, tighten the
         # tolerance so that the excess still has a small relative error.
         if task.soft:
@@ -75,7 +84,11 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
             # Also test the sum of the positive regrets. Rounding can make one agent's regret negative, which
             # would cancel another agent's regret in the plain total.
             if total is not None and (gap := max(abs(total), gains) + slack) <= allowed:
-                state = replace(state, status="optimal", gap=gap, verified=regret <= allowed)
+                accuracy = max(gap / state.money, violation)
+                more = step if accuracy <= _USUAL_ACCURACY else _MAX_SETTLING_STEPS
+                state = replace(
+                    state, status="optimal", gap=gap, verified=regret <= allowed, settling_steps=more
+                )
         # Record the duality gap as the error of the search. The gap is known only in the last iteration, so
         # earlier iterations record ADMM's residual instead.
         error = (
@@ -85,10 +98,15 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
         )
         task.observe(program.use(state.z), max(error, violation))
         yield state
+        if state.status == "optimal":
+            has_settled = is_small_move(state, limits, last_price, state.price - last_price, SETTLING_MARGIN)
+            if accuracy <= (_USUAL_ACCURACY if has_settled else _FINEST_ACCURACY):
+                return
+            tolerance, last_price = max(max(error, violation) / _REFINEMENT, _FINEST_ACCURACY), state.price
         if step % _PROBE_WAIT == 0:
             if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(scales.size):
                 return
-            if task.suspicious and not feasible:
+            if task.suspicious and violation > task.tolerance:
                 # Test whether the shared limits can be met at all. Every agent ignores its cost and reduces a
                 # weighted sum of the limits' violations as far as it can. If that sum stays positive, the
                 # problem is infeasible. The weights are the direction in which the prices of an infeasible

@@ -47,6 +47,8 @@ def describe_coarse_trades(
         found, sizes = [amounts[i] for i in players], [promised[i] for i in players]
         if scale < smallest:
             cure = f"set the suppliers' capacities nearer to the trade, such as {100.0 * largest_trade:.0e}"
+            if "max_rounds" in stopping:  # a second, finer search begins only if that leaves ample room
+                cure = f"raise stopping.max_rounds = {stopping['max_rounds']}, or {cure}"
         else:
             needed = min(1e-4 * max(sizes) / scale, 1e-2 * stopping["tolerance"])
             cure = advise_tolerance(max(needed, _FINEST_TOLERANCE), current=stopping["tolerance"])
