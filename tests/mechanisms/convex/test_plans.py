@@ -128,11 +128,12 @@ def test_identical_cars_take_turns_on_a_cable_that_fits_one():
     assert [bill["bought"] for bill in result.bills.values()] == pytest.approx([8.28] * 3)
 
 
-def test_energy_that_no_charger_can_deliver_is_reported():
+def test_energy_that_no_charger_can_deliver_fails_the_run():
     agents = {"car": CAR | {"energy": 12.0}, "house": LOAD}
     result = run(instances.scenario(street(agents, 4, upper=[7.0, 4.0, 4.0, 4.0])))
     assert (result.bills["car"]["bought"], result.bills["car"]["missing"]) == pytest.approx((6, 6), abs=1e-4)
-    assert [check.reason[-3:] for check in result.checks if check.name == "missing-energy"] == ["car"]
+    assert not result.passed
+    assert "no room for all the energy of car" in result.verdict
 
 
 @pytest.mark.parametrize(
@@ -150,7 +151,7 @@ def test_a_need_that_no_whole_periods_meet_is_charged_and_billed_exactly(car, pl
     assert result.allocation["car"] == pytest.approx(plan, abs=1e-5)
     bill = result.bills["car"]
     assert bill["bought"] * car.get("efficiency", 1) == pytest.approx(car["energy"], abs=1e-5)
-    assert bill["total"] == pytest.approx(cost, abs=1e-5)
+    assert (bill["total"], result.cost) == pytest.approx((cost, cost + 0.6), abs=1e-5)
     assert main(["check", "run"]) == 0
 
 

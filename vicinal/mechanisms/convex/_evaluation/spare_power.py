@@ -38,3 +38,9 @@ def compute_tariff_cost(private_input: ClearingInput, use: Array) -> float:
     tariff = broadcast_to_vector(private_input["tariff"], len(use))
     export = broadcast_to_vector(private_input.get("export_price", tariff), len(use))
     return private_input["hours"] * float(np.where(use > 0, tariff, export) @ use)
+
+
+def compute_spare_cost(private_input: ClearingInput, result: ClearingResultData, use: Array) -> float:
+    """Return what the spare power in a planned ``use`` would cost at the supplier's prices."""
+    drawn = use - find_spare_power(private_input, result)
+    return compute_tariff_cost(private_input, use) - compute_tariff_cost(private_input, drawn)
