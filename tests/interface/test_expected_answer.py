@@ -96,7 +96,7 @@ def test_nodes_whose_ids_differ_from_their_names_get_their_own_answers(run):
 @pytest.mark.parametrize(
     ("private", "expected", "complaint"),
     [
-        (dict.fromkeys(GRAPH, np.inf), 1.0, "returned infinity, but expected is finite"),
+        (dict.fromkeys(GRAPH, np.inf), 1.0, "returned inf instead of 1"),
         (dict.fromkeys(GRAPH, np.array([1, np.inf])), [1, 2], "returned infinity, but expected is finite"),
         (dict.fromkeys(GRAPH, (1.0, 1.0)), 1.0, "returned an array of shape (2,)"),
         (dict.fromkeys(GRAPH, "1"), 1.0, 'returned "1"'),

@@ -45,6 +45,11 @@ def test_a_result_reads_back_with_its_stored_numbers_and_verdict(run):
     found = opened.result.as_dict()
     # A new version may correct or add checks, but must not remove any.
     assert {law["name"] for law in stored.pop("laws", ())} <= {law["name"] for law in found["laws"]}
+    # Versions up to 0.20 ended some verdicts with an empty count, and kept one number among the presentation.
+    if "verdict" in stored:
+        stored["verdict"] = stored["verdict"].removesuffix("; 0 agents did not converge")
+    if "sent_messages" in stored.get("presentation", {}):
+        stored["sent_messages"] = stored["presentation"].pop("sent_messages")
     compared = stored.keys() - {"finished", "errors", "regrets"}
     assert {key: found[key] for key in compared} == {key: stored[key] for key in compared}
     assert opened.result.passed == (run in RUNS and "forbidden_notices" not in stored)

@@ -185,7 +185,7 @@ DIRECTED_SOURCES = {
     "frame": (pd.DataFrame(RING, columns=["source", "target"]), RING),
     "dict": ({0: [], 1: [0], 2: [1]}, CHAIN),
     "triangular": (np.eye(3, k=1), CHAIN),
-    "labelled": (pd.DataFrame(np.eye(3, k=-1)).replace(0, np.nan), CHAIN),
+    "labelled": (pd.DataFrame(np.eye(3, k=1)).replace(0, np.nan), CHAIN),
     "symmetric": (1 - np.eye(2), BOTH_WAYS),
     "nx.Graph": (nx.path_graph(2), BOTH_WAYS),
 }

@@ -127,8 +127,10 @@ def test_a_scenario_has_integers_where_it_gives_them(topology, senders):
 def test_a_graphs_file_is_read_alike_by_a_scenario_and_by_run(tmp_path, text, senders):
     path = tmp_path / ("graph.csv" if "," in text else "graph.txt")
     path.write_text(text)
-    assert list_senders({"topology": {"file": str(path)}, "mechanism": DESCRIBE}) == senders
-    assert list_senders(path, agent=describe) == senders
+    keys = {"rows": "receivers"} if "," in text else {}
+    assert list_senders({"topology": {"file": str(path), **keys}, "mechanism": DESCRIBE}) == senders
+    overrides = {f"topology.{key}": value for key, value in keys.items()}
+    assert list_senders(path, agent=describe, overrides=overrides) == senders
 
 
 def test_a_row_of_a_matrix_says_whom_its_agent_listens_to():

@@ -1,10 +1,12 @@
 """Test that after a change, the `out` of a sweep is refused, and that without it a new sweep starts."""
 
+import contextlib
 import os
 import signal
 import subprocess
 import sys
 from pathlib import Path
+from unittest import mock
 
 import pyarrow.parquet as pq
 import pytest
@@ -12,6 +14,7 @@ import pytest
 import vicinal
 from tests.runner.user_module import user_module as user_module
 from vicinal.runner._sweep.storing import identity
+from vicinal.runner._sweep.storing.spot_check import SpotCheck
 
 MODEL = """
 import os, pathlib, random, vicinal
@@ -154,3 +157,16 @@ def test_a_sweep_that_is_killed_and_resumed_equals_one_that_ran_through():
     )
     assert resumed.equals(whole)
     assert whole["kept"].to_pylist() == [True] * 2 + [False] * 2 + [True] * 4
+
+
+@pytest.mark.parametrize(("flips", "is_stale"), [([1, 1, 1, 0], False), ([1] * 12, True)])
+def test_two_repeats_that_agree_by_chance_do_not_make_a_quick_run_stale(flips, is_stale):
+    def make_row(mean):
+        return {"error": None, "cpu_seconds": 0.01, "mean": float(mean)}
+
+    repeats = map(make_row, flips)
+    check = SpotCheck([lambda cell: next(repeats)] * 2)
+    cell = mock.Mock(_label="seed=0")
+    with pytest.raises(vicinal.UserError) if is_stale else contextlib.nullcontext():
+        check.require_same_result(Path("study"), {cell: make_row(0)}, [cell])
+    assert next(repeats, None) is None

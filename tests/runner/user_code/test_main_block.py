@@ -1,5 +1,6 @@
 """Test what counts of a module's block under ``if __name__ == "__main__":``, which no agent runs."""
 
+import functools
 import sys
 
 import pytest
@@ -51,12 +52,19 @@ def test_a_module_that_the_block_imports_is_bundled(model, tmp_path):
 
 @pytest.mark.parametrize("has_run", [False, True])
 def test_a_sweep_names_an_edited_file_of_the_block_only_if_the_block_has_run(
-    model, tmp_path, monkeypatch, caplog, has_run
+    model, tmp_path, monkeypatch, has_run
 ):
     module = model('__name__ == "__main__"')
     if has_run:
         monkeypatch.setattr(sys.modules["__main__"], "__file__", module.__file__, raising=False)
-    for content in ("first", "drawn again"):
-        (tmp_path / "first.png").write_text(content)
-        vicinal.sweep([(0, 1)], module.agent, lockstep=True, out="study", library="pyarrow")
-    assert ("first.png changed" in caplog.text) == has_run
+    sweep = functools.partial(
+        vicinal.sweep, [(0, 1)], module.agent, lockstep=True, out="study", library="pyarrow"
+    )
+    (tmp_path / "first.png").write_text("first")
+    first = sweep()
+    (tmp_path / "first.png").write_text("drawn again")
+    if has_run:
+        with pytest.raises(vicinal.UserError, match=r"first\.png"):
+            sweep()
+    else:
+        assert sweep() == first

@@ -16,6 +16,11 @@ if TYPE_CHECKING:
     from vicinal.runner._sweep.planning.grid import SweepCell
     from vicinal.runner._sweep.running.cell import MetricsRow
 
+# Repeats of a run with few possible outcomes can agree by chance. So a quick run that differs is repeated
+# this many more times, after which a fair coin refuses one sweep in 4,096. Both numbers are plain choices.
+_FURTHER_REPEATS = 10
+_QUICK_SECONDS = 1.0
+
 
 class SpotCheck:
     """The spot check of one call, which may try several folders.
@@ -39,7 +44,8 @@ class SpotCheck:
         if not usable:
             return
         cell = min(usable, key=lambda x: rows[x]["cpu_seconds"])
-        repeats = self._repeat(cell)
+        is_quick = rows[cell]["cpu_seconds"] < _QUICK_SECONDS
+        repeats = self._repeat(cell, _FURTHER_REPEATS if is_quick else 0)
         fresh = next(repeats)
         changed = _list_differences(rows[cell], fresh)
         if changed and not any(_list_differences(fresh, further) for further in repeats):
@@ -53,9 +59,9 @@ class SpotCheck:
                 "as a file, a package or an environment variable, or your code draws unseeded numbers",
             )
 
-    def _repeat(self, cell: SweepCell) -> Iterator[MetricsRow]:
+    def _repeat(self, cell: SweepCell, further: int) -> Iterator[MetricsRow]:
         repeats = self._repeats.setdefault(cell, [])
-        for number, repeat in enumerate(self._repeaters):
+        for number, repeat in enumerate([*self._repeaters, *[self._repeaters[0]] * further]):
             if number == len(repeats):
                 repeats.append(repeat(cell))
             yield repeats[number]
