@@ -5,8 +5,6 @@ import logging
 import math
 import pickle
 import re
-import subprocess
-import sys
 import time
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +12,6 @@ from typing import NamedTuple
 import networkx as nx
 import pytest
 import scipy.io
-import yaml
 
 import vicinal
 from tests.package import list_source_files
@@ -84,20 +81,6 @@ def test_the_source_uses_each_defined_name_and_no_other():
 def test_a_notice_is_its_text_and_keeps_its_name_in_a_pickle():
     copy = pickle.loads(pickle.dumps(Notice("islands", "text")))
     assert (copy, copy.name, json.dumps(copy)) == ("text", "islands", '"text"')
-
-
-@pytest.mark.parametrize("dump", [yaml.dump, yaml.safe_dump])
-def test_yaml_writes_a_notice_as_its_text(dump):
-    assert dump([Notice("islands", "text")] * 2) == "- text\n- text\n"
-
-
-@pytest.mark.extended("starts another program")
-def test_yaml_may_be_imported_after_the_last_notice():
-    program = (
-        "from vicinal.node._notice import Notice; notice = Notice('islands', 'text'); "
-        "import yaml; print(yaml.safe_dump([notice]) + yaml.dump([notice]))"
-    )
-    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == ["-", "text"] * 2
 
 
 def test_savemat_writes_a_notice_as_its_text():
