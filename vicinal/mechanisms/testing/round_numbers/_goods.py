@@ -39,7 +39,7 @@ def build_private_good_case(sampler: CaseSampler) -> Case:
         return {i: min(max((slope[i] - price) / curvature[i], low), high) for i in slope}
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
-        environment = {"capacities": [capacity * amount], "floor": "none"}
+        environment: dict[str, Any] = {"capacities": [capacity * amount], "floor": "none"}
         environment |= {key: x * amount for key, x in bounds.items()}
         return sampler.build_scenario(environment) | _build_quadratic_utilities(
             curvature, slope, amount, money
