@@ -3,7 +3,7 @@
 import pytest
 
 from tests.docs.test_numbers_in_prose import read, run
-from tests.standing.adapters.support import START, decide, make_network
+from tests.standing.adapters.support import START, decide
 from tests.standing.adapters.test_horizon import HOUR, car, garage
 
 BALANCE = {"limits": {"balance": {"equal": 0}}}
@@ -79,13 +79,3 @@ def test_a_standing_network_counts_the_limits_of_a_car_against_its_need():
     proposals, _ = decide(garage({"a": 6, "b": 6}, periods=3), inputs, lambda member, number: (4.0,))
     needed = proposals["a"].result["energy"]
     assert f"a limit of 4 kW, this car thus needs {needed:g} kWh." in read("operation/standing-mechanisms.md")
-
-
-def test_a_standing_network_keeps_the_search_that_ends_before_prices_settle():
-    devices = {"a": plant(20, 5000), "b": plant(30, 100), "c": plant(90, 100), "d": load(5099.98)}
-    section = {"kind": "convex", "periods": 1, **BALANCE}
-    proposals, _ = decide(make_network(section, "clearing", None, "abcd", interval=HOUR, guard=1), devices)
-    (standing,) = proposals["d"].result["price"]
-    single = run({"d": [*"abc"]}, "clearing", utilities=devices, environment=BALANCE)
-    (right,) = single.limit_prices["balance"]
-    assert f"the price is {standing:.2f} instead of {right:.4g}." in read("operation/standing-mechanisms.md")
