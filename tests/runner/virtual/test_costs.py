@@ -171,6 +171,31 @@ def test_a_message_takes_its_bytes_divided_by_the_bandwidth():
     assert_rounds_end_at(result, "b", [2, 4, 6])
 
 
+@pytest.mark.parametrize("body", [[1.0, 2.0], {"a": [1], "b": ([2],)}, {1, 2}, {1: 2.0}], ids=repr)
+@pytest.mark.parametrize("is_direct", [False, True])
+def test_the_tags_that_keep_a_type_take_no_bandwidth(body, is_direct):
+    def send(config):
+        yield Say(to=dict.fromkeys(config.neighbours, body)) if is_direct else Say(body)
+
+    def say_nothing(config):
+        yield Say()
+
+    options = {"virtual": True, "faults": {"bandwidth": 10, "latency": 0.5}}
+    result = run(send, [("a", "b")], **options)
+    ((_, size),) = list_costs(result)["a"]
+    assert result.seconds - run(say_nothing, [("a", "b")], **options).seconds == pytest.approx(size / 10)
+
+
+def test_a_list_takes_as_long_as_a_tuple_beside_a_stopping_rule():
+    def send(config):
+        while not config.all_settled(True):
+            yield Say([1.0, 2.0] if config.rules["is_list"] else (1.0, 2.0))
+
+    faults = {"bandwidth": 100, "latency": 0.5}
+    lists, tuples = (run(send, rules={"is_list": x}, virtual=True, faults=faults) for x in (True, False))
+    assert lists.seconds == tuples.seconds
+
+
 def test_a_slow_link_delays_its_direction_and_changes_no_result():
     link = {"links": [["a", "b"]], "bandwidth": AVERAGE_BYTES / 20}
     result = run(average, virtual=True, overrides={"faults.link": [link], "recovery.on_down": "continue"})

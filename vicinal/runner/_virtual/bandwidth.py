@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec, topics
+from vicinal.node._user_code.nodes import measure_tags
+from vicinal.node.protocol._stopping import is_settling
 
 if TYPE_CHECKING:
     from vicinal.broker._faults.link_queues import LinkQueues
@@ -20,8 +22,9 @@ def is_status_topic(topic: str) -> bool:
 class BandwidthModel:
     """The time that published messages spend on links of limited bandwidth.
 
-    As in a run's costs, only the bodies count, once for each link. Headers, statuses and retransmissions take
-    no time of their own, but wait for their turn. Otherwise heartbeats alone could fill a slow link.
+    As in a run's costs, only the bodies count, once for each link and without the tags that keep their types.
+    Headers, statuses and retransmissions take no time of their own, but wait for their turn. Otherwise
+    heartbeats alone could fill a slow link.
     """
 
     def __init__(self, queues: LinkQueues) -> None:
@@ -37,5 +40,11 @@ class BandwidthModel:
                 number = (message.incarnation, message.epoch, message.round)
                 if number > self._newest.get((sender, receiver), (-1, -1, -1)):
                     self._newest[sender, receiver] = number
-                    size += codec.measure_bodies(message)
+                    size += _measure_without_tags(message)
         return self._queues.enqueue(sender, receiver, size, now)
+
+
+def _measure_without_tags(message: codec.Message) -> int:
+    has_rule = is_settling(message.kind) and message.body is not None
+    body = message.body[0] if has_rule else message.body
+    return codec.measure_bodies(message) - measure_tags(body) - measure_tags(message.told)
