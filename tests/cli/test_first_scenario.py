@@ -43,9 +43,7 @@ def validator():
 def test_a_template_states_the_problem_of_its_example(name, validator):
     Path("mine.toml").write_text(text := build_template(name), "utf-8")
     validator.validate(tomllib.loads(text))
-    recommended = ["mechanism.rule=steady", "mechanism.lag=1"] if name == "apex-voting" else []
-    if name == "dynamic-game":
-        recommended = ["mechanism.quick=true"]
+    recommended = ["mechanism.quick=true"] if name == "dynamic-game" else []
     if name in ("private-goods", "summary"):
         recommended = ["environment.floor=0"]
     mine, example = load_scenario("mine.toml"), load_scenario(_find_example(name)[1], recommended)

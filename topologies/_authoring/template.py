@@ -149,7 +149,7 @@ def build_template(mechanism: str) -> str:
             lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
             for note in getattr(section, "template_notes", ()):
                 lines += _format_comment(note)
-            # A section may recommend values for new files where its defaults must stay for existing ones.
+            # A section may recommend values for new files that differ from its defaults.
             recommended = getattr(section, "template_values", {})
             lines += _format_section(section, {**data.get(name, {}), **recommended})
     return "\n".join(lines) + "\n"

@@ -1,7 +1,7 @@
 """Refine the fits of users' functions that are too coarse at the amounts that a market will trade.
 
 One polynomial may cover a whole capacity, and its error then grows with the function's value at the far end.
-A fit that is accurate enough stays as it is, so that its run keeps the bits of version 0.16.
+A fit that is accurate enough stays as it is, because a finer one takes time.
 """
 
 from __future__ import annotations
