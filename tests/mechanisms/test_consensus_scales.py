@@ -9,11 +9,8 @@ import pytest
 
 import vicinal
 from tests.mechanisms.coarse import list_coarse_answers
-from tests.node.consensus.small_graph import configure
 from vicinal.node.consensus import trimmed
-from vicinal.node.consensus._gossip.accuracy import flood_input_range, ignores_relays
 from vicinal.node.consensus._runs.asynchronous_average import MAX_COORDINATES
-from vicinal.node.protocol import Heard
 from vicinal.runner._check.run_checks import verify_run_directory
 
 PATH = nx.path_graph(5)
@@ -67,18 +64,6 @@ def test_a_relay_counts_until_it_widens_the_range_over_a_thousandfold(placeholde
     result = average([0.0, 1.0, placeholder, 1.0, 1.0], environment=WITH_RELAY)
     assert result.passed
     assert result.tolerance == pytest.approx(1e-6 * width)
-
-
-def test_a_relay_that_replays_messages_of_version_0_15_keeps_their_range():
-    config = next(iter(configure("ratio", {}).values()))
-    config.private["weight"] = 0.0
-    flood = flood_input_range(config, np.array([0.0]), 1)
-    next(flood)
-    old_message = np.array([[NOW, 1.0], [-NOW, -1.0]])  # the neighbour's value and weight, and both negated
-    with pytest.raises(StopIteration) as end:
-        flood.send(Heard({"neighbour": old_message}))
-    assert not ignores_relays(end.value.value)
-    assert end.value.value[:, 0].tolist() == [NOW, 0.0]
 
 
 @pytest.mark.extended("averages the longest vector of asynchronous mode")

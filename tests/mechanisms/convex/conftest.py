@@ -1,8 +1,11 @@
 """Fixtures for the tests of agents whose preferences are convex programs."""
 
+from dataclasses import replace
+
 import pytest
 
-from vicinal.mechanisms.convex.mechanism import Clearing
+from vicinal.mechanisms.convex import mechanism
+from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask
 
 
 @pytest.fixture(autouse=True)
@@ -10,29 +13,28 @@ def _in_temporary_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def _leave_out_rules(monkeypatch, *later):
-    rules = Clearing.rules
-
-    def list_earlier_rules(self, spec):
-        coarser = rules(self, spec) | {"settled_prices": True}
-        return {key: value for key, value in coarser.items() if key not in later}
-
-    monkeypatch.setattr(Clearing, "rules", list_earlier_rules)
+def weaken_search(monkeypatch, **changes):
+    """Switch off refinements of the price search, so that a test gets a coarse answer to judge."""
+    build = PriceSearchTask.from_input
+    monkeypatch.setattr(
+        PriceSearchTask, "from_input", lambda *given, **keys: replace(build(*given, **keys), **changes)
+    )
 
 
 @pytest.fixture
 def earlier_search(monkeypatch):
-    """Give the agents the rules of version 0.18, under which a search ends before its prices have settled."""
-    _leave_out_rules(monkeypatch, "settled_prices", "price_units", "tied_prices")
+    """Let a search end before its prices have settled."""
+    weaken_search(monkeypatch, settles=False, is_fine=False, resolves_ties=False)
+    monkeypatch.setattr(mechanism, "_state_settling", lambda limits: {})
 
 
 @pytest.fixture
 def earlier_choice(monkeypatch):
-    """Give the agents the rules of version 0.19, under which their choice misses some smaller prices."""
-    _leave_out_rules(monkeypatch, "tied_prices")
+    """Let the agents' choice miss some smaller prices."""
+    weaken_search(monkeypatch, is_fine=False, resolves_ties=False)
 
 
 @pytest.fixture
 def earlier_accuracy(monkeypatch):
-    """Give the agents the rules of version 0.20, under which small agents may be far off."""
-    _leave_out_rules(monkeypatch)
+    """Let a search end while small agents may be far off."""
+    weaken_search(monkeypatch, is_fine=False)

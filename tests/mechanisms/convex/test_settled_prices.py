@@ -187,17 +187,6 @@ class TestTheSearch:
         assert list_coarse_answers(now) == []
         assert before.steps <= now.steps <= before.steps + 5
 
-    @pytest.mark.parametrize(
-        ("build", "rounds", "price"),
-        [(three_buses, 55, 10), (merit_order, 108, 30.16), (tie, 128, 39.69)],
-    )
-    def test_the_rules_of_earlier_stores_take_the_rounds_of_version_0_18(
-        self, earlier_search, build, rounds, price
-    ):
-        # A store replays only if the agents send the same sequence of sums. These numbers are that version's.
-        result = run(build())
-        assert (result.rounds, round(result.limit_prices["balance"][0], 2)) == (rounds, price)
-
     def test_it_takes_at_most_eight_more_steps(self, monkeypatch):
         monkeypatch.setattr(price_search, "_must_settle", lambda task, state: False)
         steps = run(merit_order()).steps

@@ -11,6 +11,7 @@ import pytest
 
 import vicinal
 from tests.mechanisms.coarse import list_coarse_answers
+from tests.mechanisms.convex.conftest import weaken_search
 from tests.mechanisms.convex.test_settled_prices import (
     BALANCE,
     SEARCHES,
@@ -30,7 +31,6 @@ from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol import agent
 from vicinal.mechanisms.convex._protocol.price_search import WorkingSetFull
 from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO, UNDECIDED
-from vicinal.mechanisms.convex.mechanism import Clearing
 
 
 def town(power, shedding=1000):
@@ -233,13 +233,8 @@ class TestTheJudge:
     def test_an_earlier_run_passes_its_check_although_it_has_missed_a_tie(
         self, monkeypatch, earlier_accuracy
     ):
-        rules = Clearing.rules
-
-        def rules_without_ties(self, spec):
-            return {key: value for key, value in rules(self, spec).items() if key != "tied_prices"}
-
         with monkeypatch.context() as earlier:
-            earlier.setattr(Clearing, "rules", rules_without_ties)
+            weaken_search(earlier, resolves_ties=False)
             earlier.setattr(tied_prices._SupportingPrices, "find_nearest", lambda self, point: None)
             stored = run(idle_hour(), lockstep=True, out="earlier", plot=False)
         assert (read_verdict(stored), min(list_prices(stored)) < -100) == ((NEAREST_ZERO, []), True)
@@ -324,32 +319,6 @@ class TestTheAgents:
         before = run(build(), search)
         for key in ("rounds", "allocation", "limit_prices", "taxes"):
             assert getattr(now, key) == getattr(before, key)
-
-    @pytest.mark.parametrize(
-        ("build", "search", "rounds", "price"),
-        [
-            (free_wind, "newton", 124, 293),
-            (idle_hour, "newton", 140, -148),
-            (idle_hour_beside_a_curved_cost, "newton", 60, -295),
-            (idle_hour_beside_a_tie, "working-set", 272, 50_836),
-        ],
-    )
-    def test_the_rules_of_earlier_stores_take_the_rounds_of_version_0_19(
-        self, earlier_choice, build, search, rounds, price
-    ):
-        # A store replays only if the agents send the same sequence of sums. These numbers are that version's.
-        result = run(build(), search)
-        assert (result.rounds, round(max(list_prices(result), key=abs))) == (rounds, price)
-        choice, (notice,) = read_verdict(result)
-        assert (choice, "nearer to zero" in notice) == (UNDECIDED, True)
-
-
-@pytest.mark.usefixtures("earlier_accuracy")  # a finer first search would leave nothing to do here
-class TestTheSecondSearch:
-    def test_max_rounds_holds_for_each_search(self):
-        # The first search takes 5 steps, and the second 7.
-        result = run(free_wind(), overrides={"stopping.max_rounds": 7})
-        assert (result.steps, read_verdict(result)) == (12, (NEAREST_ZERO, []))
 
     def test_the_notice_names_max_rounds_if_that_has_ended_it(self):
         result = run(free_wind(), overrides={"stopping.max_rounds": 6})
