@@ -224,3 +224,9 @@ def test_how_a_file_was_read_is_in_the_report_and_is_no_notice(capsys):
     for report in (capsys.readouterr().out, result.report(), vicinal.open_run("run").report()):
         assert line in " ".join(report.split())
     assert main(["check", "run"]) == 0
+
+
+def test_irregular_clock_times_that_end_with_zero_each_last_until_the_next():
+    text = "time,kW\n06:00,2\n07:00,3\n08:00,0.5\n19:00,4\n20:00,0\n"
+    assert read(text)[0] == [0.5, 4, 0]
+    assert set(open_keys(text.replace("20:00,0", "20:00,1"))) == {"stamps", "gaps"}
