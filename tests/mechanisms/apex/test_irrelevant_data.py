@@ -380,3 +380,10 @@ def test_the_last_voter_of_a_handmade_sheet_may_bring_most_guests(mark, last, op
 def test_the_counts_of_a_handmade_sheet_are_told_from_its_last_voter(rows, options, tmp_path):
     scores, _ = read(tmp_path, f"Poll,Trip\n\n,Mon,Tue,Flat\n{rows}", options)
     assert list(scores) == ["Ada", "Ben", "Cem", "Dora"]
+
+
+def test_an_alternative_that_everybody_ranks_third_is_no_column_of_sums(tmp_path):
+    text = "Name,Tea,Gin,Rum\nA,1,2,3\nB,2,1,3\nC,1,2,3\n"
+    assert read(tmp_path, text, "--cells ranks")[0]["B"] == {"Gin": 1, "Tea": 0.5, "Rum": 0}
+    with pytest.raises(Invalid, match="ranks or scores"):
+        read(tmp_path, text)
