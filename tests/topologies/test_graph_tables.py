@@ -442,3 +442,11 @@ def test_a_table_with_the_index_of_pandas_gets_the_advice_to_name_its_columns():
     text = pd.DataFrame(table).to_csv()
     assert "unknown header name, type, hv_bus, lv_bus, mva; set columns" in refuse(text, "g.csv")
     assert read(text, "g.csv", columns=["hv_bus", "lv_bus"]) == ({"10 11", "11 12"}, "")
+
+
+@pytest.mark.parametrize("name", ["Ann de Vries", "Vries, Ann"])
+def test_a_name_that_recurs_at_the_other_end_settles_the_separator(name):
+    assert read(f"{name};Zoe Lee\nZoe Lee;Yan\nYan;{name}\n", "g.csv") == (
+        {f"{name} Zoe Lee", "Yan Zoe Lee", f"{name} Yan"},
+        "",
+    )

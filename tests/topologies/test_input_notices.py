@@ -219,3 +219,7 @@ def test_a_chosen_column_that_is_empty_in_all_rows_is_refused(load):
     assert load(table, {"utilities.columns": ["agent", "load", "cost"]}) == ([1, 7], [])
     # In the last place it shifts nothing.
     assert load(table, {"utilities.columns": ["load", "cost", "rating"]}) == ([1, 7], [])
+
+
+def test_four_agents_whose_numbers_count_from_zero_have_no_row_of_sums(tmp_path):
+    assert list_agents(tmp_path, "a;0;0\nb;1;10\nc;2;20\nd;3;30\n") == set("abcd")

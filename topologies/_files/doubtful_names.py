@@ -79,6 +79,9 @@ def _describe_second_separator(graph: GraphData, table: TableReading) -> str | N
     node = next((node for node in graph.nodes if " " in node or _SEVERAL_CELLS.search(node)), None)
     if node is None or mark in (" ", "\t"):
         return None
+    at_both_ends = {link.a for link in graph.links} & {link.b for link in graph.links}
+    if mark != "," and any(map(_SEVERAL_CELLS.search, at_both_ends)):
+        return None  # Pieces of lines that were split wrongly would not recur on the other side.
     lines = table.text.split("\n")
     body = table.rows[table.columns.row + 1 :]
     header = table.rows[table.columns.row][1] if table.columns.is_recognised else []

@@ -37,10 +37,16 @@ def refuse_unlabelled_sums(place: str, rows: Sequence[Row], key: str) -> None:
         return
     for mark in _list_decimal_marks(rows[-1]):
         are_sums = all(math.isclose(sum(x), last) for *x, last in _list_numeric_columns(rows, mark))
-        exceeds = (last > max(x, default=last) for *x, last in _list_numeric_columns(rows, mark))
-        if are_sums and sum(exceeds) > 1:
+        if are_sums and sum(map(_ends_with_leap, _list_numeric_columns(rows, mark))) > 1:
             got = f"{place} can be an agent, or the sums of the rows above it"
             raise invalid(key, got, 'the name "Total" for sums, or that agent higher up')
+
+
+def _ends_with_leap(column: Sequence[float]) -> bool:
+    """Does the last number exceed the others, without just counting on? 0, 1, 2, 3 ends with its sum."""
+    *above, last = column
+    counts_on = all(math.isclose(number * len(above), k * last) for k, number in enumerate(above))
+    return not counts_on and last > max(above)
 
 
 def _sums_up(number: float, others: Sequence[float]) -> bool:
