@@ -56,12 +56,6 @@ agent = "my_agent:agent"
 duration = 5
 eventually = ["my_agent:all_agree"]
 """)
-# A user's file must state the distribution that a bundled example leaves to its default.
-_DISTRIBUTIONS = {
-    "private-goods": ("utilities", "sigma", [10.0, 20.0]),
-    "apex-allocation": ("environment", "scores", [0.0, 1.0]),
-    "apex-matching": ("environment", "scores", [0.0, 1.0]),
-}
 # A protocol function decides for itself when to return, so the usual comments on [stopping] would mislead.
 _PROTOCOL_STOPPING = """
 # The run fails unless every return value is within tolerance * scale of the expected answer.
@@ -124,9 +118,9 @@ def all_agree(net):
 def build_template(mechanism: str) -> str:
     """Return a scenario for the mechanism as TOML. Raises ScenarioError if there is no example of it."""
     data, example = _find_example(mechanism)
-    if mechanism in _DISTRIBUTIONS:
-        name, key, ends = _DISTRIBUTIONS[mechanism]
-        data = {**data, name: {**data.get(name, {}), key: {"uniform": ends}}}
+    if draw := plugins.load_mechanism(mechanism)._template_draw:
+        name, key, low, high = draw
+        data = {**data, name: {**data.get(name, {}), key: {"uniform": [low, high]}}}
     completed = copy.deepcopy(dict(data))
     completed["mechanism"].setdefault("name", mechanism)
     name_mechanism_after_function(completed, Path())

@@ -18,7 +18,7 @@ def test_a_process_that_exits_in_order_as_the_duration_ends_has_not_died(code, d
         state = LaunchState([["a"], ["b"]], lambda agent, progress: None, lambda text: None)
         state.reports.update(a={}, b={})
         state.outcome.set_result(None)
-        loaded = SimpleNamespace(spec=SimpleNamespace(mechanism=SimpleNamespace(duration=0.0)))
+        loaded = SimpleNamespace(rules={"duration": 0.0})
         # The first process is gone, but the runner is still reading its last messages.
         await AsyncRunTimer(loaded, state, SimpleNamespace(pids={1: 1234})).end_at_duration()
         state.handle_host_exit(0, code)
