@@ -19,9 +19,10 @@ from vicinal.topologies.scenario import load_scenario
 
 ROOT = Path(__file__).parents[3]
 RING = {"topology": {"generator": "ring", "agents": 4}}
-TYPES = {"kind": "types", "valuation": "grid", "types": [1.0, 1.5], "cost": 0.1}
+TYPES = {"kind": "types", "valuation": "grid", "types": [1.0, 1.5], "cost": 0.1, "seed": 0}
 LINKS = {
     "kind": "network",
+    "valuations": {"seed": 0},
     "links": {
         "east": {"capacity": 4, "agents": ["a00", "a01", "a02"]},
         "west": {"capacity": 3, "coefficients": {"a02": 2, "a03": 1}},
@@ -34,22 +35,28 @@ MARKET = {"kind": "two-sided-market", "players": PLAYERS}
 ROUTED = {
     i: own | ({"edge": "e"} if "cost" in own else {"source": "s", "sink": "t"}) for i, own in PLAYERS.items()
 }
+DRAWN = {"scores": {"uniform": [0.0, 1.0]}}
 HUB, FEW = {"topology": {"links": "hub"}}, {"mechanism.rounds": 5}
 # The test case for each mechanism, as (an environment table or a scenario, overrides of its settings).
 CASES = {
-    "apex-voting": ({"kind": "alternatives", "alternatives": ["x", "y", "z"]}, FEW),
+    "apex-voting": ({"kind": "alternatives", "alternatives": ["x", "y", "z"], **DRAWN}, FEW),
     "apex-allocation": (
-        {"kind": "items", "items": ["x", "y"], "capacities": 2, "forbidden": {"a00": ["x"]}},
+        {"kind": "items", "items": ["x", "y"], "capacities": 2, "forbidden": {"a00": ["x"]}, **DRAWN},
         FEW,
     ),
-    "apex-matching": ({"kind": "partners", "alone": {"a01": 0.5}}, FEW),
-    "consensus": ({"kind": "consensus"}, {"mechanism.primitive": "metropolis"}),
+    "apex-matching": ({"kind": "partners", "alone": {"a01": 0.5}, **DRAWN}, FEW),
+    "consensus": ({"kind": "consensus", "seed": 0}, {"mechanism.primitive": "metropolis"}),
     "clearing": ("convex-street-3", {}),
-    "dynamic-game": ({"kind": "contribution", "players": ["a00", "a02"], "stages": 2}, {"mechanism.grid": 3}),
+    "dynamic-game": (
+        {"kind": "contribution", "players": ["a00", "a02"], "stages": 2, "prior": [0.5, 0.5]},
+        {"mechanism.grid": 3},
+    ),
     "typed game": ("run-or-rest-path-4", {"environment.stages": 2}),
     **dict.fromkeys(("fair", "fair-bayesian", "clarke", "peak-price"), (TYPES, {})),
-    **dict.fromkeys(("private-goods", "summary"), ({"capacities": [3, 5], "floor": 0}, {})),
-    "public-goods": ({"kind": "public-goods", "eta": 1.5}, {"stopping.tolerance": 1e-2}),
+    **dict.fromkeys(
+        ("private-goods", "summary"), ({"capacities": [3, 5], "floor": 0}, {"utilities.seed": 0})
+    ),
+    "public-goods": ({"kind": "public-goods", "eta": 1.5}, {"stopping.tolerance": 1e-2, "utilities.seed": 0}),
     **dict.fromkeys(("maxmin", "trading-post"), (NEEDS, HUB)),
     "unicast": (LINKS, {"stopping.tolerance": 1e-2}),
     **dict.fromkeys(
