@@ -158,3 +158,17 @@ def test_a_drawn_plan_keeps_its_limit_in_every_minute_at_the_least_cost(seed):
     assert plan.sum() / 60 == pytest.approx(energy)
     best = linprog(prices / 60, A_eq=[[1 / 60] * minutes], b_eq=[energy], bounds=[(0, x) for x in most])
     assert result.cost == pytest.approx(best.fun + prices @ use / 60, rel=1e-4)
+
+
+def test_a_series_in_utilities_keeps_its_name():
+    energies = METER.rename("kWh")
+    with pytest.raises(ScenarioError, match="its name says kWh"):
+        load(house=energies)
+    assert load(house={"data": energies, "unit": "kWh"}).agents["house"].power == [36, *[4] * 7]
+
+
+def test_a_series_in_utilities_keeps_its_gaps():
+    holed = METER.drop(METER.index[1])
+    with pytest.raises(ScenarioError, match='gaps = "zero" or "previous"'):
+        load(house=holed)
+    assert load(house={"data": holed, "gaps": "zero"}).agents["house"].power == [9, 0, *[1] * 6]
