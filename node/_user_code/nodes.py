@@ -25,8 +25,10 @@ from vicinal.node._user_code.instances import (
     to_plain_content,
 )
 from vicinal.node._user_code.instances import sort_members as sort_members
+from vicinal.node._user_code.oversize import FEW_ITEMS, NUMBER_TYPES, SHORT_TEXT, refuse_oversize
 
 if TYPE_CHECKING:
+    from vicinal.broker.codec import WireFormat
     from vicinal.node.protocol.agent_config import AgentConfig
 
 KEYS_TAG = "vicinal:keys"
@@ -40,6 +42,7 @@ _are_scalars = _LEAVES.issuperset
 _UNTOUCHED = _LEAVES | {ndarray}
 _are_texts = frozenset({str, bytes}).issuperset
 _TUPLE = {tuple}
+_SMALL_DEPTH = 3
 _CONTAINERS = (tuple, dict, list)
 _BODY_TAGS = (BODY_TAG, KEYS_TAG, LIST_TAG)  # with which a packed body can begin
 _TAGS_IN_INSTANCES = {"set": "vicinal:set", "frozenset": "vicinal:frozenset"}
@@ -127,9 +130,47 @@ def _select_attributes(
     }
 
 
+def pack_within(body: Any, wire: WireFormat) -> Any:
+    """Do as ``pack_keys``, but first refuse a body that is far too large for the format."""
+    kind = type(body)
+    if kind is float or kind is int:
+        return body
+    if kind in _CONTAINERS and (packed := _pack_small(body, _SMALL_DEPTH)) is not None:
+        return packed
+    refuse_oversize(body, wire)
+    return body if kind in _UNTOUCHED else pack_keys(body)
+
+
+def _pack_small(body: Any, depth: int) -> Any:
+    """Pack a tuple, list or dict whose shape shows that it is small, or return None. Most messages are."""
+    if len(body) > FEW_ITEMS or not depth:
+        return None
+    kind = type(body)
+    items = []
+    is_changed = False
+    for item in body.values() if kind is dict else body:
+        item_kind = type(item)
+        if item_kind in NUMBER_TYPES or (item_kind is str and len(item) <= SHORT_TEXT):
+            items.append(item)
+        elif item_kind in _CONTAINERS and (packed := _pack_small(item, depth - 1)) is not None:
+            items.append(packed)
+            is_changed = is_changed or packed is not item
+        elif item_kind is ndarray and item.nbytes <= SHORT_TEXT:
+            items.append(item)
+        else:
+            return None
+    if kind is tuple:
+        return tuple(items) if is_changed else body
+    if kind is list:
+        return (LIST_TAG, *items)
+    if _are_texts(map(type, body)):
+        return dict(zip(body, items, strict=True)) if is_changed else body
+    return (KEYS_TAG, tuple(body), tuple(items), is_changed) if _are_scalars(map(type, body)) else None
+
+
 def pack_keys(body: Any) -> Any:
     """Return a body whose keys, lists, sets and classes survive the codec, or the body itself if they do."""
-    # This runs for every message, so the flat ones come first.
+    # The flat ones come first, because they are the most frequent.
     if type(body) in _UNTOUCHED or (type(body) is tuple and _are_scalars(map(type, body))):
         return body
     if type(body) is dict and _are_scalars(map(type, values := tuple(body.values()))):

@@ -68,7 +68,7 @@ class ActingAgent(LoopAgent):
                 return self._say
         elif self._take_action(say):
             return self._say
-        return self._address(self._prepare(say, self.protocol, self._measurements))
+        return self._address(self._prepare(say))
 
     def complete_message(self) -> Say:
         if self._say is self._ordinary_say:  # it may get the validator of `all_settled`
@@ -128,7 +128,7 @@ class LoopWorld(LoopAgent):
         say = self._gradients.step(self.protocol, shown)
         if type(say.report) is not OrdinaryReadings:
             self.stage = None if say.to else ANY_KIND
-            return adapter.address(self._prepare(say, self.protocol, self._measurements))
+            return adapter.address(self._prepare(say))
         ids = adapter.nodes.ids
         say.to = {ids[node]: (inspected[0],) for node, inspected in say.report.by_agent.items()}
         say.record = None if say.record is None else self._measurements.flatten(say.record)
