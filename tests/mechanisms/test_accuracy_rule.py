@@ -41,9 +41,8 @@ def run_function(answer=(1e6, 0.0015), expected=(1e6, 0.001), **settings):
 
 def run_mean(**settings):
     balances = dict(enumerate([1e9, -4e8, -599_999_997.0]))  # their mean is 1
-    return run(
-        PATH, "consensus", private=balances, environment={"weights": dict.fromkeys(PATH, 1)}, **settings
-    )
+    push_sum = {"name": "consensus", "primitive": "ratio"}
+    return run(PATH, push_sum, private=balances, environment={"weights": dict.fromkeys(PATH, 1)}, **settings)
 
 
 def run_trimmed(overrides):

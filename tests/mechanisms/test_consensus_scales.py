@@ -118,7 +118,7 @@ def test_the_agents_go_on_until_a_mean_near_zero_is_accurate(problem):
 
 
 def test_a_mean_that_is_tiny_beside_its_inputs_fails_with_a_setting_that_cures_it():
-    problem = {"inputs": HUGE_BALANCES, "environment": EQUAL_WEIGHTS}
+    problem = {"inputs": HUGE_BALANCES, "mechanism": PUSH_SUM, "environment": EQUAL_WEIGHTS}
     cured = average(**problem, overrides=read_cure(average(**problem)))
     assert (cured.passed, cured.notices) == (True, [])
     assert list(cured.values.values()) == pytest.approx([1.0] * 5, rel=1e-3)

@@ -26,6 +26,7 @@ from vicinal.node.consensus._gossip.accuracy import (
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS, EdgeSchedule, uniform_from_key
 from vicinal.node.consensus._gossip.mixers import array_validator
 from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES, SCALAR_AVERAGES
+from vicinal.node.consensus._runs.relative_tolerance import tolerance_schedule
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
@@ -49,6 +50,24 @@ def needs_array_averaging(rules: Mapping[str, Any], private: Mapping[str, Any]) 
 def initial_mass(agent: AgentId, scaling: InputScaling) -> Vector:
     """Return an agent's weighted values, its weight, and the probe by which acceleration adapts."""
     return np.append(scaling.mass, uniform_from_key("probe", agent) - 0.5)
+
+
+def create_spread_test(
+    config: AgentConfig, scaling: InputScaling, bounds: Vector, agents: int, diameter: int
+) -> SpreadTest:
+    """Return the stopping test of a run in rounds, given the flooded range ``bounds`` of the inputs.
+
+    An accelerated average of single numbers follows ``tolerance_schedule``, as the scalar protocols do.
+    """
+    rules, low, high = config.rules, -float(bounds[-1, 0]), float(bounds[-2, 0])
+    has_aim = (
+        "accelerate" in rules and rules["stopping"].get("relative") and len(config.private["value"]) == 1
+    )
+    schedule = tolerance_schedule(config, (low, high), diameter) if has_aim else None
+    if schedule is None:
+        return SpreadTest(config, scaling, agents)
+    length = max(1, diameter)
+    return SpreadTest(config, scaling, agents, aim=lambda windows: schedule(windows * length) / (high - low))
 
 
 def message_validator(accepts_mass: shapes.Shape, size: int) -> shapes.Shape:
@@ -87,7 +106,7 @@ class ArrayAverage:
             bounds = yield from flood_input_range(self._config, block, self._diameter)
             self.ignored_relays |= ignores_relays(bounds)
             scaling = InputScaling(self._config, block, bounds)
-            test = SpreadTest(self._config, scaling, self._agents)
+            test = create_spread_test(self._config, scaling, bounds, self._agents, self._diameter)
             yield from self._average_block(block, scaling, test)
             *_, converged, stalled = test.state
             self.converged, self.stalled = self.converged and converged, self.stalled or stalled

@@ -16,7 +16,6 @@ from vicinal.node.consensus._gossip.accuracy import (
     MAX_RECORDED_COORDINATES,
     MIN_WEIGHT,
     InputScaling,
-    SpreadTest,
     estimate_measurements,
     ignores_relays,
     input_range_validator,
@@ -29,7 +28,12 @@ from vicinal.node.consensus._primitives.result import (
     ResultWithoutRelays,
     graph_size_measurements,
 )
-from vicinal.node.consensus._runs.array_average import initial_mass, message_validator, needs_array_averaging
+from vicinal.node.consensus._runs.array_average import (
+    create_spread_test,
+    initial_mass,
+    message_validator,
+    needs_array_averaging,
+)
 from vicinal.node.consensus._vectorised.flooding import FloodedMaxima, flood_maxima
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.block import BlockMessages, MemberMessages
@@ -64,7 +68,7 @@ def average_arrays(
     bounds = yield from _flood_input_range(list(configs.values()), edges, inputs, diameter)
     scalings = [InputScaling(*own, bounds) for own in zip(configs.values(), inputs, strict=True)]
     mass = np.array([initial_mass(*own) for own in zip(configs, scalings, strict=True)])
-    test = SpreadTest(first, scalings[0], agents)
+    test = create_spread_test(first, scalings[0], bounds, agents, diameter)
     chebyshev = create_accelerator(first.rules, mass)
     mixer = _VectorisedMixer(edges, mass.shape[1])
     estimates = _Estimates(inputs, scalings[0], mass)

@@ -58,6 +58,23 @@ def test_a_mean_reaches_a_tolerance_near_rounding():
     assert list(result.values.values()) == pytest.approx([mean] * 31, abs=1e-12, rel=0)
 
 
+@pytest.mark.parametrize(
+    ("values", "error"), [([1e6, 0, 1, 2, 3], 1e-6), ([1e9, -1e9, 1, 2, 3], 1e-5)], ids=["wide", "cancelling"]
+)
+def test_a_mean_of_wide_inputs_aims_at_an_absolute_error(values, error):
+    inputs = dict(enumerate(values))
+    result = vicinal.run(nx.path_graph(5), "consensus", private=inputs, lockstep=True, out=False)
+    assert (result.passed, result.primitive) == (True, "metropolis")
+    assert list(result.values.values()) == pytest.approx([sum(values) / 5] * 5, abs=error, rel=0)
+
+
+def test_a_mean_settles_for_the_relative_tolerance_before_its_round_limit():
+    call = {"private": dict(enumerate([1e9, 0, 1, 2, 3])), "lockstep": True, "out": False}
+    limited = vicinal.run(nx.path_graph(5), "consensus", **call, overrides={"stopping.max_rounds": 60})
+    assert limited.passed
+    assert limited.rounds < vicinal.run(nx.path_graph(5), "consensus", **call).rounds
+
+
 def test_a_stored_run_states_the_choice_and_a_refusal_says_how_to_undo_it(tmp_path):
     resolved = Path(average(nx.path_graph(3), out=tmp_path / "run").run_dir, "resolved.json")
     assert json.loads(resolved.read_text())["mechanism"].items() >= ACCELERATED.items()
