@@ -166,6 +166,19 @@ def test_a_new_scenario_forbids_negative_shares(mechanism, tmp_path):
     assert load_scenario(tmp_path / "new.toml").spec.environment.floor == 0
 
 
+@pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
+def test_a_new_scenario_says_how_to_read_a_table(mechanism, tmp_path):
+    path = tmp_path / "new.toml"
+    assert main(["new", str(path), "--mechanism", mechanism]) == 0
+    text = path.read_text()
+    assert 'replace these keys by file = "agents.csv"' in " ".join(text.replace("#", "").split())
+    rows = "".join(f"{i},-1,7\n" for i in load_scenario(path).private)
+    (tmp_path / "agents.csv").write_text(f"agent,theta,sigma\n{rows}")
+    before, after = text.split("\n[utilities]\n")
+    path.write_text(f'{before}\n[utilities]\nfile = "agents.csv"' + after[after.index("\n[") :])
+    assert all(own["sigma"] == [7] for own in load_scenario(path).private.values())
+
+
 # The order of players
 
 

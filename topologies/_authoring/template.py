@@ -28,7 +28,7 @@ _SECTIONS = {
     f"`edges`, or a graph `file`. Generators: {', '.join(GENERATORS)}.",
     "environment": "The problem to solve.",
     "utilities": "The agents' private utilities, by default theta x^2 + sigma x. "
-    'For your own, set file = "agents.csv" with the columns agent, theta and sigma.',
+    'For your own, replace these keys by file = "agents.csv", with the columns agent, theta and sigma.',
     "mechanism": "The rules that the agents follow.",
     "stopping": "When the run ends.",
 }
