@@ -75,12 +75,12 @@ def test_flow_updating_moves_both_ends_of_a_link_to_their_mean():
     assert mixer.send(("a",), 1) == {"a": (1, 3.0, 7.0)}
 
 
-@pytest.mark.parametrize(("relative", "tolerance"), [(True, 0.33), (False, [0.03, 0.01])])
+@pytest.mark.parametrize(("relative", "tolerance"), [(True, 33e-6), (False, [3e-6, 1e-6])])
 def test_the_range_of_each_coordinate_is_scaled_to_a_unit_interval_around_zero(relative, tolerance):
-    config = configure("ratio", {"tolerance": 0.33, "relative": relative})["a"]
+    config = configure("ratio", {"tolerance": 33e-6, "relative": relative})["a"]
     scaling = InputScaling(config, np.array([9.0, 73.0]), VECTOR_RANGE)
     assert scaling.mass.tolist() == [0.5, -0.5, 1.0]
-    assert scaling.tolerance == pytest.approx(tolerance)
+    assert scaling.allow_spread(np.zeros((2, 2))) == pytest.approx(tolerance)
 
 
 def test_agents_without_any_weight_have_no_mean():

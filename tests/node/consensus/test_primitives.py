@@ -20,7 +20,7 @@ from vicinal.topologies import ScenarioError
 VALUES = {"a": 0.0, "b": 1.0, "c": 2.0, "d": 13.0}
 EDGES = [["a", "b"], ["b", "c"], ["c", "a"], ["c", "d"]]
 NEIGHBOURS = {"a": ("b", "c"), "b": ("a", "c"), "c": ("a", "b", "d"), "d": ("c",)}
-REQUIRED_KEYS = {"trimmed": {"mechanism.f": 0, "stopping.max_rounds": 20}}
+REQUIRED_KEYS = {"trimmed": {"mechanism.f": 0, "stopping.max_rounds": 40}}
 # a feature -> the keys that ask for it, and the primitives that declare it
 FEATURES = {
     "plain": ({}, PRIMITIVES),
