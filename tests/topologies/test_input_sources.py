@@ -407,7 +407,7 @@ def test_an_agent_beside_a_table_is_planned_with_the_others():
     assert np.sum(list(result.allocation.values()), axis=0) == pytest.approx([15, 16, 16], abs=1e-3)
 
 
-@pytest.mark.parametrize("ceiling", [np.inf, np.nan, pd.NA, "plaster"], ids=str)
+@pytest.mark.parametrize("ceiling", [np.inf, np.nan, pd.NA, "plaster", True], ids=str)
 def test_an_attribute_that_is_no_number_is_no_bound(ceiling):
     assert (
         load(graph_with_bounds(ceiling), agent="private-goods", capacities=[9]).spec.environment.ceilings
