@@ -125,14 +125,14 @@ def test_a_flawed_function_is_refused_with_agent_and_amount(mechanism, function,
 @pytest.mark.parametrize(
     ("last", "arguments", "message"),
     [
-        (log1p, {"mechanism": "public-goods"}, "never falls"),
-        (lambda x: -3 * x, {"mechanism": "public-goods"}, "level 0, so the answer is not to provide"),
-        (lambda x: -x / 2, {"mechanism": {"name": "public-goods", "payments": "vcg"}}, "without 2 never"),
+        (log1p, {"agent": "public-goods"}, "never falls"),
+        (lambda x: -3 * x, {"agent": "public-goods"}, "level 0, so the answer is not to provide"),
+        (lambda x: -x / 2, {"agent": {"name": "public-goods", "payments": "vcg"}}, "without 2 never"),
         (log, {"capacities": [1, 2]}, "of 2 arguments"),
         (log, {"capacity": 1, "environment": {"floor": -1}}, "no negative floor"),
-        (log, {"capacity": 1, "mechanism": {"solver": "best-response"}}, "bounded curvature"),
+        (log, {"capacity": 1, "agent": {"solver": "best-response"}}, "bounded curvature"),
         ({"w": {"uniform": [1, 2]}}, {"capacity": 1}, "cannot be sampled"),
-        (lambda x: x, {"capacity": 1, "mechanism": "unicast"}, "is linear.*curvature.*private-goods"),
+        (lambda x: x, {"capacity": 1, "agent": "unicast"}, "is linear.*curvature.*private-goods"),
     ],
 )
 def test_a_problem_outside_the_theory_is_refused(last, arguments, message):

@@ -40,8 +40,8 @@ def excuse_replay(recorded_run: RecordedRun, check: Check) -> Check:
 
 def require_working_code(recorded_run: RecordedRun, error: Exception) -> None:
     """Raise ``UserError`` if an error may come from a user's code that was written for another version."""
-    version = find_other_version(recorded_run.directory)
-    if version and recorded_run.whole._user_code_paths() and not recorded_run.whole._placeholder_mechanism:
+    runs_user_code = recorded_run.whole._user_code_paths() and not recorded_run.whole._placeholder_mechanism
+    if runs_user_code and (version := find_other_version(recorded_run.directory)):
         raise refuse_outdated_code(recorded_run.directory, version, str(error)) from error
 
 
