@@ -472,7 +472,7 @@ def test_the_command_shows_the_network_that_it_has_written(tmp_path, capsys):
     assert entry_point.main(["compose", str(TREE), "--out", str(tmp_path / "project")]) == 0
     said = capsys.readouterr().out
     assert said.startswith("7 agents, 6 edges, tree, diameter 4")
-    assert "├─ a01" in said
+    assert "├── a01" in said
 
 
 def test_from_python(tmp_path):
