@@ -169,9 +169,13 @@ def drawn_function(config):
     log = []
     body = None
     step = 0
+    done = False
     while step < last_step:
-        if rules["settles"] and step > 2 and config.all_settled(own.random() < step / 8):
-            break
+        if rules["settles"] and step > 2:
+            # A condition that turns false again can fail the run, so only cases with mistakes have one.
+            done = own.random() < step / 8 or (done and rules["mistake_step"] < 0)
+            if config.all_settled(done):
+                break
         if not rules["settles"] and step >= ROUNDS:
             break
         say = draw_message(config, step, own, body)

@@ -137,7 +137,10 @@ def test_the_singular_of_a_keyword_is_a_misspelling_although_it_is_a_key(typed, 
 
 
 def draw(expression, **names):
-    return eval(expression, {"random": random, "np": np, **names}).random()
+    generator = eval(expression, {"random": random, "np": np, "seed": 1, **names})
+    if generator in (random, np.random):
+        generator.seed()
+    return generator.random()
 
 
 def draw_in_rounds(config):
@@ -160,11 +163,17 @@ def draw_in_world(config):
     ids=["rounds", "async", "world"],
 )
 def test_the_advised_generator_exists_and_is_of_the_same_library(agent, keywords, module):
-    (notice,) = run(PAIR, agent, rules={"agents": module, "world": module}, **keywords).notices
-    of_agents, of_world = re.search(r"such as (\S+?)(?:, and the world (\S+))?$", notice).groups()
-    assert (of_world is not None) == ("world" in keywords)
-    assert all(x.startswith("np.") == (module == "np.random") for x in (of_agents, of_world or of_agents))
-    assert run(PAIR, agent, rules={"agents": of_agents, "world": of_world or ""}, **keywords).notices == []
+    seeded = run(PAIR, agent, rules={"agents": module, "world": module}, **keywords)
+    assert not seeded.passed
+    (notice,) = seeded.notices
+    advice = r"draw from (\S+), or give each agent( and the world)? a generator of its own, such as (\S+\))"
+    given, names_world, own = re.search(advice, notice).groups()
+    assert (names_world is not None) == ("world" in keywords)
+    assert own.startswith(f"{module}.")
+    for of_agents in (given, own):
+        result = run(PAIR, agent, rules={"agents": of_agents, "world": own}, **keywords)
+        assert result.passed
+        assert result.notices == []
 
 
 FLOWS = {
