@@ -58,8 +58,8 @@ def holds(net):
     return True
 """
 TOPOLOGY = {"edges": [[2, 10], [10, 1], [1, 2]], "directed": True}
-# Messages follow the arrows between integer nodes, and a list arrives as a tuple, as on a network.
-SENDERS = {2: [(1,)], 10: [(2,)], 1: [(10,)]}
+# Messages follow the arrows between integer nodes.
+SENDERS = {2: [[1]], 10: [[2]], 1: [[10]]}
 
 
 @pytest.fixture(autouse=True)
