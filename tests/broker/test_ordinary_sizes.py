@@ -18,6 +18,7 @@ from vicinal.broker._body_size import (
     measure_integer,
     measure_vector,
 )
+from vicinal.node._user_code.nodes import pack_keys, unpack_keys
 
 WIRE = codec.FunctionFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)
@@ -65,7 +66,7 @@ def test_sizes_are_right_on_both_sides_of_each_change_of_header():
 @given(PARTS | contain(PARTS | contain(PARTS)))
 def test_an_ordinary_body_has_the_size_and_the_types_that_the_codec_gives(body):
     arriving, size, opener = inspect_body(body)
-    decoded = codec.unpack(codec.encode_body(body, WIRE), typed_arrays=True)
+    decoded = unpack_keys(codec.unpack(codec.encode_body(pack_keys(body), WIRE), typed_arrays=True))
     assert size == measure(body)
     # The codec's arrays are read-only until a receiver copies them.
     expected = describe(copy.deepcopy(decoded))

@@ -175,13 +175,13 @@ def test_agents_that_version_0_16_launched_keep_its_bits(tmp_path, monkeypatch):
     )
 
 
-def test_a_standing_network_keeps_the_rules_of_earlier_versions():
-    """Members with different rules refuse to run together."""
+def test_a_standing_network_has_the_rules_of_a_single_run():
     environment = backbone(SQUARE, [(0, 2), (2, 0)])
     for player in environment["players"].values():
         del player["cost" if "edge" in player else "valuation"]
     network = make_network(environment, "proportional-network", None, "ab", HUB)
-    assert network.adapter.rules.keys() == {"mechanism", "life", "stopping", "safeguarded"}
+    rules = network.adapter.rules
+    assert rules.keys() == {"mechanism", "life", "stopping", "safeguarded", "own_scales", "by_newton"}
 
 
 def test_a_stored_regret_may_be_that_of_coordinate_ascent():

@@ -67,7 +67,7 @@ def test_only_a_long_estimate_is_split_from_the_numbers_and_keeps_its_type():
         (0.99, 1000, codec.SIZE_LIMIT, "max_message_mib = 2"),
         (31.5, 0, codec.SIZE_LIMIT, "max_message_mib = 32"),
         (32, 0, codec.SIZE_LIMIT, "at most 32"),
-        (0.1, 0, None, "with `expected`"),
+        (0.1, 0, None, "if you give `expected`"),
     ],
 )
 def test_a_long_estimate_that_cannot_be_sent_is_left_out_with_advice(mib, numbers, limit, advice):
