@@ -21,7 +21,8 @@ def test_the_report_is_what_the_command_shows(capsys):
     assert "payment" in result.report()
 
 
-def test_a_metric_called_report_wins():
+def test_a_metric_called_report_leaves_the_method():
     result = vicinal.run(PAIR, count, lockstep=True, out=False)
     result.numbers["report"] = 7
-    assert result.report == 7
+    assert "graph: outcome" in result.report()
+    assert result.numbers["report"] == 7
