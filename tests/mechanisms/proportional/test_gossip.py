@@ -45,4 +45,4 @@ def test_players_need_their_own_graph():
     ):
         load_scenario(GOSSIP, ["topology.agents=14"])
     with pytest.raises(ScenarioError, match='expected links = "hub"'):
-        load_scenario(GOSSIP, ["mechanism.name=proportional"])
+        load_scenario(GOSSIP, ['mechanism={name="proportional"}'])

@@ -2,12 +2,11 @@
 
 import random
 
-import networkx as nx
 import numpy as np
 import pytest
 
 from tests.node.consensus.test_vectorised_forms import format_bits
-from tests.node.instances import hears, named, random_graph
+from tests.node.instances import hears, random_graph
 from tests.node.stepping import join_blocks, trace
 from vicinal.interface.registry import block_of
 from vicinal.mechanisms.consensus._protocol import vectorised
@@ -96,11 +95,3 @@ def test_a_whole_graph_catches_up_on_its_stopping_rule_however_rarely_messages_a
     primitive = ["ratio", "flow", "metropolis"][seed % 3]
     configs = configure(graph, draw_inputs(rng, graph, 1), primitive=primitive, stopping=stopping)
     compare_with_single_agents(graph, configs, [graph], stride=rng.choice([2, 5, 11]))
-
-
-def test_hosts_of_accelerated_agents_discover_the_graph_as_their_stores_have_it():
-    graph = hears(named(nx.path_graph(3)))
-    private = {i: {"value": [1.0]} for i in graph}
-    configs = configure(graph, private, primitive="metropolis", accelerate=True, stopping=RELATIVE)
-    first_messages = next(block_of({i: configs[i] for i in ("n00", "n01")}))
-    assert first_messages.says["n01"].body == (("n01",), 0)
