@@ -204,11 +204,8 @@ def test_a_sweep_judges_its_stored_rows_by_the_current_keys(scenario, caplog):
 @pytest.mark.processes
 @pytest.mark.extended("starts a broker")
 def test_a_name_travels_from_an_agents_process(scenario):
-    code = Path("sender.py")
-    code.write_text("import random\n" + code.read_text().replace("Point(1)", "random.random()"))
-    names = ["islands", "global-random"]
-    result = vicinal.run(scenario, overrides={"notices.strict": True, "notices.ignore": names}, hosts=1)
-    assert [notice.name for notice in result.notices] == names
+    result = vicinal.run(scenario, overrides={"notices.strict": True, "notices.ignore": BOTH}, hosts=1)
+    assert [notice.name for notice in result.notices] == BOTH
     assert result.passed
 
 
