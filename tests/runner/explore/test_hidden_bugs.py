@@ -272,12 +272,14 @@ def test_a_test_can_ignore_a_notice_by_its_name(tmp_path):
             "name", [pytest.param(x, marks=pytest.mark.vicinal_ignore(x)) for x in ("shared-state", "flood")]
         )
         def test_it(name):
-            vicinal.search([(0, 1)], observe, seeds=[0], eventually=[lambda net: net.results])
+            vicinal.search([(0, 1)], observe, seeds=[0], eventually=[lambda net: bool(net.results)])
         """
     (tmp_path / "test_it.py").write_text(textwrap.dedent(source))
     command = [sys.executable, "-m", "pytest", "--vicinal-strict", "--strict-markers"]
-    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
-    assert "test_it[flood]" in output
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    assert "1 failed, 1 passed" in output
+    assert "FAILED test_it.py::test_it[flood]" in output
+    assert "Failure: shared-state: agents have changed test_it.seen" in output
     assert "test_it[shared-state]" not in output
 
 

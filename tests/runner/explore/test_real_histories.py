@@ -46,7 +46,7 @@ def test_a_killed_client_loses_no_call_and_the_correct_store_passes():
 @pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_stale_read_after_a_crash_is_caught():
-    with pytest.raises(Failure, match=r"(?s)no order explains.*read\(\) -> \(1, b'one'\)  <- impossible"):
+    with pytest.raises(Failure, match=r"(?s)no order explains.*read\(\) -> \[1, b'one'\]  <- impossible"):
         vicinal.run(PAIR, register, rules={"stale": True}, eventually=[consistent])
 
 
