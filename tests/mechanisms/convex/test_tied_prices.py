@@ -320,6 +320,14 @@ class TestTheAgents:
         for key in ("rounds", "allocation", "limit_prices", "taxes"):
             assert getattr(now, key) == getattr(before, key)
 
+
+@pytest.mark.usefixtures("earlier_accuracy")  # a finer first search would leave nothing to do here
+class TestTheSecondSearch:
+    def test_max_rounds_holds_for_each_search(self):
+        # The first search takes 5 steps, and the second 7.
+        result = run(free_wind(), overrides={"stopping.max_rounds": 7})
+        assert (result.steps, read_verdict(result)) == (12, (NEAREST_ZERO, []))
+
     def test_the_notice_names_max_rounds_if_that_has_ended_it(self):
         result = run(free_wind(), overrides={"stopping.max_rounds": 6})
         choice, (notice,) = read_verdict(result)
@@ -341,21 +349,26 @@ class TestTheAgents:
         assert (choice, round(result.limit_prices["line"][0])) == (UNDECIDED, 293)
         assert "max_rounds" not in notice
 
-    @pytest.mark.processes
-    @pytest.mark.extended("starts other programs")
-    async def test_processes_give_the_bits_of_lockstep_if_the_root_crashes_in_it(self, monkeypatch, tmp_path):
-        # The second search takes the rounds from 120 to 165. The root is the agent with the smallest id.
-        expected = await asyncio.to_thread(run, free_wind(), lockstep=True, out="calm", plot=False)
-        spy = Spy(monkeypatch)
-        spy.hold("wind", 140, tmp_path)
-        recovery = ("recovery.restart=true", "recovery.durable=snapshot")
-        async with Live("calm/scenario.json", *recovery, out=tmp_path / "crash") as live:
-            await live.until(lambda: live.progress.get("town", {}).get("round", 0) >= 139, "the root waits")
-            os.kill(spy.pid_of("town"), signal.SIGKILL)
-            spy.let_go()
-            result = await live.result()
-        assert (result.mode, result.passed, result.restarts) == ("processes", True, 1)
-        for key in ("allocation", "limit_prices", "taxes", "steps", "price_choice"):
-            assert getattr(result, key) == getattr(expected, key)
-        reports = map(json.loads, (tmp_path / "crash/accounts.jsonl").read_text().splitlines())
-        assert max(report["replayed"] for report in reports) == pytest.approx(140, abs=2)
+
+@pytest.mark.processes
+@pytest.mark.extended("starts other programs")
+async def test_processes_give_the_bits_of_lockstep_if_the_root_crashes_in_the_second_search(
+    monkeypatch, tmp_path
+):
+    # This tolerance needs a second search, from round 132 to 183. The root is the agent with the smallest id.
+    call = {"overrides": {"stopping.tolerance": 1e-9}, "lockstep": True, "out": "calm", "plot": False}
+    expected = await asyncio.to_thread(run, free_wind(), **call)
+    assert (expected.steps, expected.price_choice) == (7 + 8, NEAREST_ZERO)
+    spy = Spy(monkeypatch)
+    spy.hold("wind", 140, tmp_path)
+    recovery = ("recovery.restart=true", "recovery.durable=snapshot")
+    async with Live("calm/scenario.json", *recovery, out=tmp_path / "crash") as live:
+        await live.until(lambda: live.progress.get("town", {}).get("round", 0) >= 139, "the root waits")
+        os.kill(spy.pid_of("town"), signal.SIGKILL)
+        spy.let_go()
+        result = await live.result()
+    assert (result.mode, result.passed, result.restarts) == ("processes", True, 1)
+    for key in ("allocation", "limit_prices", "taxes", "steps", "price_choice"):
+        assert getattr(result, key) == getattr(expected, key)
+    reports = map(json.loads, (tmp_path / "crash/accounts.jsonl").read_text().splitlines())
+    assert max(report["replayed"] for report in reports) == pytest.approx(140, abs=2)
