@@ -13,6 +13,8 @@ def scenario(theta, sigma, capacity=None, *, summary=False, amount=1.0, money=1.
     """
     ids = [f"a{k}" for k in range(len(theta))]
     environment = {"kind": "public-goods"} if capacity is None else {"capacities": [capacity * amount]}
+    if "floor" in bounds:
+        environment["floor"] = bounds.pop("floor")
     for key, values in bounds.items():
         pairs = zip(ids, np.broadcast_to(values, len(ids)), strict=True)
         environment[key] = {i: float(x * amount) for i, x in pairs if np.isfinite(x)}
