@@ -70,7 +70,7 @@ async def run_program(
         ...     time.sleep(3600)
         >>> async def agent(node):
         ...     await (mqtt_broker(node, show=True) if node.id == "broker" else run_program(main))
-        >>> net = vicinal.Simulation({"broker": ["sensor"]}, agent, intercept=True).run()
+        >>> net = vicinal.Simulation({"broker": ["sensor"]}, agent, intercept=True, duration=5).run()
         >>> net.states["broker"]["retained"]
         {'door': 'open'}
     """
