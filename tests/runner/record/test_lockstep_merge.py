@@ -20,6 +20,7 @@ from vicinal.runner._record.measurements import arrow, chunks, downsampling, par
 from vicinal.runner._record.recording import lockstep_recorder
 
 ACCELERATED = {"name": "consensus", "primitive": "metropolis", "accelerate": True}
+RATIO = {"name": "consensus", "primitive": "ratio"}
 FLUSH_VALUES = 300
 
 
@@ -32,7 +33,7 @@ def low_thresholds(monkeypatch):
     monkeypatch.setattr(parquet, "_SAMPLE_ABOVE", 500)
 
 
-def average(out, mechanism="consensus", seed=0, weights=None, **overrides):
+def average(out, mechanism, seed=0, weights=None, **overrides):
     """Average on a path, and return the result and the stored record."""
     graph = nx.path_graph(
         12 if mechanism is ACCELERATED else 6
@@ -65,7 +66,7 @@ def run_singly_and_merge_by_reading(monkeypatch):
 def test_arrays_leave_the_record_and_the_numbers_of_single_agents(tmp_path, monkeypatch, seed, kept):
     rng = random.Random(seed)
     weights = dict(enumerate([1.0, *rng.choices([0.0, 0.01, 30.0], k=11)])) if seed % 4 == 2 else None
-    problem = ACCELERATED if seed % 2 == 0 else "consensus", seed, weights
+    problem = ACCELERATED if seed % 2 == 0 else RATIO, seed, weights
     settings = {"thin_above": rng.choice([0, 700]) if kept == "thinned" else 10**6}
     with monkeypatch.context() as patch:
         patch.setattr(parquet, "SortedScan", Mock(side_effect=AssertionError("the chunks are read back")))
