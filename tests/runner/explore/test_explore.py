@@ -70,7 +70,9 @@ def list_messages(world):
 @pytest.mark.parametrize("name", ["metronome", "2pc"])
 def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
     graph, agent, _ = PROTOCOLS.get(name, ([("a", "b"), ("b", "c")], metronome, {}))
-    setup, rng = build_setup(graph, agent, duration=1.2, fifo=fifo)[0], random.Random(0)
+    # A search completes the final snapshot only for a condition that could read it.
+    setup = build_setup(graph, agent, duration=1.2, fifo=fifo, eventually=[lambda net: True])[0]
+    rng = random.Random(0)
     planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, early_share=0)
     classifier, strikes = StepClassifier(setup.configs), 0
     for number in range(26):
