@@ -172,6 +172,8 @@ def write(config):
 @pytest.mark.parametrize("options", [(), ("--lockstep",)], ids=["processes", "lockstep"])
 def test_an_open_stream_of_arrow_is_completed(vicinal, tmp_path, options):
     (tmp_path / "streams.py").write_text(WITH_ARROW)
-    finished = vicinal("run", write_scenario(tmp_path), "--set=mechanism.agent=streams:write", *options)
+    # STREAMS only keeps the streams open.
+    settings = ("--set=mechanism.agent=streams:write", '--set=notices.ignore=["shared-state"]')
+    finished = vicinal("run", write_scenario(tmp_path), *settings, *options)
     assert finished.code == 0, finished.err
     assert gzip.decompress((tmp_path / "a.arrow.gz").read_bytes()) == b"row"
