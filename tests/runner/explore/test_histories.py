@@ -49,6 +49,15 @@ def fits_by_brute_force(ops, model):
     return False
 
 
+def check_history_that_fits(ops, model):
+    """Expect a pass, unless no operation has returned, so that there is nothing to test."""
+    if any(op.returned is not None for op in ops):
+        check_linearizable(ops, model)
+    else:
+        with pytest.raises(AssertionError, match="nothing was tested: no operation returned"):
+            check_linearizable(ops, model)
+
+
 def draw_operation(rng, model):
     called, (x, y) = rng.randrange(8), rng.choices("01", k=2)
     calls = [
@@ -66,17 +75,15 @@ def draw_operation(rng, model):
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("model", [Register(), KeyValue(), Queue()], ids=lambda model: type(model).__name__)
-def test_the_checker_agrees_with_brute_force(model, caplog):
+def test_the_checker_agrees_with_brute_force(model):
     rng = random.Random(0)
-    good = all_open = 0
+    good = 0
     for _ in range(600):
         ops = [draw_operation(rng, model) for _ in range(rng.randint(1, 6))]
         if fits_by_brute_force(ops, model):
             good += 1
-            all_open += all(op.returned is None for op in ops)
-            check_linearizable(ops, model)
+            check_history_that_fits(ops, model)
             continue
         with pytest.raises(AssertionError, match="<- impossible"):
             check_linearizable(ops, model)
@@ -84,7 +91,6 @@ def test_the_checker_agrees_with_brute_force(model, caplog):
             culprit = _Search(model, 10**6).find_culprit(ops)
             assert not fits_by_brute_force(_shorten(_Search(model, 10**6), ops, culprit), model)
     assert 120 < good < 480
-    assert caplog.text.count("not checked: no operation returned") == all_open
 
 
 class OwnRegister(Register):
@@ -103,24 +109,21 @@ def draw_write_or_append(rng, values):
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("values", [["a", "b"], ["a", "ab", ""], [(1,), (2,)], [1, 2]], ids=str)
-def test_skipping_open_operations_changes_no_verdict(values, caplog):
+def test_skipping_open_operations_changes_no_verdict(values):
     rng = random.Random(0)
-    good = all_open = 0
+    good = 0
     for _ in range(600):
         ops = [draw_write_or_append(rng, values) for _ in range(rng.randint(2, 6))]
         if rng.random() < 0.3:
             ops = [op for op in ops if op.name != "append"]
         if fits_by_brute_force(ops, KeyValue()):
             good += 1
-            all_open += all(op.returned is None for op in ops)
-            check_linearizable(ops, KeyValue())
+            check_history_that_fits(ops, KeyValue())
         else:
             with pytest.raises(AssertionError, match="<- impossible"):
                 check_linearizable(ops, KeyValue())
     assert 120 < good < 480
-    assert caplog.text.count("not checked: no operation returned") == all_open
 
 
 @pytest.mark.parametrize("name", ["write", "append"])
