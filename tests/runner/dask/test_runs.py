@@ -197,7 +197,9 @@ def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, m
         "import os\n"
         "from vicinal.mechanisms import Say\n"
         "def agent(config):\n"
-        "    yield Say(1.5, to={'nobody': 1})\n"
+        "    yield Say(1.5)\n"
+        "    if config.agent == 'a':\n"
+        "        yield Say(to={'b': 2.5})\n"
         "    return int(os.environ['OPENBLAS_NUM_THREADS'])\n"
     )
     Path("pair.toml").write_text(
@@ -207,8 +209,8 @@ def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, m
     printed = capsys.readouterr()
     result = json.loads(printed.out)
     assert result["values"] == {"a": 1, "b": 1}
-    assert "agent a sent a message to 'nobody'" in " ".join(printed.err.split())
-    assert read_costs(Path(result["run_dir"])).bytes.tolist() == [9, 9]
+    assert "agent a sent a message to b, which had returned" in " ".join(printed.err.split())
+    assert read_costs(Path(result["run_dir"])).bytes.tolist() == [9, 9, 9]
 
 
 @pytest.mark.extended("starts real processes")
