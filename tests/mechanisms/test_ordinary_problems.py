@@ -21,14 +21,13 @@ def run(utilities, **arguments):
 
 
 @pytest.mark.parametrize("rule", ["fast", "newton", "proved"])
-def test_a_tax_that_rests_on_another_price_than_the_planners_gets_a_notice(rule):
+def test_a_tax_may_rest_on_another_price_than_the_planners(rule):
     mechanism = {"name": "unicast", "balance": "weak", "prices": rule}
     result = run([{"w": 10}, {"w": 1}], capacities=[3], agent=mechanism)
-    (notice,) = result.notices
-    assert result.passed
-    assert "2.5" in notice  # the slope of 10 log(1 + x) at 3
-    assert f"{result.taxes[0] / 3:.4g}" in notice
-    assert not run([{"w": 3}, {"w": 2}], capacities=[3], agent=mechanism).notices
+    assert (result.passed, result.notices) == (True, [])
+    assert result.link_prices["good-0"] == pytest.approx(2.5)  # the slope of 10 log(1 + x) at 3
+    assert result.quoted_prices["good-0"] == pytest.approx(result.taxes[0] / 3, rel=1e-4)
+    assert result.quoted_prices["good-0"] < 2.4
 
 
 def test_a_cost_of_zero_gives_what_a_line_without_a_slope_gives():
