@@ -130,10 +130,10 @@ def test_an_error_blames_the_option_that_set_the_value(tolerance, agents, blamed
 
 @pytest.mark.extended("a further sweep")
 def test_the_islands_of_a_file_are_named_once(caplog):
-    Path("g.csv").write_text("i,j\n0,1\n")
+    Path("g.csv").write_text("i,j\n0,1\n2,3\n")
     vicinal.sweep("g.csv", apply_rules, rules=RULES, lockstep=True)
     (notice,) = list_notices(caplog)
-    assert "may be a header" in notice
+    assert "2 islands {0, 1}, {2, 3}. g.csv was read as" in notice
 
 
 def test_the_column_of_a_grid_keeps_text_that_only_resembles_numbers():
