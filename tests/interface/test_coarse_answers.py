@@ -20,9 +20,11 @@ from vicinal.interface._coarse_answers import (
 )
 from vicinal.runner._check.run_checks import verify_run_directory
 
+UNACCELERATED = {"mechanism.primitive": "ratio"}  # the default would find the small mean accurately
 BALANCES = {
     "private": dict(enumerate([1e9, -4e8, -599_999_997.0])),  # their mean is 1
     "environment": {"weights": dict.fromkeys(range(3), 1)},
+    "overrides": UNACCELERATED,
     "lockstep": True,
 }
 FLAW = "the mean is off by"
@@ -89,7 +91,7 @@ def test_a_coarse_answer_fails_a_sweep_also_when_it_resumes(tmp_path):
 
 
 def test_a_run_that_fails_otherwise_does_not_blame_the_tolerance():
-    cut_short = BALANCES | {"overrides": {"stopping.max_rounds": 2}}
+    cut_short = BALANCES | {"overrides": UNACCELERATED | {"stopping.max_rounds": 2}}
     result = vicinal.run(nx.path_graph(3), "consensus", **cut_short, out=False)
     assert (result.passed, FLAW in result.verdict) == (False, False)
 
@@ -97,7 +99,7 @@ def test_a_run_that_fails_otherwise_does_not_blame_the_tolerance():
 @pytest.mark.extended("splits a network in virtual time")
 def test_each_component_is_held_against_its_own_mean(tmp_path):
     inputs = dict(enumerate([1e9, -4e8, -599_999_997.0, 5.0, 1e9, 2e9]))
-    overrides = {
+    overrides = UNACCELERATED | {
         "recovery.on_down": "continue",
         "faults.event": [{"kind": "leave", "agents": ["3"], "at": 0.0}],
     }
