@@ -26,6 +26,7 @@ from vicinal._cli import entry_point
 
 # The warnings that a page may give without showing them: a part of the text -> the reason.
 UNSHOWN_WARNINGS = {
+    "finished, not checked": "it is the verdict of a compared mechanism that has no check",
     "the images will have Python": "it depends on the reader's Python",
     "all_agree: needs --virtual": "the guide explains that only a simulation checks `always`",
     " periods of 15 min, from ": "every run on meter files says how it has read them",

@@ -114,17 +114,22 @@ def test_async_agents_are_refused_by_the_key_that_names_them(path, key):
         load_network(path)
 
 
+# A network file is public, so it states no seed for the inputs.
+PUBLIC_LINKS = {key: value for key, value in LINKS.items() if key != "valuations"}
+PUBLIC_TYPES = {key: value for key, value in TYPES.items() if key != "seed"}
+
+
 @pytest.mark.parametrize(
     ("section", "name", "fallback", "message"),
     [
         (MARKET, "proportional-gossip", None, "players.a00.*public"),
-        (TYPES | {"counts": [2, 2]}, "fair", None, "counts.*public"),
-        (LINKS | {"valuations": {}}, "unicast", None, "valuations.*public"),
-        (LINKS, "linear", {}, "cannot guarantee"),
+        (PUBLIC_TYPES | {"counts": [2, 2]}, "fair", None, "counts.*public"),
+        (PUBLIC_LINKS | {"valuations": {}}, "unicast", None, "valuations.*public"),
+        (PUBLIC_LINKS, "linear", {}, "cannot guarantee"),
         (CONVEX | {"hours": 1}, "clearing", {}, "environment.hours"),
         (CONVEX | {"tariff": [1, 2]}, "clearing", {}, "horizon moves"),
         (CONVEX | {"limits": {"grid": {"equal": 0}}}, "clearing", {}, "only one number"),
-        (TYPES, {"name": "fair-bayesian", "nudge": 99}, None, "mechanism.nudge"),
+        (PUBLIC_TYPES, {"name": "fair-bayesian", "nudge": 99}, None, "mechanism.nudge"),
     ],
 )
 def test_private_data_and_impossible_promises_are_refused(section, name, fallback, message):
