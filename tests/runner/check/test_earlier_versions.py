@@ -135,7 +135,8 @@ def command(*arguments):
     return subprocess.run(full, capture_output=True, text=True, check=False)
 
 
-def test_a_run_of_version_0_1_with_its_own_mechanism_opens_without_its_code(capsys):
+def test_a_run_of_version_0_1_with_its_own_mechanism_opens_without_its_code(capsys, monkeypatch):
+    monkeypatch.delitem(sys.modules, "levelling", raising=False)  # the manual's example has this name too
     shutil.copytree(POOL, "pool")
     share = json.loads((POOL / "result.json").read_text())["allocation"]["a02"][0]
     for arguments, text in (
