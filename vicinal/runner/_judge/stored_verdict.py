@@ -17,6 +17,7 @@ NEW_FINDING = "a new finding, which does not change the stored verdict"
 # Up to version 0.20, a verdict counted these agents even if there were none.
 _ZERO_COUNT = re.compile(r"; 0 agents did not converge\b")
 _SINGLE_AGENT = re.compile(r"(?<![^ ])1 agents (did not converge|have no result)\b")
+_STORED_FIELDS = ("name", "verdict", "number", "tolerance", "reason", "flaw")
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,10 +61,15 @@ def read_stored_checks(stored: Mapping[str, Any]) -> list[Check]:
     """Return the checks in a ``result.json``."""
     checks = stored.get("laws")
     return [
-        Check(x["name"], x["verdict"], x.get("number"), x.get("tolerance"), x["reason"], x.get("flaw"))
-        for x in (checks if isinstance(checks, list) else ())
-        if isinstance(x, dict) and x.keys() >= {"name", "verdict", "reason"}
+        _copy_check(check)
+        for check in (checks if isinstance(checks, list) else ())
+        if isinstance(check, dict) and check.keys() >= {"name", "verdict", "reason"}
     ]
+
+
+def _copy_check(stored: Mapping[str, Any]) -> Check:
+    fields: dict[str, Any] = {name: stored.get(name) for name in _STORED_FIELDS}
+    return Check(**fields)
 
 
 def as_new_finding(check: Check) -> Check:
