@@ -114,7 +114,7 @@ def test_strict_fails_a_run_only_for_a_notice_that_is_not_ignored():
     assert run(strict=True, ignore=BOTH)[0].passed
     result, _ = run(strict=True, ignore=["islands"])
     assert not result.passed
-    assert result.verdict == "notices given, notices.strict forbids changed-types"
+    assert result.verdict == "notices.strict forbids changed-types"
     assert vicinal.open_run(result.run_dir).verdict == result.verdict
 
 
@@ -173,7 +173,7 @@ def diverge(config):
 def test_a_run_that_may_have_diverged_fails_if_it_is_strict():
     result = vicinal.run([(0, 1)], diverge, overrides={"notices.strict": True}, lockstep=True)
     assert not result.passed
-    assert result.verdict == "notices given, notices.strict forbids divergence"
+    assert result.verdict == "notices.strict forbids divergence"
 
 
 @pytest.mark.parametrize("name", ["direction", "any-withdrawn-name"])

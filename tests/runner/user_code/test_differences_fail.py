@@ -85,7 +85,7 @@ def test_agents_that_seed_a_global_generator_agree_or_fail(mode):
     seed = random.seed
     result = vicinal.run(EDGE, toss, **mode)
     if mode:
-        assert "seeded the global generator of random" in result.verdict
+        assert result.verdict.startswith("the agents seeded the global generator of random")
     else:
         assert (result.passed, result.values[0]) == (True, result.values[1])
     assert random.seed is seed
