@@ -105,8 +105,6 @@ def write_keys(data: dict[str, Any], arguments: Mapping[str, Any]) -> dict[str, 
         values[name] = _name_conditions(conditions)
         if not conditions:
             del values[name]
-        if list_history_checks(conditions):
-            _write_key(data, ("mechanism", "history"), True)
     if is_function_agent(arguments.get("agent")):
         _write_key(data, ("synchrony", "exact"), True)
     for name, value in values.items():

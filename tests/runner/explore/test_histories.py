@@ -316,14 +316,16 @@ def test_processes_refuse_drift():
     ("virtual", "history", "verdict"),
     [
         (True, False, "pass"),
-        pytest.param(False, True, "pass", marks=pytest.mark.processes),
+        pytest.param(False, None, "pass", marks=pytest.mark.processes),
         pytest.param(False, False, "fail", marks=pytest.mark.processes),  # its only check cannot be made
     ],
 )
 def test_the_raft_example_serves_its_clients_in_a_simulation_and_in_processes(
     virtual, history, verdict, tmp_path
 ):
-    overrides = {"mechanism.duration": 3, "mechanism.history": history, "record.plot": False}
+    overrides = {"mechanism.duration": 3, "record.plot": False}
+    if history is not None:
+        overrides["mechanism.history"] = history
     result = run(FOLDER / "raft.toml", overrides=overrides, virtual=virtual, out=tmp_path / "run")
     assert [check.verdict for check in result.checks] == [verdict]
     assert result.states["client_a"]["completed"] > 0

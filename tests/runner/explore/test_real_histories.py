@@ -24,7 +24,6 @@ record = { every = 0, plot = false }
 [mechanism]
 agent = "stored_register:register"
 eventually = ["stored_register:consistent"]
-history = true
 """
 
 
@@ -65,6 +64,8 @@ def test_a_stored_run_is_checked_again_from_its_history(tmp_path, capsys):
     file.write_bytes(data[:-1])
     assert main(["check", str(run)]) == 2
     assert "history.msgpack: truncated" in capsys.readouterr().err
+    file.unlink()
+    assert main(["check", str(run)]) == 1
 
 
 def open_log(folder):

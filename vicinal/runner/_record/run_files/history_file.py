@@ -30,15 +30,18 @@ def write_history(directory: Path, operations: Iterable[Operation]) -> None:
 
 def read_history_if_kept(loaded: LoadedScenario, run_reports: RunReports) -> CompleteHistory | None:
     """Return the history of a run of async agents, or None. Simulations and containers write no file."""
-    if run_reports.mode != "processes" or run_reports.run_dir is None or not loaded.contract().get("history"):
+    if run_reports.mode != "processes" or run_reports.run_dir is None:
         return None
-    return read_history(Path(run_reports.run_dir))
+    directory, is_kept = Path(run_reports.run_dir), loaded.contract().get("history")
+    if is_kept is None:  # the run has decided by its conditions, and earlier versions kept none
+        is_kept = (directory / HISTORY_FILE).exists()
+    return read_history(directory) if is_kept else None
 
 
 def read_history(directory: Path) -> CompleteHistory:
     """Return the operations of a run, or raise ``UserError`` if its file is missing or damaged."""
     path = directory / HISTORY_FILE
-    expected = "expected the history of a run with mechanism.history"
+    expected = "expected the history of a run of async agents"
     try:
         data = path.read_bytes()
     except OSError as error:
