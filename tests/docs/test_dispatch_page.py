@@ -10,6 +10,7 @@ from tests.docs.blocks import DOCS, blocks
 
 LOCKSTEP = {"lockstep": True, "out": False}
 RELAY = {"theta": 0, "sigma": 0}
+WORKING_SET = {"name": "clearing", "prices": "working-set"}
 
 
 @pytest.fixture(scope="module")
@@ -56,17 +57,18 @@ def test_the_dispatch_its_prices_and_its_bills_match_cvxpy(page):
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-def test_the_day_is_infeasible_without_shedding(page):
-    assert (page["plan"].price_rule, list(page["plan"].notices)) == ("working-set", [])
+@pytest.mark.parametrize("mechanism", ["clearing", WORKING_SET], ids=["plain", "working set"])
+def test_the_day_is_infeasible_without_shedding(page, mechanism):
+    assert not page["plan"].notices
     day = {bus: [x for x in devices if x.get("linear") != 1000] for bus, devices in page["day"].items()}
     problem = {"utilities": day, "environment": page["environment"]}
-    assert vicinal.run(page["grid"], page["mechanism"], **problem, **LOCKSTEP).status == "infeasible"
+    assert vicinal.run(page["grid"], mechanism, **problem, **LOCKSTEP).status == "infeasible"
 
 
 @pytest.mark.processes
 @pytest.mark.extended("starts six processes")
 def test_processes_give_the_same_dispatch(page):
-    result = vicinal.run(page["grid"], page["mechanism"], **page["problem"], out=False)
+    result = vicinal.run(page["grid"], "clearing", **page["problem"], out=False)
     assert result.passed
     for field in ("allocation", "limit_prices", "taxes"):
         assert getattr(result, field) == getattr(page["result"], field)
@@ -107,13 +109,7 @@ def test_the_page_s_limits_serve_a_published_grid_with_parallel_lines():
             {"device": "generator", "quadratic": cost[4], "linear": cost[5], **bounds}
         )
     environment = {"limits": names["limits"]}
-    result = vicinal.run(
-        names["grid"],
-        {"name": "clearing", "prices": "working-set"},
-        utilities=devices,
-        environment=environment,
-        **LOCKSTEP,
-    )
+    result = vicinal.run(names["grid"], WORKING_SET, utilities=devices, environment=environment, **LOCKSTEP)
     reference = api.rundcopf(case, api.ppoption(VERBOSE=0, OUT_ALL=0))
     assert result.passed
     assert result.cost + case["gencost"][:, 6].sum() == pytest.approx(reference["f"], rel=1e-6)
