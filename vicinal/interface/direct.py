@@ -80,7 +80,7 @@ class DirectMechanism(Mechanism, Generic[T]):
     ``environment.values``, where they are validated against ``T``: a number, a list, a dict, a ``TypedDict``
     or a dataclass. Records reach the methods as dicts. Annotated attributes, such as
     ``reserve: float = 0.0``, become keys of ``[mechanism]``. An array arrives as a tuple where the annotation
-    says so, except that a value equal to the default arrives as a list.
+    says so.
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
 
