@@ -183,17 +183,17 @@ def test_with_utilities_the_rules_of_fair_sharing_hold_all_types():
     assert "every agent starts with the set of all types" in read("mechanisms/fair-sharing.md")
 
 
-@pytest.mark.extended("plays 300 rounds")
+@pytest.mark.extended("plays 1,000 rounds")
 def test_the_rooms_have_the_stated_delta():
     rooms = {"items": ["attic", "garden", "cellar"], "scores": SCORES, "capacities": [1, 1, 2]}
-    result = run(NEIGHBOURS, {"name": "apex-allocation", "rounds": 300}, environment=rooms)
+    result = run(NEIGHBOURS, "apex-allocation", environment=rooms)
     assert f"and {result.delta:.3f} for these rooms" in read("mechanisms/apex.md")
 
 
-@pytest.mark.extended("plays 500 rounds")
+@pytest.mark.extended("plays 1,000 rounds")
 def test_ben_has_the_stated_regret_and_certificate():
     vote = {"alternatives": ["park", "school", "bridge"], "scores": SCORES}
-    result = run(NEIGHBOURS, {"name": "apex-voting", "rounds": 500}, environment=vote)
+    result = run(NEIGHBOURS, "apex-voting", environment=vote)
     for gain in (result.regrets["ben"], result.bounds["ben"]):
         assert f"both are {gain:.3f} for Ben" in read("mechanisms/apex.md")
         assert f"he can gain {100 * gain:.1f} %" in read("mechanisms/apex.md")
