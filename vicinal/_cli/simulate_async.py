@@ -12,7 +12,7 @@ from rich.console import Console
 
 from vicinal._cli import standard_streams
 from vicinal._cli.run_command import make_warning_printer
-from vicinal._functions.answer_check import EXPECTED_CHECK
+from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal.runner._async_runs.scenario_search import (
     ExploreRequest,
     explore_scenario,

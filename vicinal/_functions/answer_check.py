@@ -21,15 +21,9 @@ from vicinal._functions.estimate_errors import (
 )
 from vicinal._functions.expected_answer import to_number_array
 from vicinal._functions.measurements import ESTIMATE
-from vicinal._functions.record_endings import (
-    count_own_rounds,
-    describe_not_finite_endings,
-)
-from vicinal._functions.start_check import (
-    START_DIFFERENCE,
-    describe_passing_start,
-    measure_passing_start,
-)
+from vicinal._functions.record_endings import count_own_rounds, describe_not_finite_endings
+from vicinal._functions.result_keys import EXPECTED_CHECK
+from vicinal._functions.start_check import START_DIFFERENCE, describe_passing_start, measure_passing_start
 from vicinal.interface._coarse_answers import as_numbers
 from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
@@ -46,10 +40,7 @@ if TYPE_CHECKING:
     from vicinal._functions.expected_answer import ExpectedAnswer
     from vicinal.interface.game import FinishedRun, Results
 
-EXPECTED_CHECK = "expected"
 ROUNDS_TO_TOLERANCE = "rounds to tolerance"
-# The number of a result with the last estimate of each async agent that is judged by it, unless it is long.
-JUDGED_ESTIMATES = "judged_estimates"
 # The numbers that a sweep adds as columns if the scenario has an expected answer.
 CONVERGENCE_MEASURES = {
     "rounds_to_tolerance": "rounds after which every agent's estimate stays within the tolerance",
@@ -200,29 +191,6 @@ def _explain_mismatch(agent: str, result: Mapping[str, Any], expected: ExpectedA
     elif target.shape == (len(expected.loaded.agents),):
         text += "; for one value per agent, use a dict"
     return text
-
-
-def describe_wrong_value(numbers: Mapping[str, Any]) -> str:
-    """Return "; agent A returned X; expected Y" for the worst entry of an answer that misses the tolerance.
-
-    The text is empty for any other result, and for arrays that are too long to be among its numbers.
-    """
-    try:
-        agent = numbers["worst_agent"]
-        if numbers["error"] <= numbers["tolerance"]:
-            return ""
-        if "worst_entry" in numbers:
-            return f"; agent {agent} returned {numbers['worst_entry']}"
-        is_estimate = agent in numbers.get(JUDGED_ESTIMATES, ())
-        found = np.ravel(np.asarray(numbers[JUDGED_ESTIMATES if is_estimate else "values"][agent], float))
-        target = np.ravel(numbers["expected"][agent])
-        entry = int(scale_differences(found, target, 1.0).argmax())
-    except (LookupError, TypeError, ValueError):  # a mechanism may use these names for numbers of its own
-        return ""
-    digits = next((n for n in (6, 12) if f"{found[entry]:.{n}g}" != f"{target[entry]:.{n}g}"), 17)
-    verb = "estimated" if is_estimate else "returned"
-    place = f" in entry {entry}" if found.size > 1 else ""
-    return f"; agent {agent} {verb} {found[entry]:.{digits}g}{place}; expected {target[entry]:.{digits}g}"
 
 
 def _describe_shape(array: NDArray[np.float64]) -> str:
