@@ -18,7 +18,7 @@ def hash_sources(package: Path) -> str:
     files = list(package.glob("*.py"))
     # Searching the whole package at once would skip the subpackages that a checkout has as links.
     for folder in package.iterdir():
-        if folder.is_dir() and folder.name != "old":  # a wheel has that folder's packages at its top
+        if folder.is_dir():
             files += folder.rglob("*.py")
     digest = hashlib.sha256()
     for name in sorted(file.relative_to(package).as_posix() for file in files):

@@ -181,7 +181,7 @@ def _describe_folders(loaded: LoadedScenario, deployment: MachinesDeployment) ->
 
 
 def _list_steps(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[str]:
-    from vicinal.runner._launch.launch_state import abbreviate_agents
+    from vicinal.interface.errors import format_name_list
 
     steps = [("recorder", "on any machine; wait until it asks for the agents")]
     if deployment.has_broker_folder and not deployment.has_kept_secrets:
@@ -192,7 +192,7 @@ def _list_steps(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[
     unlisted = 0
     for k, host in enumerate(hosts):
         names = [labels.get(agent, agent) for agent in host.agents]
-        remark = "" if host.service == f"agent-{names[0]}" else abbreviate_agents(names)
+        remark = "" if host.service == f"agent-{names[0]}" else format_name_list(names)
         if spellings[host.service.lower()] > 1:
             remark = f"{names[0]}; another folder differs only in case, which macOS and Windows ignore"
         # A folder holds a private input, so always say whose it is if its name does not.

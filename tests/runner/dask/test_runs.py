@@ -124,7 +124,9 @@ def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, cap
     )
     assert main(["run", *SCENARIO, "--workers", url, "--hosts", "1"]) == 1
     said = capsys.readouterr().err.splitlines()[-1]
-    assert said.startswith("vicinal: agent a00, a01, a02, a03 ...: it was killed; set recovery.restart")
+    assert said.startswith(
+        "vicinal: agent a00, a01, a02, a03 and 5 more: it was killed; set recovery.restart"
+    )
 
 
 # -- Test that each user error prints one line that says what to do --

@@ -11,6 +11,7 @@ from numpy.testing import assert_equal
 from tests.runner.deviate.formulas import solitaire
 from tests.runner.deviate.test_search_numbers import Menu
 from tests.runner.show.figures.inspection import read_headline, read_legend, read_notes, read_ticks
+from vicinal.interface.errors import format_name_list
 from vicinal.runner._deviate import experiment, figure, trial
 from vicinal.runner._deviate.play_figure import plot_plays
 from vicinal.runner._show.figures import canvas
@@ -123,9 +124,9 @@ def test_the_figure_names_its_lines_its_deviators_and_the_honest_size(learnt, na
     assert "scale" in below.get_xlabel()
 
 
-def test_a_title_counts_the_deviators_that_it_does_not_name():
-    assert experiment.abbreviate_agent_ids("abcd") == "a, b, c, d"
-    assert "d and 2 " in experiment.abbreviate_agent_ids("abcdef")
+def test_a_list_of_names_counts_those_that_it_leaves_out():
+    assert format_name_list("abcd", 4) == "a, b, c, d"
+    assert format_name_list("abcdef", 4) == "a, b, c, d and 2 more"
 
 
 @pytest.mark.parametrize(

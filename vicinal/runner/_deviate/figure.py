@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._deviate.experiment import abbreviate_agent_ids
+from vicinal.interface.errors import format_name_list
 from vicinal.runner._show.figures.canvas import WIDTH, FigureStyle, figure_saved_on_exit
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ def plot_deviation_gains(report: DeviationReport, path: Path, look: FigureStyle 
         _draw_gain_line(below, sizes, others, converged, "all others, learning", OTHERS_STYLE)
         _choose_y_scale(above, [*unilateral, *learning, *naive])
         _choose_y_scale(below, others)
-        deviators = abbreviate_agent_ids(report.agents)
+        deviators = format_name_list(report.agents, 4)
         if look.headline:
             title = f"{report.scenario}: gain of {deviators} from the strategy {report.strategy}"
             figure.suptitle(title, wrap=True, fontsize=look.size + 1)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
+from vicinal.interface.errors import format_name_list
 from vicinal.node._arrays.array_file import ArrayFileError
 from vicinal.node._arrays.references import keeps_arrays
 from vicinal.node._arrays.returned import detach_arrays
@@ -28,7 +29,6 @@ from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (
     RestartStormDetector,
-    abbreviate_agents,
     add_replay_progress,
     explain_stall,
     find_silent_agents,
@@ -173,11 +173,11 @@ class ReportCollector:
         """Name the async agents that connected after the others had begun, or never."""
         absent = sorted(self.unstarted_agents.difference(self._results, self._latest_progress))
         if absent and self._began < math.inf:
-            text = f"the others began without agent {abbreviate_agents(absent)}, which never connected"
+            text = f"the others began without agent {format_name_list(absent)}, which never connected"
             self._warn(Notice("faults", text))
         if late := sorted(agent for agent, report in self._results.items() if report.get("late")):
             text = (
-                f"agent {abbreviate_agents(late)} connected after the others had begun, and missed their "
+                f"agent {format_name_list(late)} connected after the others had begun, and missed their "
                 "messages until then; its container was late, or was restarted, which needs "
                 "recovery.restart = true"
             )
@@ -187,7 +187,7 @@ class ReportCollector:
         """Raise ``RunFailed`` if the pod of an async agent was replaced after the run had begun."""
         if lost := sorted(agent for agent, at in self._replaced_at.items() if at > self._began_unix):
             raise RunFailed(
-                f"agent {abbreviate_agents(lost)} came back with an empty node.store, because its pod was "
+                f"agent {format_name_list(lost)} came back with an empty node.store, because its pod was "
                 "replaced during the run; repeat the run, or if your agents can recover from that, set "
                 "recovery.restart = true"
             )
@@ -197,14 +197,12 @@ class ReportCollector:
         if stuck := self.interruptions.describe_stuck_replay():
             return stuck
         if not self.unreported_agents and (outdated := self._list_outdated_results()):
-            return (
-                f"agent {abbreviate_agents(outdated)} has reported no result since the agents started again"
-            )
+            return f"agent {format_name_list(outdated)} has reported no result since the agents started again"
         if stopped := sorted(self._stopped.keys() - self._results.keys()):
-            return f"agent {abbreviate_agents(stopped)} was stopped before it had a result"
+            return f"agent {format_name_list(stopped)} was stopped before it had a result"
         unreported = [agent for agent in self.unreported_agents if agent not in self._latest_progress]
         if unreported and self._latest_progress:
-            return f"no report was received from agent {abbreviate_agents(unreported)}"
+            return f"no report was received from agent {format_name_list(unreported)}"
         latest_progress = {
             agent: report for agent, report in self._latest_progress.items() if agent not in self._results
         }
@@ -215,7 +213,7 @@ class ReportCollector:
         """Describe the agents that disconnected before reporting a result. Return "" if there are none."""
         dead = self.disconnected_agents
         if dead:
-            return f"the connection of agent {abbreviate_agents(dead)} was lost before it had a result"
+            return f"the connection of agent {format_name_list(dead)} was lost before it had a result"
         return ""
 
     def _handle_report(self, agent: str, kind: str, content: dict[str, Any]) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice
 from vicinal.runner._deploy.dask import worker_tasks
 from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
@@ -151,7 +152,7 @@ class WorkerHosts:
         event_log: RunEventLog,
     ) -> None:
         share = self._shares[host]
-        names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
+        names = format_name_list(share, 4)
         if task_exit.code >= 0:
             raise RunFailed(f"agent {names} on worker {placement.worker}: {task_exit.said}")
         if not self._restart:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker import topics
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
+from vicinal.interface.errors import format_name_list
 from vicinal.node._process.wait_notices import NOTICE_AFTER_SECONDS
 from vicinal.node.protocol._world import name_world
 from vicinal.runner._deploy.machines import folders
@@ -24,7 +25,6 @@ from vicinal.runner._deploy.machines.session import (
 )
 from vicinal.runner._deploy.observe import ObserveOptions, RecorderAccess, record_external_run
 from vicinal.runner._judge.result import result_from_json
-from vicinal.runner._launch.launch_state import abbreviate_agents
 from vicinal.runner._record.run_files.directory import read_json_object
 from vicinal.runner._record.run_files.files import sync_files
 from vicinal.runner._record.run_files.stored_code import load_for_display
@@ -191,7 +191,7 @@ class MachinesRecorder:
     def _name_missing_agents(self, disconnected: list[str]) -> None:
         self._progress.update_disconnected(disconnected)
         if self._unstarted and time.monotonic() - self._ready_at >= NOTICE_AFTER_SECONDS:
-            agents = abbreviate_agents(sorted(self._unstarted))
+            agents = format_name_list(sorted(self._unstarted))
             line = f"the recorder waits for agent {agents} to join the run {self._name}"
             line = name_world(line, self._loaded.rules)
             if line != self._announced:

@@ -13,8 +13,8 @@ import json
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice
-from vicinal.runner._launch.launch_state import abbreviate_agents
 
 if TYPE_CHECKING:
     from vicinal.runner._record.journal.events import RunEventLog
@@ -76,7 +76,7 @@ class RemoteHosts:
             await self.all_forked.wait()
         finally:
             if absent := [agent for agent, host in self._host_of.items() if host not in self._writers]:
-                text = f"nobody began, because agent {abbreviate_agents(absent)} never connected"
+                text = f"nobody began, because agent {format_name_list(absent)} never connected"
                 self._warn(Notice("faults", text))
 
     def start(self, host: int, forget: set[str] | None = None) -> None:
@@ -131,5 +131,4 @@ class RemoteHosts:
         self._event_log.log_event("back", f"{self._names(host)} restarted", self._shares[host])
 
     def _names(self, host: int) -> str:
-        share = self._shares[host]
-        return ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
+        return format_name_list(self._shares[host], 4)
