@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
@@ -30,12 +30,14 @@ class GivenCode:
         objects: its functions and classes, by ``module:name``.
         message_classes: the declared classes that it has sent or copied, by their names in messages.
         modules: the modules in which it has looked up names. The calls within it share this table.
+        is_inner: whether it lies within another call.
     """
 
     def __init__(self, outer: GivenCode | None = None) -> None:
         self.objects: dict[str, Any] = dict(outer.objects) if outer else {}
         self.message_classes: dict[str, type] = dict(outer.message_classes) if outer else {}
         self.modules: dict[str, object] = outer.modules if outer else {}
+        self.is_inner = outer is not None
 
     def __reduce__(self) -> tuple[type[GivenCode], tuple[()]]:
         """Leave the code out of the pickle of a result, since most of it has no name in another process."""
@@ -48,16 +50,24 @@ class GivenCode:
 
 GIVEN_CODE: ContextVar[GivenCode | None] = ContextVar("given_code", default=None)
 _calls_under_way: set[GivenCode] = set()
+# The name of a user's module for each time that vicinal has reloaded it in place.
+REFILLED_MODULES: list[str] = []
 
 
 @contextmanager
 def keep_given_code() -> Iterator[None]:
     """Return the context of a new call."""
     code = GivenCode(GIVEN_CODE.get())
+    with count_as_under_way(code), code.use():
+        yield
+
+
+@contextmanager
+def count_as_under_way(code: GivenCode) -> Iterator[None]:
+    """Return a context in which vicinal leaves the user's modules as they are, for the sake of a call."""
     try:
         _calls_under_way.add(code)
-        with code.use():
-            yield
+        yield
     finally:
         _calls_under_way.discard(code)
 
@@ -66,6 +76,15 @@ def has_other_calls_under_way() -> bool:
     """Return whether another thread or task is in a call, apart from those that the current one lies in."""
     own = get_imported_modules()
     return any(code.modules is not own for code in list(_calls_under_way))
+
+
+def leave_outer_calls(modules: Collection[str]) -> None:
+    """Let the current call look these modules up anew. If a call around it has used one, that call keeps it,
+    and from now on counts as another.
+    """
+    code = GIVEN_CODE.get()
+    if code is not None and code.is_inner and not code.modules.keys().isdisjoint(modules):
+        code.modules = {name: module for name, module in dict(code.modules).items() if name not in modules}
 
 
 def keeps_given_code(function: Callable[_Arguments, _Returned]) -> Callable[_Arguments, _Returned]:

@@ -4,16 +4,23 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import math
 import weakref
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Container, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from vicinal.topologies._user_code.calling_code import find_names_set_by_callers
+
 _ABSENT = object()
 _CONTAINERS = (list, set, dict)
+_ARITHMETIC = (ast.Constant, ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop)
+_NO_LITERAL = (ValueError, TypeError, ArithmeticError, RecursionError)
+# Code that uses one of these can set variables in ways that its text does not show.
+_DYNAMIC_NAMES = frozenset({"globals", "exec", "import_module", "__import__", "modules"})
 
 
 @dataclass(frozen=True)
@@ -23,7 +30,7 @@ class _Sighting:
     Attributes:
         spec: its ``__spec__``, which ``importlib.reload`` replaces.
         text: its source.
-        variables: its variables, which the program may have assigned already.
+        variables: its variables, without those that the program is known to have assigned already.
         containers: the ``repr`` of those lists, sets and dicts among them that began as literals.
     """
 
@@ -36,13 +43,23 @@ class _Sighting:
 _sightings: weakref.WeakKeyDictionary[ModuleType, _Sighting] = weakref.WeakKeyDictionary()
 
 
-def note_module(module: ModuleType, text: bytes) -> None:
+def note_module(module: ModuleType, text: bytes, assigned: Container[str] = ()) -> None:
     """Remember a module's source and variables, unless that has been done since its code last ran."""
-    if module not in _sightings or has_run_again(module):
-        variables = dict(vars(module))
+    if not is_noted(module):
+        variables = {name: value for name, value in dict(vars(module)).items() if name not in assigned}
         names = [name for name in _read_literals(_parse(text)) if type(variables.get(name)) in _CONTAINERS]
         containers = {name: repr(variables[name]) for name in names}
         _sightings[module] = _Sighting(module.__spec__, text, variables, containers)
+
+
+def is_noted(module: ModuleType) -> bool:
+    """Return whether ``note_module`` has seen a module since its code last ran."""
+    return module in _sightings and not has_run_again(module)
+
+
+def was_noted_with(module: ModuleType, text: bytes) -> bool:
+    """Return whether a module had this source when ``note_module`` last saw it."""
+    return module in _sightings and _sightings[module].text == text
 
 
 def has_run_again(module: ModuleType) -> bool:
@@ -50,15 +67,21 @@ def has_run_again(module: ModuleType) -> bool:
     return module in _sightings and _sightings[module].spec is not module.__spec__
 
 
-def list_assigned_variables(modules: Iterable[ModuleType]) -> list[str]:
-    """Return ``module.name`` for each variable of the noted modules that other code than theirs has set."""
+def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
+    """Return ``module.name`` for each variable of some modules that other code than theirs has set."""
     trees = {module: _parse(_sightings[module].text) for module in modules if module in _sightings}
     set_by_modules = {name for tree in trees.values() for name in _list_names_set_at_a_distance(tree)}
     used_by_imports = {name for tree in trees.values() for name in _list_names_used_at_import(tree)}
-    assigned = []
+    is_dynamic = any(_DYNAMIC_NAMES.intersection(_list_used_names(tree)) for tree in trees.values())
+    assigned = [
+        f"{module.__name__}.{name}"
+        for module in modules
+        if not is_noted(module)
+        for name in sorted(find_names_set_by_callers(module))
+    ]
     for module, tree in trees.items():
         seen, containers = _sightings[module].variables, _sightings[module].containers
-        literals = _read_literals(tree)
+        literals = {} if is_dynamic else _read_literals(tree)
         variables = dict(vars(module))
         if has_run_again(module):  # from an unknown text, so only a value that neither text has can tell
             latest = _read_literals(_parse(Path(str(module.__file__)).read_bytes()))
@@ -70,7 +93,7 @@ def list_assigned_variables(modules: Iterable[ModuleType]) -> list[str]:
         for name, value in variables.items():
             if name.startswith("__") or name in set_by_modules or isinstance(value, ModuleType):
                 continue
-            if name in containers and name in used_by_imports:  # the import itself may have changed it
+            if name in containers and (is_dynamic or name in used_by_imports):  # imports may change it
                 is_assigned = repr(value) != containers[name]
             elif name in literals:
                 is_assigned = repr(value) != repr(literals[name]) and not _is_equal_set(value, literals[name])
@@ -78,7 +101,7 @@ def list_assigned_variables(modules: Iterable[ModuleType]) -> list[str]:
                 is_assigned = value is not seen.get(name, _ABSENT)
             if is_assigned:
                 assigned.append(f"{module.__name__}.{name}")
-    return assigned
+    return list(dict.fromkeys(assigned))
 
 
 def _is_equal_set(value: object, literal: object) -> bool:
@@ -110,12 +133,15 @@ def _list_names_set_at_a_distance(tree: ast.Module) -> Iterator[str]:
 def _list_names_used_at_import(tree: ast.Module) -> Iterator[str]:
     """Yield the variables and attributes that a module reads outside its functions and classes."""
     for statement in tree.body:
-        if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-            continue
-        for node in ast.walk(statement):
-            match node:
-                case ast.Name(id=name, ctx=ast.Load()) | ast.Attribute(attr=name):
-                    yield name
+        if not isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            yield from _list_used_names(statement)
+
+
+def _list_used_names(tree: ast.AST) -> Iterator[str]:
+    for node in ast.walk(tree):
+        match node:
+            case ast.Name(id=name, ctx=ast.Load()) | ast.Attribute(attr=name):
+                yield name
 
 
 def _list_bound_names(nodes: Iterable[ast.AST]) -> Iterator[str]:
@@ -128,6 +154,15 @@ def _list_bound_names(nodes: Iterable[ast.AST]) -> Iterator[str]:
                 yield other or name
             case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
                 yield name
+
+
+def _evaluate(source: ast.expr) -> Any:
+    """Return the value of a literal, or of arithmetic such as ``1 / 3``."""
+    if isinstance(source, ast.BinOp) and all(isinstance(node, _ARITHMETIC) for node in ast.walk(source)):
+        value = eval(compile(ast.Expression(source), "<constant>", "eval"))
+        if math.isfinite(value):  # which raises for a text, and for an integer that is too long to compare
+            return value
+    return ast.literal_eval(source)
 
 
 def _read_literals(tree: ast.Module) -> dict[str, object]:
@@ -146,8 +181,8 @@ def _read_literals(tree: ast.Module) -> dict[str, object]:
             case ast.Assign([ast.Name(id=name)], source) | ast.AnnAssign(ast.Name(id=name), _, source):
                 if source is None or bound[name] > 1:
                     continue
-                with contextlib.suppress(ValueError, TypeError):  # it is no literal
-                    value = ast.literal_eval(source)
+                with contextlib.suppress(*_NO_LITERAL):
+                    value = _evaluate(source)
                     if not isinstance(value, _CONTAINERS) or (value and name not in owners):
                         literals[name] = value
     return literals

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import importlib
 import importlib.util
 import os
 import struct
 import sys
 import threading
-from collections.abc import Iterable, Mapping
+import weakref
+from collections.abc import Collection, Iterable, Mapping
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from types import FunctionType, ModuleType
@@ -17,26 +19,41 @@ from types import FunctionType, ModuleType
 from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
 from vicinal.interface import plugins
 from vicinal.interface.errors import format_name_list
-from vicinal.node._user_code.given_code import get_imported_modules, has_other_calls_under_way
+from vicinal.node._user_code.given_code import (
+    REFILLED_MODULES,
+    get_imported_modules,
+    has_other_calls_under_way,
+    leave_outer_calls,
+)
+from vicinal.node._user_code.nested_code import list_nested_code
 from vicinal.node.protocol.imports import RELOADED_MARKER, import_object, refresh_import_caches
 from vicinal.topologies._files.snapshot import suspend_snapshot
-from vicinal.topologies._user_code.assigned_values import has_run_again, list_assigned_variables, note_module
+from vicinal.topologies._user_code.assigned_values import (
+    has_run_again,
+    is_noted,
+    list_assigned_variables,
+    note_module,
+    was_noted_with,
+)
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
+from vicinal.topologies._user_code.calling_code import find_names_set_by_callers
 
-# A scenario refers to user code as ``module:name``. For each such reference, this holds a snapshot of its
-# files at the last import.
+# A scenario refers to user code as ``module:name``. For each such module, this holds a snapshot of its files
+# at the last import.
 _imported: dict[str, UserCodeBundle] = {}
 # The contents of each user file at its last import, for detecting edits. They are stored per file because
 # several of the user's classes or functions may depend on the same file.
 _contents: dict[Path, bytes] = {}
 # The program's modules whose place in ``sys.modules`` a copy has taken, because a call was using them.
 _displaced: dict[str, ModuleType] = {}
+# The modules that may have run an earlier text, each with its ``__spec__``, which any reload replaces.
+_behind: weakref.WeakKeyDictionary[ModuleType, object] = weakref.WeakKeyDictionary()
 _reloading_lock = threading.RLock()
 
 
 def record_file_state(name: str, bundle: UserCodeBundle) -> None:
     """Remember the current state of the files that ``module:name`` depends on, to detect later edits."""
-    watched = _imported.setdefault(name, UserCodeBundle())
+    watched = _imported.setdefault(name.partition(":")[0], UserCodeBundle())
     watched.modules |= bundle.modules
     for key, path in bundle.paths.items():
         watched.paths[str(path)] = path
@@ -61,7 +78,7 @@ def import_or_reload(name: str, folder: Path) -> UserCodeBundle:
     """
     refresh_import_caches()
     bundle = collect_user_files([name], folder)
-    files = _imported.get(name, UserCodeBundle()).modules | bundle.modules
+    files = _imported.get(name.partition(":")[0], UserCodeBundle()).modules | bundle.modules
     with suspend_snapshot():
         with _reloading_lock:
             _reload_if_edited(name, bundle, files)
@@ -90,87 +107,134 @@ def _note_modules(modules: Mapping[str, ModuleType], files: Mapping[str, Path]) 
 
 
 def _reload_if_edited(name: str, bundle: UserCodeBundle, files: Mapping[str, Path]) -> None:
-    is_in_use = has_other_calls_under_way()
-    restored = [] if is_in_use else [key for key in files if key in _displaced]
-    for key in restored:
-        _register(key, _displaced.pop(key))
+    root = name.partition(":")[0]
+    leave_outer_calls(files)
+    _take_back_displaced(files)
     loaded = _find_loaded(files)
-    behind = {key for key, path in files.items() if _may_be_behind(loaded.get(key), path)}
-    edited = _list_edited_files(name, bundle) | {files[key] for key in (*behind, *restored)}
+    reloaded = {key for key, module in loaded.items() if has_run_again(module)}
+    _inspect_new_modules(loaded, files)
+    behind = {key for key, module in loaded.items() if _is_behind(module)}
+    edited = _list_edited_files(root, bundle) | {files[key] for key in behind}
     if not edited:
         return
 
-    reloaded = {key for key, module in loaded.items() if has_run_again(module)} - behind
-    for key in reloaded:
-        note_module(loaded[key], files[key].read_bytes())
-    root = name.partition(":")[0]
+    reloaded -= behind
     # Any module may have taken values from another one. Python lists a module after those that it imports.
     outdated = [root] if edited == {files.get(root)} else [key for key in list(sys.modules) if key in loaded]
     if loaded and reloaded.issuperset(outdated):
         return
-    displaced = [_displaced[key] for key in files if key in _displaced]
-    if assigned := list_assigned_variables([*loaded.values(), *displaced]):
+    if assigned := list_assigned_variables(loaded.values()):
         if reloaded.issuperset(key for key in loaded if key == root or files[key] in edited):
             return
         raise ValueError(_describe_lost_values(name, edited, assigned, outdated))
 
-    _reload(name, loaded, in_place=not is_in_use)
-    _imported.pop(name, None)
+    _reload(name, loaded, in_place=not _may_be_in_use())
+    _imported.pop(root, None)
 
 
-def _list_edited_files(name: str, bundle: UserCodeBundle) -> set[Path]:
+def _is_behind(module: ModuleType) -> bool:
+    return module in _behind and _behind[module] is module.__spec__
+
+
+def _may_be_in_use() -> bool:
+    if has_other_calls_under_way():
+        gc.collect()  # an abandoned task ends only when it is collected
+    return has_other_calls_under_way()
+
+
+def _take_back_displaced(names: Collection[str]) -> None:
+    """Give the program's modules their names again, if they can be reloaded or the program has set a value
+    in one. A copy keeps the name if the program has set a value in that.
+    """
+    for key in names:
+        if not hasattr(sys.modules.get(key), RELOADED_MARKER):  # the program has since removed the copy
+            _displaced.pop(key, None)
+    displaced = {key: _displaced[key] for key in names if key in _displaced}
+    if not displaced:
+        return
+    is_copy_needed = has_other_calls_under_way() or list_assigned_variables(_find_loaded(displaced).values())
+    if not is_copy_needed or list_assigned_variables(displaced.values()):
+        for key, module in displaced.items():
+            _behind[module] = module.__spec__
+            _register(key, _displaced.pop(key))
+
+
+def _inspect_new_modules(loaded: Mapping[str, ModuleType], files: Mapping[str, Path]) -> None:
+    """Note the modules that the program has imported or reloaded, and which of them may be ``_behind``."""
+    explained: dict[str, set[str]] = {}  # for each module that may have been edited without a trace
+    for key, source in files.items():
+        has_old_bytecode = _drop_outdated_bytecode(source)
+        module = loaded.get(key)
+        if module is None or is_noted(module) or not source.is_file():
+            continue
+        if has_old_bytecode or _has_other_functions(module, source):
+            _behind[module] = module.__spec__
+        if _is_behind(module):
+            continue
+        text, assigned = source.read_bytes(), find_names_set_by_callers(module)
+        if _is_recent(source) and not _locate_bytecode(source).exists() and not was_noted_with(module, text):
+            explained[key] = assigned
+        note_module(module, text, assigned)
+    for variable in list_assigned_variables(loaded.values()) if explained else ():
+        key, _, name = variable.rpartition(".")
+        if key in explained and name not in explained[key]:
+            _behind[loaded[key]] = loaded[key].__spec__
+
+
+def _list_edited_files(root: str, bundle: UserCodeBundle) -> set[Path]:
     """Return the modules and included files that have changed since vicinal last read them."""
-    edited = set(_imported.get(name, UserCodeBundle()).list_edited_files())
+    edited = set(_imported.get(root, UserCodeBundle()).list_edited_files())
     for key, path in bundle.paths.items():
         if _contents.get(path, bundle.contents[key]) != bundle.contents[key]:
             edited.add(path)
     return edited
 
 
-def _may_be_behind(module: ModuleType | None, source: Path) -> bool:
-    """Return whether the program has imported or reloaded a module from an earlier text of its file."""
-    has_old_bytecode = _drop_outdated_bytecode(source)
-    if module is None or (source in _contents and not has_run_again(module)):
-        return False
-    return has_old_bytecode or _has_other_functions(module, source)
-
-
 def _describe_lost_values(name: str, edited: set[Path], assigned: list[str], outdated: list[str]) -> str:
     files = format_name_list(sorted(path.name for path in edited))
     calls = " and ".join(f"importlib.reload({key})" for key in outdated)
     return (
-        f"{name!r}: {files} changed after the import, and loading it again would reset "
-        f"{format_name_list(assigned)}, which this program has assigned; expected {calls} first, and then "
-        "the assignments again"
+        f"{name!r}: {files} changed while this program was running, and loading it again would reset "
+        f"{format_name_list(assigned)}, which the program seems to have assigned; expected {calls} first, "
+        "and then any assignments again"
     )
 
 
+def _is_recent(source: Path) -> bool:
+    """Return whether a file has changed since this process imported vicinal."""
+    return _file_stamp(source) > IMPORTED_AT_NS - FILE_CLOCK_LAG_NS
+
+
 def _has_other_functions(module: ModuleType, source: Path) -> bool:
-    """Return whether a module has a function that its file does not define. This shows an edit after the
-    import where Python writes no bytecode.
+    """Return whether a module has a function or method that its file does not define. This shows an edit
+    after the import where Python writes no bytecode.
     """
-    if _file_stamp(source) < IMPORTED_AT_NS - FILE_CLOCK_LAG_NS:
+    if not _is_recent(source):
         return False
     try:
-        compiled = compile(source.read_bytes(), source, "exec", dont_inherit=True)
+        defined = set(list_nested_code(compile(source.read_bytes(), source, "exec", dont_inherit=True)))
     except (SyntaxError, ValueError):
         return True
-    codes = [x.__code__ for x in list(vars(module).values()) if type(x) is FunctionType]
-    own = [x for x in codes if x.co_filename == module.__file__ and x.co_qualname == x.co_name]
-    return any(code not in compiled.co_consts for code in own)
+    members = list(vars(module).values())
+    members += [x for cls in members if issubclass(type(cls), type) for x in vars(cls).values()]
+    codes = (x.__code__ for x in members if type(x) is FunctionType)
+    return any(code.co_filename == module.__file__ and code not in defined for code in codes)
+
+
+def _locate_bytecode(source: Path) -> Path:
+    return Path(importlib.util.cache_from_source(str(source)))
 
 
 def _drop_outdated_bytecode(source: Path) -> bool:
     """Delete bytecode that is older than its source. Return whether it shows that a module which has already
     been imported may have run an earlier text.
     """
-    cached = Path(importlib.util.cache_from_source(str(source)))
+    cached = _locate_bytecode(source)
     if not 0 < _file_stamp(cached) < _file_stamp(source):
         return False
     # An import after the edit would have replaced the bytecode, unless Python may not write it.
     is_kept_current = not sys.dont_write_bytecode and os.access(cached.parent, os.W_OK)
-    is_recent = _file_stamp(source) > IMPORTED_AT_NS - FILE_CLOCK_LAG_NS
-    may_be_stale = is_kept_current or is_recent or _passes_for_current(cached, source)
+    may_be_stale = is_kept_current or _is_recent(source) or _passes_for_current(cached, source)
     # In a read-only folder the bytecode stays, and Python's own check decides whether it is stale.
     with contextlib.suppress(OSError):
         cached.unlink()
@@ -229,7 +293,9 @@ def _reload(name: str, modules: Mapping[str, ModuleType], *, in_place: bool) -> 
         raise
     finally:
         sys.meta_path.remove(finder)
-    if not in_place:
+    if in_place:
+        REFILLED_MODULES.extend(modules)
+    else:
         for key, module in modules.items():
             _displaced.setdefault(key, module)
 

@@ -1,9 +1,12 @@
 """Test when a module that a script has imported and configured is run again."""
 
+import contextvars
+import gc
 import importlib
 import importlib.util
 import os
 import py_compile
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +15,7 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal.node._user_code.given_code import keep_given_code
 
 SOURCE = """
 from vicinal.mechanisms import Say
@@ -79,9 +83,8 @@ def test_a_file_that_the_module_writes_causes_no_reload(source):
         assert run_step() == step
 
 
-@pytest.mark.parametrize(
-    ("default", "is_before_first_run"), [("1", True), ("1", False), ("abs(-1)", False)], ids=str
-)
+@pytest.mark.parametrize("is_before_first_run", [True, False])
+@pytest.mark.parametrize("default", ["1", "abs(-1)"])
 def test_an_edit_that_would_lose_an_assigned_value_is_refused_with_advice_that_works(
     source, default, is_before_first_run
 ):
@@ -91,7 +94,8 @@ def test_an_edit_that_would_lose_an_assigned_value_is_refused_with_advice_that_w
     if is_before_first_run:
         module.STEP = 2
     run_step()
-    module.STEP = 2
+    if not is_before_first_run:
+        module.STEP = 2
     edit(source, text.replace("return STEP", "return 10 * STEP"), time.time())
     for _ in range(2):
         with pytest.raises(vicinal.ScenarioError, match=r"stepping\.STEP.*importlib\.reload\(stepping\)"):
@@ -210,3 +214,182 @@ def test_a_call_keeps_its_code_while_another_one_uses_the_edited_module(source):
     assert (run_step(), module.STEP) == (100, 100)
     module.STEP = 7
     assert run_step() == 7
+
+
+def import_without_bytecode(source, text=SOURCE):
+    Path(importlib.util.cache_from_source(source)).unlink()
+    edit(source, text, time.time())
+    return importlib.import_module("stepping")
+
+
+@pytest.mark.parametrize("constant", ["3", "6 // 2"])
+def test_a_constant_that_is_edited_without_a_trace_is_not_taken_for_an_assigned_value(source, constant):
+    module = import_without_bytecode(source)
+    edit(source, SOURCE.replace("= 1", f"= {constant}"), time.time())
+    for _ in range(2):
+        with pytest.raises(vicinal.ScenarioError, match=r"stepping\.STEP.*importlib\.reload\(stepping\)"):
+            run_step()
+    importlib.reload(module)
+    assert run_step() == 3
+
+
+def test_an_edited_method_takes_effect_where_python_writes_no_bytecode(source):
+    text = SOURCE.replace("return STEP", "return Rule().apply()") + "class Rule:\n def apply(self): return 1"
+    import_without_bytecode(source, text)
+    edit(source, text.replace("return 1", "return 3"), time.time())
+    assert run_step() == 3
+
+
+def test_a_module_that_was_just_written_keeps_the_callers_values(source, monkeypatch):
+    module = import_without_bytecode(source, SOURCE.replace("return STEP", "return STEP * N") + "N = 1")
+    module.STEP = 2
+    monkeypatch.setattr(module, "N", 5)
+    assert run_step() == 10
+
+
+def test_the_advice_works_for_a_value_that_the_calling_code_does_not_show(source):
+    module = import_without_bytecode(source)
+    vars(module).update(STEP=2)
+    with pytest.raises(vicinal.ScenarioError, match=r"importlib\.reload\(stepping\)"):
+        run_step()
+    vars(importlib.reload(module)).update(STEP=2)
+    assert [run_step(), run_step()] == [2, 2]
+
+
+def test_a_value_that_is_assigned_and_an_edit_before_the_first_run_are_both_kept(source):
+    module = importlib.import_module("stepping")
+    module.STEP = 2
+    edit(source, SOURCE.replace("return STEP", "return 10 * STEP"), time.time())
+    for _ in range(2):
+        with pytest.raises(vicinal.ScenarioError, match=r"reset stepping\.STEP"):
+            run_step()
+    importlib.reload(module)
+    module.STEP = 2
+    assert run_step() == 20
+
+
+@pytest.mark.extended("starts IPython")
+def test_a_value_that_an_earlier_cell_has_assigned_is_not_lost(source):
+    importlib.import_module("stepping")
+    edit(source, SOURCE.replace("= 1", "= abs(-1)"), LONG_AGO + 60)
+    run = "print(vicinal.run([(0, 1)], model.step, lockstep=True, out=False).values)"
+    append = f"open({str(source)!r}, 'a').write('#')"
+    cells = ["import vicinal, stepping as model", "model.STEP = 2", run, append, run]
+    program = f"import IPython\nfor x in {cells}: IPython.InteractiveShell.instance().run_cell(x, True)"
+    variables = os.environ | {"IPYTHONDIR": str(source.parent), "PYTHONPATH": str(source.parent)}
+    shown = subprocess.check_output([sys.executable, "-B", "-c", program], env=variables, text=True)
+    assert "{0: 2, 1: 2}" in shown
+    assert "would reset stepping.STEP" in shown
+
+
+def test_another_function_of_a_reloaded_module_causes_no_second_reload(source):
+    text = SOURCE + "def other(config):\n    return (yield from step(config))\n"
+    edit(source, text, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    vicinal.run([(0, 1)], module.other, lockstep=True)
+    edit(source, text.replace("= 1", "= 3"), time.time())
+    assert run_step() == 3
+    module.STEP = 5
+    assert vicinal.run([(0, 1)], module.other, lockstep=True).values[0] == 5
+
+
+TICKING = f"""{SOURCE}
+import asyncio
+async def tick(node):
+    while True:
+        node.state["step"] = STEP
+        await asyncio.sleep(1)
+"""
+
+
+@pytest.fixture
+def ticking(source):
+    edit(source, TICKING, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    run_step()
+    return module
+
+
+def test_a_paused_simulation_keeps_its_code_within_its_block(source, ticking):
+    with vicinal.Simulation([(0, 1)], ticking.tick) as sim:
+        sim.advance(2)
+        edit(source, TICKING.replace("= 1", "= 100"), time.time())
+        assert run_step() == 100
+        sim.advance(2)
+        assert sim.states[0] == {"step": 1}
+    assert (run_step(), ticking.STEP) == (100, 100)
+
+
+def test_a_paused_simulation_without_a_block_names_the_reload(source, ticking):
+    sim = vicinal.Simulation([(0, 1)], ticking.tick)
+    sim.advance(2)
+    edit(source, TICKING.replace("= 1", "= 100"), time.time())
+    assert (run_step(), ticking.STEP) == (100, 100)
+    with pytest.raises(RuntimeError, match="reloaded stepping after an edit"):
+        sim.advance(2)
+
+
+def test_a_value_that_is_assigned_while_a_copy_is_in_use_is_not_ignored(source, ticking):
+    with vicinal.Simulation([(0, 1)], ticking.tick) as sim:
+        sim.advance(2)
+        edit(source, TICKING.replace("return STEP", "return 10 * STEP"), time.time())
+        assert run_step() == 10
+        ticking.STEP = 2
+        for _ in range(2):
+            with pytest.raises(vicinal.ScenarioError, match=r"reset stepping\.STEP"):
+                run_step()
+        importlib.reload(ticking)
+        ticking.STEP = 2
+        assert run_step() == 20
+
+
+def test_a_value_that_is_assigned_to_the_copy_is_used(source, ticking):
+    with vicinal.Simulation([(0, 1)], ticking.tick) as sim:
+        sim.advance(2)
+        edit(source, TICKING.replace("return STEP", "return 10 * STEP"), time.time())
+        run_step()
+    importlib.import_module("stepping").STEP = 2
+    assert run_step() == 20
+
+
+def test_a_run_keeps_its_code_although_its_agent_starts_another_run_after_an_edit(source):
+    nesting = """
+def outer(config):
+    yield Say()
+    return [between(), STEP]
+def between():
+    import pathlib, vicinal
+    file = pathlib.Path(__file__)
+    file.write_text(file.read_text().replace("STEP = " + "1", "STEP = 33"))
+    return vicinal.run([(0, 1)], step, lockstep=True, out=False).values[0]
+"""
+    edit(source, SOURCE + nesting, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    assert vicinal.run([(0, 1)], module.outer, lockstep=True, out=False).values == {0: [33, 1], 1: [33, 1]}
+
+
+def test_a_sweep_after_an_edit_reloads_the_programs_own_module(source, ticking):
+    edit(source, TICKING.replace("= 1", "= 100"), time.time())
+    vicinal.sweep([(0, 1)], ticking.step, seeds=1, lockstep=True, out=False)
+    assert ticking.STEP == 100
+
+
+def test_an_abandoned_call_does_not_count_as_running(source, ticking):
+    class Pause:
+        def __await__(self):
+            yield
+
+    async def call():
+        with keep_given_code():
+            await Pause()
+
+    gc.disable()
+    try:
+        cycle = [call()]
+        cycle.append(cycle)
+        contextvars.copy_context().run(cycle[0].send, None)
+        del cycle
+        edit(source, TICKING.replace("= 1", "= 100"), time.time())
+        assert (run_step(), ticking.STEP) == (100, 100)
+    finally:
+        gc.enable()

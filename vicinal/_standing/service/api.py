@@ -20,7 +20,7 @@ from vicinal._standing.service.addresses import StrPath, home_broker_address
 from vicinal._standing.service.agent_service import AgentService, OwnerFiles, OwnerSettings
 from vicinal._standing.service.credentials import read_login
 from vicinal._standing.service.state_folder import LEDGER_FILE, file_version, lock_folder
-from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, keep_given_code
+from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, count_as_under_way, keep_given_code
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
@@ -224,6 +224,7 @@ async def join(
             ledger = Ledger.open(Path(state) / LEDGER_FILE, loaded.config, login.member)
             stack.callback(ledger.close)
             agent = StandingAgent(loaded, settings, mechanism, ledger)
+        stack.enter_context(count_as_under_way(agent._code))
         stack.push_async_callback(agent._service.close)
         with agent._code.use():  # its tasks and timers copy the context
             await agent._service.start(version)
