@@ -11,7 +11,6 @@ import pytest
 import vicinal
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from tests.standing.adapters.support import make_network
-from vicinal.mechanisms.proportional import network_mechanism
 from vicinal.mechanisms.proportional._evaluation import planner
 from vicinal.mechanisms.proportional._evaluation.recompute import _recompute_regret
 from vicinal.mechanisms.proportional._protocol.curves import LinearCurve, LogCurve, QuadraticCost
@@ -23,7 +22,7 @@ from vicinal.mechanisms.proportional._scenario.network_environment import find_s
 from vicinal.topologies import ScenarioError, load_scenario
 
 HUB = {"topology": {"links": "hub"}}
-# A square with a diagonal. Its 10 edges make it a large network.
+# A square with a diagonal.
 SQUARE = nx.Graph([(0, 1), (1, 2), (0, 3), (3, 2), (1, 3)])
 
 
@@ -163,31 +162,19 @@ def test_processes_with_a_crash_give_the_bits_of_lockstep(tmp_path, monkeypatch)
     assert (result.allocation, result.taxes, result.bids) == (calm.allocation, calm.taxes, calm.bids)
 
 
-@pytest.mark.extended("coordinate ascent is slow")
-def test_agents_that_version_0_16_launched_keep_its_bits(tmp_path, monkeypatch):
-    """Their stores must replay as they were written. The numbers are those of that version."""
-    monkeypatch.setattr(network_mechanism, "_is_large_network", lambda spec: False)
-    result = run(tmp_path, backbone(SQUARE, [(0, 2), (2, 0)]), lockstep=True)
-    assert (result.rounds, result.allocation["c0"][0].hex(), result.taxes["c1"].hex()) == (
-        214,
-        "0x1.f25abb2bfecb1p-1",
-        "0x1.5de096caf43b7p-1",
-    )
-
-
 def test_a_standing_network_has_the_rules_of_a_single_run():
     environment = backbone(SQUARE, [(0, 2), (2, 0)])
     for player in environment["players"].values():
         del player["cost" if "edge" in player else "valuation"]
     network = make_network(environment, "proportional-network", None, "ab", HUB)
     rules = network.adapter.rules
-    assert rules.keys() == {"mechanism", "life", "stopping", "safeguarded", "own_scales", "by_newton"}
+    assert rules.keys() == {"mechanism", "life", "stopping", "safeguarded", "own_scales"}
 
 
 def test_a_stored_regret_may_be_that_of_coordinate_ascent():
     """On two close substitutes, the method of version 0.16 stops short of the best bids."""
     own = {"source": "a", "sink": "b", "arcs": dict.fromkeys("xy", ("a", "b")), "routes": [["x"], ["y"]]}
-    buyer = NetworkBuyer(own, LogCurve(2.0, 1.0), dict.fromkeys("xy", 1000.0), by_newton=True)
+    buyer = NetworkBuyer(own, LogCurve(2.0, 1.0), dict.fromkeys("xy", 1000.0))
     bids, others = dict.fromkeys("xy", 0.45), dict.fromkeys("xy", 1000.0)
     right = buyer.regret(bids, others)
     former = replace(buyer.sender, by_newton=False).regret(bids, others)

@@ -6,7 +6,7 @@ import vicinal
 from vicinal.mechanisms.proportional._evaluation import planner
 
 
-@pytest.mark.extended("needs more than eight edges")
+@pytest.mark.extended("takes over a quarter of a second")
 def test_suppliers_with_the_same_linear_cost_share_the_optimum_equally():
     edges = {f"e{k}": [f"n{k}", f"n{k + 1}"] for k in range(9)}
     cost = {"form": "linear", "slope": 0.2}
