@@ -83,6 +83,10 @@ def test_a_stored_run_states_the_choice_and_a_refusal_says_how_to_undo_it(tmp_pa
         load_scenario(resolved, free)
     cured = load_scenario(resolved, free | {"mechanism.primitive": "ratio", "mechanism.accelerate": False})
     assert cured.rules["primitive"] == "ratio"
+    flow = {"mechanism.primitive": "flow"}
+    with pytest.raises(vicinal.ScenarioError, match=r"mechanism\.accelerate: got true; expected false or"):
+        load_scenario(resolved, flow)
+    assert load_scenario(resolved, flow | {"mechanism.accelerate": False}).rules["primitive"] == "flow"
 
 
 def test_a_failure_at_the_round_limit_names_it():
