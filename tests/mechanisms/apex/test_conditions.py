@@ -16,7 +16,7 @@ import vicinal
 from vicinal.mechanisms.apex._protocol import market, regularised
 from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
-from vicinal.mechanisms.apex._scenario import environment as environments
+from vicinal.mechanisms.apex._scenario.environment import Alternatives
 from vicinal.runner._judge.run_loading import load_recorded_run
 
 SCORES = {0: [3, 1, 0], 1: [4, 3, 0], 2: [5, 1, 2]}
@@ -48,35 +48,39 @@ def patch(monkeypatch):
         cache.cache_clear()
 
 
-@pytest.mark.parametrize("score_of_x", [1e4, -1e12])
-def test_a_distant_excluded_alternative_changes_nothing(score_of_x):
+@pytest.mark.parametrize("score_of_x", [-20, 1000, -1e12])
+def test_the_scores_of_an_excluded_alternative_change_nothing(score_of_x):
     result = vote_without_x(score_of_x)
     assert result.passed
     assert not result.notices
     assert result.allocation == vote_without_x(1).allocation
 
 
-def test_an_excluded_alternative_that_still_shrinks_the_scores_gets_a_notice():
-    assert sum("outcomes that cannot occur" in text for text in vote_without_x(1000).notices) == 1
+def vote_formerly(monkeypatch, counting, score_of_x, out):
+    """Store a vote in which the agents ``counting`` count their score for x, as earlier versions did."""
+    build = Alternatives.build
 
+    def build_formerly(*problem):
+        return {i: {**own, "counts_excluded": int(i) in counting} for i, own in build(*problem).items()}
 
-def test_check_replays_a_vote_in_which_excluded_scores_counted(monkeypatch, tmp_path):
     with monkeypatch.context() as former_version:
-        former_version.setattr(environments, "mark_ignored_scores", lambda *_: {})
-        result = vote_without_x(1e4, tmp_path / "run")
-    assert result.allocation[0][1] > 0.4
+        former_version.setattr(Alternatives, "build", build_formerly)
+        return vote_without_x(score_of_x, out)
+
+
+@pytest.mark.parametrize("counting", [{0, 1, 2}, {1, 2}], ids=["all", "up to a thousand times their range"])
+def test_check_replays_a_vote_in_which_excluded_scores_counted(monkeypatch, tmp_path, counting):
+    result = vote_formerly(monkeypatch, counting, 6000, tmp_path / "run")
+    assert result.allocation != vote_without_x(6000).allocation
     assert "fail" not in {
         check.verdict for check in result.family.verify(load_recorded_run(tmp_path / "run"))
     }
 
 
 @pytest.mark.parametrize("score_of_x", [1e4, -1e4])
-@pytest.mark.parametrize("is_former", [False, True])
-def test_a_stored_vote_is_plotted_by_the_rule_that_made_it(monkeypatch, tmp_path, score_of_x, is_former):
-    with monkeypatch.context() as version:
-        if is_former:
-            version.setattr(environments, "mark_ignored_scores", lambda *_: {})
-        result = vote_without_x(score_of_x, tmp_path / "run")
+@pytest.mark.parametrize("counting", [(), (0, 1, 2)], ids=["today", "formerly"])
+def test_a_stored_vote_is_plotted_by_the_rule_that_made_it(monkeypatch, tmp_path, score_of_x, counting):
+    result = vote_formerly(monkeypatch, counting, score_of_x, tmp_path / "run")
     run = load_recorded_run(tmp_path / "run")
     certificates, *_ = vicinal.open_run(tmp_path / "run").quantities
     _, bounds, _ = certificates.read(run.record, run.loaded.game(), None)

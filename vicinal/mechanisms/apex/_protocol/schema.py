@@ -58,7 +58,7 @@ class ApexInput(TypedDict):
     alone: NotRequired[float]  # the score for staying unmatched
     forbidden: NotRequired[dict[str, list[int]]]  # agent -> indices of items or partners
     excluded: NotRequired[list[int]]  # the indices of the alternatives that cannot win
-    ignores_excluded: NotRequired[bool]  # whether their scores stay out of this voter's range
+    counts_excluded: NotRequired[bool]  # to replay a stored run in which their scores widened the range
     complete: NotRequired[bool]  # whether a matching must have as many pairs as possible
     stated_ranks: NotRequired[list[int]]  # for display; 0 means not ranked
 
@@ -92,11 +92,11 @@ def list_candidates(private_input: ApexInput) -> list[int]:
 
 
 def list_counted_scores(private_input: ApexInput) -> list[float]:
-    """Return the scores from which an agent's utilities are scaled. An excluded alternative that the agent
-    ignores has the lowest score of the others.
+    """Return the scores from which an agent's utilities are scaled. An excluded alternative has the lowest
+    score of the others, so that it does not shrink their differences.
     """
     scores = list(private_input["scores"])
-    if private_input.get("ignores_excluded"):
+    if "excluded" in private_input and not private_input.get("counts_excluded"):
         lowest = min(scores[k] for k in list_candidates(private_input))
         for k in private_input["excluded"]:
             scores[k] = lowest

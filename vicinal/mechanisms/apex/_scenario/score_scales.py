@@ -16,16 +16,8 @@ from vicinal.topologies._sections.value_types import Uniform
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# A voter ignores its scores for excluded alternatives if they widen its range by more than this factor. Below
-# it, votes keep the results of version 0.15.
-_IGNORED_WIDENING = 1000.0
 # Impossible outcomes that still count get a notice beyond this factor, by plain choice.
 _NOTICED_WIDENING = 100.0
-
-
-def mark_ignored_scores(scores: Sequence[float], excluded: Collection[int]) -> dict[str, bool]:
-    """Return the entry of a voter's input that makes it ignore the excluded alternatives, if it should."""
-    return {"ignores_excluded": True} if _measure_widening(scores, excluded) > _IGNORED_WIDENING else {}
 
 
 def _measure_widening(scores: Sequence[float], impossible: Collection[int]) -> float:
