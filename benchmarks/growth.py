@@ -97,9 +97,9 @@ def build_households(scenario: str, n: int) -> Arguments:
 
 def build_market(scenario: str, n: int) -> Arguments:
     """Build a market scenario with n agents, a third of which are suppliers."""
-    overrides = {"environment.consumers": n - n // 3, "environment.suppliers": n // 3}
+    overrides: Arguments = {"environment.consumers": n - n // 3, "environment.suppliers": n // 3}
     if "gossip" in scenario:
-        overrides["topology.agents"] = n
+        overrides |= {"topology.agents": n, "mechanism": {"name": "proportional-gossip"}}
     return {"source": scenario, "overrides": overrides}
 
 
@@ -166,8 +166,9 @@ JOBS = {
     "private-goods": Job(30, resize("binary-tree-31", "environment.capacities=[{n}.0]")),
     "public-goods": Job(30, resize("public-tree-31")),
     "summary": Job(1000, resize("summary-tree-31", "environment.capacities=[{n}.0]")),
-    "consensus": Job(30, resize("consensus-ratio-tree-31")),
-    "consensus-unrecorded": Job(30, resize("consensus-ratio-tree-31", "record.every=0")),
+    "consensus": Job(30, resize("consensus-ratio-tree-31", 'mechanism={{name="consensus"}}')),
+    "ratio": Job(30, resize("consensus-ratio-tree-31")),
+    "ratio-unrecorded": Job(30, resize("consensus-ratio-tree-31", "record.every=0")),
     SPARSE_LOOP: Job(30, resize("consensus-ratio-tree-31")),
     "unicast": Job(20, partial(build_link, "unicast")),
     "multicast": Job(12, build_multicast),
@@ -207,7 +208,7 @@ def run_job(name: str, agents: int) -> tuple[int, bool]:
 
 
 def run_sparse_loop(agents: int) -> tuple[int, bool]:
-    """Run ratio consensus centrally, with the graph, inputs and tolerance of the job ``consensus``."""
+    """Run ratio consensus centrally, with the graph, inputs and tolerance of the job ``ratio``."""
     from scipy import sparse
 
     from vicinal.topologies import load_scenario
