@@ -142,6 +142,12 @@ def test_minimums_may_fill_the_capacity():
     assert load_scenario("fair-unequal-3", keys).rules["capacity"] == 0.3
 
 
+def test_minimums_that_exceed_the_capacity_by_more_than_rounding_are_refused():
+    keys = {"mechanism.minimums": {"a00": 0.1, "a01": 0.2000000001}, "mechanism.capacity": 0.3}
+    with pytest.raises(ScenarioError, match=r"covers the minimums \(0\.3000000001\)"):
+        load_scenario("fair-unequal-3", keys)
+
+
 def test_three_identical_households_pay_nothing():
     own = configure(types={i: [2.0, 4.0] for i in "abc"}, capacity=6.0, incentives="bayesian")
     assert own._tabulate_shares_and_taxes("abc").taxes[:, 1, 1, 1] == pytest.approx([0, 0, 0], abs=1e-12)

@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.member.holding import Holding
+from vicinal.node.utilities._exact_fit import measure_room
 
 if TYPE_CHECKING:
     from vicinal._standing.member.holding import Turn
@@ -152,7 +153,7 @@ class NetworkConfig:
     def describe_excess(self, total: Vector) -> str | None:
         """Return a message if this sum of fallback shares exceeds a capacity, and None otherwise."""
         for index, amount in enumerate(total):
-            if amount > (capacity := self.capacity[index]) * (1 + _STEP_COUNT_TOLERANCE):
+            if amount > (capacity := self.capacity[index]) and measure_room(capacity, [amount]) < 0.0:
                 resource = f" of {self.resources[index]}" if len(self.resources) > 1 else ""
                 return f"the shares{resource} sum to {amount:.12g}, above the capacity of {capacity:.12g}"
         return None

@@ -23,6 +23,7 @@ from vicinal.mechanisms.fair._protocol.interim import (
     truthful_advantages,
 )
 from vicinal.mechanisms.fair._protocol.valuations import QUADRATIC_VALUATIONS, marginal_value
+from vicinal.node.utilities._exact_fit import measure_room
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior, Counts
@@ -63,7 +64,7 @@ def is_truth_unique_equilibrium(
     ``most`` to its share.
     """
     reserved = reserve_for_nudges(setting, agents, most)
-    if reserved.capacity <= agents * reserved.minimum and setting.form != "grid":
+    if setting.form != "grid" and measure_room(setting.capacity, [agents * (most + reserved.minimum)]) <= 0.0:
         return False
     bounds = truthful_advantages(reserved, beliefs, agents)
     margin = difference_constraints.largest_common_slack(bounds)
