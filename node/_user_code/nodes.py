@@ -25,7 +25,7 @@ from vicinal.node._user_code.instances import (
     to_plain_content,
 )
 from vicinal.node._user_code.instances import sort_members as sort_members
-from vicinal.node._user_code.oversize import FEW_ITEMS, NUMBER_TYPES, SHORT_TEXT, refuse_oversize
+from vicinal.node._user_code.oversize import FEW_ITEMS, NUMBER_TYPES, SHORT_TEXT, are_numbers, refuse_oversize
 
 if TYPE_CHECKING:
     from vicinal.broker.codec import WireFormat
@@ -42,7 +42,7 @@ _are_scalars = _LEAVES.issuperset
 _UNTOUCHED = _LEAVES | {ndarray}
 _are_texts = frozenset({str, bytes}).issuperset
 _TUPLE = {tuple}
-_SMALL_DEPTH = 3
+_SMALL_DEPTH = 2
 _CONTAINERS = (tuple, dict, list)
 _BODY_TAGS = (BODY_TAG, KEYS_TAG, LIST_TAG)  # with which a packed body can begin
 _TAGS_IN_INSTANCES = {"set": "vicinal:set", "frozenset": "vicinal:frozenset"}
@@ -133,7 +133,9 @@ def _select_attributes(
 def pack_within(body: Any, wire: WireFormat) -> Any:
     """Do as ``pack_keys``, but first refuse a body that is far too large for the format."""
     kind = type(body)
-    if kind is float or kind is int:
+    if kind in NUMBER_TYPES or (kind is str and len(body) <= SHORT_TEXT):
+        return body
+    if kind is ndarray and body.nbytes <= wire.size_limit:
         return body
     if kind in _CONTAINERS and (packed := _pack_small(body, _SMALL_DEPTH)) is not None:
         return packed
@@ -143,16 +145,24 @@ def pack_within(body: Any, wire: WireFormat) -> Any:
 
 def _pack_small(body: Any, depth: int) -> Any:
     """Pack a tuple, list or dict whose shape shows that it is small, or return None. Most messages are."""
-    if len(body) > FEW_ITEMS or not depth:
-        return None
     kind = type(body)
+    if len(body) > FEW_ITEMS:
+        if kind is dict or len(body) > SHORT_TEXT or not are_numbers(map(type, body)):
+            return None
+        return body if kind is tuple else (LIST_TAG, *body)
+    if kind is tuple:
+        for item in body:
+            if type(item) not in NUMBER_TYPES and (type(item) is not str or len(item) > SHORT_TEXT):
+                break
+        else:
+            return body
     items = []
     is_changed = False
     for item in body.values() if kind is dict else body:
         item_kind = type(item)
         if item_kind in NUMBER_TYPES or (item_kind is str and len(item) <= SHORT_TEXT):
             items.append(item)
-        elif item_kind in _CONTAINERS and (packed := _pack_small(item, depth - 1)) is not None:
+        elif depth and item_kind in _CONTAINERS and (packed := _pack_small(item, depth - 1)) is not None:
             items.append(packed)
             is_changed = is_changed or packed is not item
         elif item_kind is ndarray and item.nbytes <= SHORT_TEXT:

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import functools
 import math
+import operator
 from collections import deque
 from collections.abc import Collection
 from dataclasses import fields, is_dataclass
+from itertools import chain
 from typing import Any
 
 from numpy import float64, generic, ndarray
@@ -19,9 +21,11 @@ from vicinal.broker.codec import MAX_MESSAGE_MIB, NEST_LIMIT, SIZE_LIMIT, WireFo
 from vicinal.node._user_code.classes import find_name, is_model
 
 NUMBER_TYPES = frozenset({float, int, bool, type(None), float64})
-_are_numbers = NUMBER_TYPES.issuperset
+are_numbers = NUMBER_TYPES.issuperset
+_are_rows = frozenset({tuple, list}).issuperset
 _CONTAINERS = (tuple, list, dict, set, frozenset, deque)
-FEW_ITEMS = 16  # a loop is faster for these than ``_are_numbers``
+_SEQUENCES = (tuple, list, deque, range)
+FEW_ITEMS = 16  # a loop is faster for these than ``are_numbers``
 SHORT_TEXT = 4096  # in bytes or characters
 _LARGEST_MESSAGE = MAX_MESSAGE_MIB * SIZE_LIMIT
 
@@ -32,42 +36,43 @@ def refuse_oversize(value: Any, wire: WireFormat) -> None:
     The bytes of text and arrays are discounted, so that they alone pass up to the largest message of any run.
     They are quick to encode, and the codec then states the exact size and the limit that it needs.
     """
-    kind = type(value)  # this runs for every message, so the usual ones come first
-    if kind in NUMBER_TYPES or ((kind is tuple or kind is list) and _are_few_scalars(value)):
-        return
-    if kind is dict and _are_few_scalars(value.values()) and _are_few_scalars(value):
-        return
-    if kind is ndarray and value.nbytes <= wire.size_limit:
-        return
     if _deduct((value,), wire.size_limit, _LARGEST_MESSAGE // wire.size_limit, NEST_LIMIT + 1) >= 0:
         return
     text = f"the size of the value exceeds the limit of {wire.size_limit} bytes"
-    if wire.is_for_user_code:
-        text += "; split it"
-        if wire.size_limit < _LARGEST_MESSAGE:
-            text += f", or raise {wire.size_setting}, which can be at most {MAX_MESSAGE_MIB}"
-    raise ValueError(text)
+    raise ValueError(f"{text}; split it{_advise_raising(wire)}" if wire.is_for_user_code else text)
 
 
-def _are_few_scalars(items: Collection[Any]) -> bool:
-    """Return whether some items are a few numbers and short texts."""
-    if len(items) > FEW_ITEMS:
-        return False
-    for item in items:
-        if type(item) is str:
-            if len(item) > SHORT_TEXT:
-                return False
-        elif type(item) not in NUMBER_TYPES:
-            return False
-    return True
+def refuse_oversize_measurement(name: str, value: Any, wire: WireFormat, *, may_be_long: bool) -> None:
+    """Raise ``ValueError`` if a measurement, as an array, is larger than a message may be.
+
+    Args:
+        may_be_long: whether a higher limit would let it be recorded.
+    """
+    count = count_array_entries(value)
+    if count * getattr(getattr(value, "dtype", None), "itemsize", FLOAT64.itemsize) > wire.size_limit:
+        raise ValueError(
+            f"record[{name!r}] has {count:,} entries, whose size exceeds the limit of {wire.size_limit} "
+            f"bytes; record a number, such as a norm{_advise_raising(wire) if may_be_long else ''}"
+        )
+
+
+def _advise_raising(wire: WireFormat) -> str:
+    if not wire.is_for_user_code or wire.size_limit == _LARGEST_MESSAGE:
+        return ""
+    return f", or raise {wire.size_setting}, which can be at most {MAX_MESSAGE_MIB}"
 
 
 def _deduct(items: Collection[Any], room: int, discount: int, depth: int) -> int:
     """Return the room, in bytes, that some items leave. Stop as soon as it is negative."""
     count = len(items)
     room -= count
-    if count > FEW_ITEMS and (room < 0 or _are_numbers(map(type, items))):
-        return room
+    if count > FEW_ITEMS:
+        if room < 0 or are_numbers(map(type, items)):
+            return room
+        if _are_rows(map(type, items)):
+            entries = sum(map(len, items))
+            if entries > room or are_numbers(map(type, chain.from_iterable(items))):
+                return room - entries
     if not depth:
         raise ValueError(f"the message has values nested deeper than {NEST_LIMIT}")
     for item in items:
@@ -113,8 +118,11 @@ def count_array_entries(value: Any) -> int:
     """Return the entries that a value would have as an array, judging nested lists by their first items."""
     count = 1
     for _ in range(NEST_LIMIT):  # a list may contain itself
-        if not (isinstance(value, list | tuple) and value):
+        if not (isinstance(value, _SEQUENCES) and value):
             break
         count *= len(value)
         value = value[0]
-    return count * int(math.prod(getattr(value, "shape", ())))
+    try:
+        return count * operator.index(math.prod(getattr(value, "shape", ())))
+    except TypeError:  # an object that is no array may have a shape of another kind
+        return count

@@ -2,6 +2,7 @@
 
 from collections import deque
 from dataclasses import dataclass
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -60,20 +61,58 @@ def test_an_async_agent_can_neither_send_nor_store_nor_record_a_huge_value(kind)
     assert run(agent, virtual=True).values == {0: 0, 1: 0}
 
 
+@pytest.mark.parametrize("kind", ["lists", "tuples", "arrays", "one array", "deque"])
 @pytest.mark.parametrize("name", ["rows", "estimate"])
-def test_a_huge_measurement_is_left_out_with_a_notice(name):
+def test_a_huge_measurement_is_refused_with_its_line(name, kind):
     def agent(config):
-        yield vicinal.Say(0, record={name: ROWS})
+        yield vicinal.Say(0)
+        yield vicinal.Say(0, record={name: HUGE[kind]})
 
-    notices = run(agent, lockstep=True).notices
-    assert any(f"record['{name}'] was left out, because it held 2,500,000,000 entries" in x for x in notices)
+    refusal = rf"record\['{name}'\] has [\d,]+ entries, whose size exceeds.*test_oversize_values\.py, line"
+    with pytest.raises(vicinal.RunFailed, match=refusal):
+        run(agent, lockstep=True)
 
 
-def test_a_huge_estimate_of_an_async_agent_is_left_out_with_a_notice():
-    async def agent(node):
-        node.record(estimate=ROWS)
+@pytest.mark.parametrize("value", [np.ndarray, SimpleNamespace(shape="ring"), np.ones(1001)], ids=range(3))
+def test_a_small_measurement_that_has_no_rows_is_only_left_out(value):
+    def agent(config):
+        yield vicinal.Say(0, record={"x": value})
 
-    assert any("2,500,000,000 entries do not fit" in x for x in run(agent, virtual=True).notices)
+    assert any("record['x'] was left out" in notice for notice in run(agent, lockstep=True).notices)
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_an_estimate_beyond_the_limit_is_judged_after_the_advice(is_async):
+    estimate = np.ones(140_000)
+
+    def in_rounds(config):
+        yield vicinal.Say(0, record={"estimate": estimate})
+        return estimate
+
+    async def in_time(node):
+        node.record(estimate=estimate)
+        return estimate
+
+    mode = {"agent": in_time, "virtual": True} if is_async else {"agent": in_rounds, "lockstep": True}
+    with pytest.raises(vicinal.RunFailed, match=r"140,000 entries.*raise mechanism\.max_message_mib"):
+        vicinal.run(PAIR, expected=estimate, **mode)
+    result = vicinal.run(PAIR, expected=estimate, overrides={"mechanism.max_message_mib": 2}, **mode)
+    assert result.passed
+    assert not [notice for notice in result.notices if "left out" in notice]
+
+
+@pytest.mark.parametrize("rows", [ROWS, [[0.5] * 10_000] * 200_000], ids=["long rows", "many rows"])
+@pytest.mark.parametrize("is_action", [False, True])
+def test_a_huge_action_or_reading_is_refused(is_action, rows):
+    def world(config):
+        while True:
+            yield dict.fromkeys(config.agents, 0 if is_action else rows)
+
+    def agent(config):
+        yield from config.world.act(rows if is_action else 0)
+
+    with pytest.raises(vicinal.RunFailed, match=ADVICE):
+        run(agent, world=world, lockstep=True)
 
 
 def test_a_huge_utility_is_refused():

@@ -88,7 +88,9 @@ class ActingAgent(LoopAgent):
             return False
         self._say = say = self._acting
         say.to = {WORLD: message}
-        say.record = None if yielded.record is None else self._measurements.flatten(yielded.record)
+        say.record = (
+            None if yielded.record is None else self._measurements.flatten(yielded.record, self.protocol)
+        )
         self.stage = ACT_KIND
         self._waited = 0
         return True
@@ -131,7 +133,7 @@ class LoopWorld(LoopAgent):
             return adapter.address(self._prepare(say))
         ids = adapter.nodes.ids
         say.to = {ids[node]: (inspected[0],) for node, inspected in say.report.by_agent.items()}
-        say.record = None if say.record is None else self._measurements.flatten(say.record)
+        say.record = None if say.record is None else self._measurements.flatten(say.record, self.protocol)
         adapter.packer.sent = None  # an ordinary message is no sign of divergence
         self.stage = READ_KIND
         return say
