@@ -6,9 +6,10 @@ import networkx as nx
 import numpy as np
 import pytest
 
-from vicinal.topologies import bundled, draw, load_scenario
+from vicinal._cli.entry_point import main
+from vicinal.topologies import bundled, load_scenario
 from vicinal.topologies._graphs.layout import stress_layout
-from vicinal.topologies._graphs.terminal_drawing import BrailleCanvas
+from vicinal.topologies._graphs.terminal_drawing import BrailleCanvas, draw
 
 
 def directed(graph: nx.Graph) -> nx.DiGraph:
@@ -57,6 +58,17 @@ def test_one_way_edges_have_an_arrow_each() -> None:
     ring = nx.DiGraph([(f"n{k}", f"n{(k + 1) % 6}") for k in range(6)])
     picture = draw(ring, True).partition("i → j")[0]
     assert sum(picture.count(arrow) for arrow in "→↘↓↙←↖↑↗") == 6
+
+
+def test_the_command_draws_an_edge_from_its_sender(tmp_path, capsys) -> None:
+    path = tmp_path / "ring.toml"
+    path.write_text(
+        'topology = { directed = true, edges = [["a", "b"], ["b", "c"], ["c", "a"]] }\n'
+        "environment.capacities = [1]\nutilities.seed = 1"
+    )
+    assert main(["show", str(path)]) == 0
+    assert "a  receives from c; sends to b" in capsys.readouterr().out
+    assert ("a", "b") in load_scenario(path).graph.reverse().edges
 
 
 def test_large_graph_is_summarised() -> None:
