@@ -161,8 +161,7 @@ def test_over_a_broker_a_strategy_in_the_working_folder_gives_the_same_payoffs(t
 
 @pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
-@pytest.mark.vicinal_unchecked
-def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, caplog, over):
+def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
     """Test that ``vicinal deviate`` does not say whether a lie is profitable if the lie changes no message.
 
     Here agent a01 should falsely claim to need an extra link, but it has no other link within reach.
@@ -179,12 +178,13 @@ def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, caplog, over
         "--set",
         "record.plot=false",
     )
-    code, said, _ = run_command(capsys, "deviate", "trading-links-10", *lie, "--out", tmp_path / "out")
-    assert code == 0
+    code, said, error = run_command(capsys, "deviate", "trading-links-10", *lie, "--out", tmp_path / "out")
+    assert code == 2
     assert "this size changes no report: 1" in said
     assert "no verdict" in said
     assert "honesty is best" not in said
-    assert "not checked: no size of the deviation changed a report" in caplog.text
+    assert "no size changed a report, so nothing was tested" in error
+    assert json.loads((tmp_path / "out/deviation.json").read_text())["held_peaks_at_honesty"] is None
 
 
 def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):

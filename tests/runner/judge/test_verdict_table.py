@@ -226,6 +226,10 @@ CASES = [
         0.01,
         "before any of its fault events",
     ),
+    ("vicinal settle", settle, "2027-02", "2027-01", "no confirmed decision"),
+]
+
+FAILING_CASES = [
     (
         "vicinal deviate",
         lambda name: command("deviate", auction(name), "--agent", "a", "--strategy", "scale"),
@@ -233,10 +237,6 @@ CASES = [
         "Auction",
         "changed a report",
     ),
-    ("vicinal settle", settle, "2027-02", "2027-01", "no confirmed decision"),
-]
-
-FAILING_CASES = [
     (
         "Simulation",
         lambda at: simulate(faults=crash(at), always=[all_ok]).run(),
