@@ -112,6 +112,7 @@ def read_endowments(table: ScenarioTable, members: Collection[str]) -> dict[str,
             f"{format_for_error(name)} is not a member of the limit",
             f"one of {format_name_list(sorted(members))}{did_you_mean(name, members)}",
         )
+    # Only a stored run may omit a member.
     parts = {agent: table.values["endowments"].get(agent, 1.0) for agent in members}
     if not (total := math.fsum(parts.values())):
         raise table.error("endowments", "a positive part for at least one member")
