@@ -72,7 +72,11 @@ def test_a_biased_update_of_beliefs_drifts(monkeypatch):
 
 def test_deviations_are_not_checked_among_too_many_beliefs(monkeypatch):
     replace_for_judge(monkeypatch, "reachable_beliefs", enumerate_reachable_beliefs=lambda policy: None)
-    assert find_check(play_whole("dynamic-game").judge(), "best-deviation").verdict == "not checked"
+    result = play_whole("dynamic-game").judge()
+    assert find_check(result, "best-deviation").verdict == "not checked"
+    # The solver's own payoffs are interpolated, and only the search could confirm or correct them.
+    assert {x for by_type in result.expected_payoffs.values() for x in by_type.values()} == {None}
+    assert {row["expected_payoff"] for row in result.equilibrium} == {None}
 
 
 @pytest.mark.parametrize(("distance", "explained"), [(0.0, 0.0), (0.05, 0.5)])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import split_player_arrays
 from vicinal.mechanisms.dynamic._protocol.typed_game import CONTRIBUTION
@@ -62,6 +62,13 @@ def tabulate_equilibrium(
             for player, by_type in zip(policy.game.agents, payoffs, strict=True)
         },
     }
+
+
+def withhold_payoffs(table: dict[str, Any]) -> None:
+    """Replace the expected payoffs in a result of ``tabulate_equilibrium`` with None."""
+    table["expected_payoffs"] = {i: dict.fromkeys(types) for i, types in table["expected_payoffs"].items()}
+    for row in table["equilibrium"]:
+        row["expected_payoff"] = None
 
 
 def _list_stage_rows(
