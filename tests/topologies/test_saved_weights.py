@@ -66,6 +66,29 @@ def list_senders(config):
     return "".join(sorted(config.in_edges))
 
 
+def test_a_triangular_matrix_is_refused_until_its_direction_is_stated():
+    matrix = np.eye(3, k=1)
+    advice = r"triangular.* nx\.Graph\(matrix\) .* nx\.DiGraph\(matrix\.T\) .* nx\.DiGraph\(matrix\) "
+    with pytest.raises(ScenarioError, match=advice):
+        run(matrix)
+    with pytest.raises(ValueError, match=advice):
+        Simulation(matrix, report_async)
+
+    def read_senders(source, **options):
+        return [sorted(edges) for edges in run(source, list_edges, **options).values.values()]
+
+    two_way = [[1], [0, 2], [1]]
+    assert read_senders(nx.Graph(matrix)) == two_way
+    assert read_senders(matrix, overrides={"topology.directed": False}) == two_way
+    assert read_senders(nx.DiGraph(matrix.T)) == [[1], [2], []]
+    assert read_senders(nx.DiGraph(matrix)) == [[], [0], [1]]
+
+
+def list_edges(config):
+    yield vicinal.Say(0)
+    return list(config.in_edges)
+
+
 ONE_WAY, MIXED, TWO_WAY = ["c", "a", "b"], ["c", "ac", "b"], ["bc", "ac", "ab"]
 
 

@@ -4,7 +4,6 @@ import pickle
 import random
 
 import networkx as nx
-import numpy as np
 import pytest
 
 import vicinal
@@ -114,15 +113,9 @@ def test_a_call_can_be_sent_to_another_process(call):
     assert pickle.loads(pickle.dumps(call)) is call
 
 
-@pytest.mark.parametrize(
-    ("graph", "directed", "text"),
-    [
-        (np.array([[0, 1, 0], [0, 0, 1], [0, 0, 0]]), False, "the matrix is triangular"),
-        (nx.path_graph(2), True, "directed: an nx.Graph stores no directions"),
-    ],
-)
-def test_a_simulation_says_how_it_has_read_a_doubtful_graph(graph, directed, text, caplog):
-    vicinal.Simulation(graph, greet, directed=directed, duration=1).run()
+def test_a_simulation_says_how_it_has_read_a_doubtful_graph(caplog):
+    text = "directed: an nx.Graph stores no directions"
+    vicinal.Simulation(nx.path_graph(2), greet, directed=True, duration=1).run()
     (notice,) = (record.args[0] for record in caplog.records if text in record.getMessage())
     assert notice.startswith(text)
     assert notice.name == "interpreted-input"
