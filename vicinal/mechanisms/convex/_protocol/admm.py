@@ -41,6 +41,8 @@ _PENALTY_WAIT = 20  # iterations between two changes of the penalty
 _REFINEMENT = 10.0
 _USUAL_ACCURACY = 1e-8
 _FINEST_ACCURACY = 1e-10
+# Only a small agent makes a small overload matter. It counts in full if the limit is so many times as large.
+_SMALL_AGENT_RATIO = 1e3
 # It may take so many more steps while it lacks the usual accuracy, and afterwards as many as it has taken.
 _MAX_SETTLING_STEPS = 400
 
@@ -63,11 +65,12 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
         )
     method, next_proof = _AdmmState(task, scales, squares, use_scale_sum / agents or 1.0), 0
     tolerance, last_price = task.tolerance, np.zeros(limits.lower.shape)
+    overload_weight = min(1.0, largest_entry(scales.size) / (_SMALL_AGENT_RATIO * scales.resolution))
     for step in range(1, _MAX_STEPS + 1):
         state = yield from method.solve_proximal_step(step)
         excess = limits.excess(state.load)
         violation = 0.0 if task.soft else largest_entry(np.abs(excess) / scales.size)
-        feasible = violation <= tolerance
+        feasible = violation <= task.tolerance and overload_weight * violation <= tolerance
         slack = float(
             np.abs(
                 limits.monetary_value(state.price) - state.price * state.load + task.soft * np.abs(excess)
@@ -84,7 +87,7 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
             # Also test the sum of the positive regrets. Rounding can make one agent's regret negative, which
             # would cancel another agent's regret in the plain total.
             if total is not None and (gap := max(abs(total), gains) + slack) <= allowed:
-                accuracy = max(gap / state.money, violation)
+                accuracy = max(gap / state.money, overload_weight * violation)
                 more = step if accuracy <= _USUAL_ACCURACY else _MAX_SETTLING_STEPS
                 state = replace(
                     state, status="optimal", gap=gap, verified=regret <= allowed, settling_steps=more
@@ -102,7 +105,8 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
             has_settled = is_small_move(state, limits, last_price, state.price - last_price, SETTLING_MARGIN)
             if accuracy <= (_USUAL_ACCURACY if has_settled else _FINEST_ACCURACY):
                 return
-            tolerance, last_price = max(max(error, violation) / _REFINEMENT, _FINEST_ACCURACY), state.price
+            tolerance = max(max(error, overload_weight * violation) / _REFINEMENT, _FINEST_ACCURACY)
+            last_price = state.price
         if step % _PROBE_WAIT == 0:
             if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(scales.size):
                 return

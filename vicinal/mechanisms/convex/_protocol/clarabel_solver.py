@@ -44,7 +44,7 @@ def prepare_conic_solver(
     """
     if not square.shape[0]:
         return lambda linear: ClarabelResult(linear, "Solved", np.zeros(len(right)))
-    square, rows = sparse.csc_matrix(square), sparse.csc_matrix(rows)
+    square, rows = _compress_columns(square), _compress_columns(rows)
 
     def set_up(linear: Array) -> Any:
         settings = clarabel.DefaultSettings()
@@ -65,6 +65,17 @@ def prepare_conic_solver(
         return _read_solution(set_up(linear).solve())
 
     return solve
+
+
+def _compress_columns(matrix: Any) -> Any:
+    """Return a dense or sparse matrix in Clarabel's format. For a small program, SciPy's own conversion of a
+    dense one takes longer than the solve.
+    """
+    if sparse.issparse(matrix):
+        return sparse.csc_matrix(matrix)
+    columns, rows = matrix.T.nonzero()
+    starts = columns.searchsorted(np.arange(matrix.shape[1] + 1))
+    return sparse.csc_array((matrix[rows, columns], rows, starts), matrix.shape)
 
 
 def _read_solution(solution: Any) -> ClarabelResult:
