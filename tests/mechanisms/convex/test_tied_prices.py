@@ -74,6 +74,30 @@ def idle_hour_beside_a_tie():
     return Problem(devices, {"periods": 2, "limits": limits}, [0, 5080, 0, 0, 0, 0])
 
 
+def calm_hour():
+    """Wind is exactly full in the last hour, so the search's price there is far above the least one."""
+    devices = {0: load([30, 20, 40]), 1: plant(0, [60, 30, 40]), 2: plant(20, 20, quadratic=0.1)}
+    return Problem(devices, {"periods": 3, "limits": BALANCE}, [0, 0, 0])
+
+
+def three_curved_ties():
+    """In each hour, an idle buyer with a curved utility bounds the price, which takes many proposals."""
+    devices = {
+        0: plant(5000, 0, low=[-20, -10, -20], quadratic=25),
+        1: plant([0, 3000, 4000], [20, 10, 20], quadratic=25),
+        2: plant([3000, 0, 1000], 0, low=-20, quadratic=25),
+        3: plant([1000, 2000, 0], [20, 10, 20], quadratic=25),
+        4: plant([2000, 3000, -1000], 0, low=[-20, -10, -10], quadratic=10),
+    }
+    return Problem(devices, {"periods": 3, "limits": BALANCE}, [2000, 3000, 1000])
+
+
+def small_idle_buyer():
+    """A large buyer fills the line. The least price keeps out one whose first unit is worth 20."""
+    devices = {0: plant(40, 0, low=-2000), 1: plant(20, 0, low=-1, quadratic=10)}
+    return Problem(devices, {"limits": {"line": {"upper": 2000}}}, [20])
+
+
 def run_on_grid(edges, devices, lines, search):
     """Clear two periods on a grid. Each of the ``lines`` has a rating, and its flow factors."""
     limits = {
@@ -261,6 +285,10 @@ class TestTheAgents:
             (idle_hour, "newton"),
             (idle_hour_beside_a_curved_cost, "newton"),
             (idle_hour_beside_a_tie, "working-set"),
+            (calm_hour, "working-set"),
+            (three_curved_ties, "newton"),
+            (small_idle_buyer, "newton"),
+            (small_idle_buyer, "admm"),
         ],
     )
     def test_they_take_the_smallest_prices(self, build, search):
