@@ -117,13 +117,21 @@ def test_the_equilibrium_follows_each_players_unit_or_the_run_says_why_not(seed)
 def test_a_player_whose_stake_is_hidden_fails_with_a_cure(unit, constant):
     usual = revealing_rewards(2.0)
     rewards = np.array([usual[0], unit * usual[1] + constant])
-    sentence = list_coarse_answers(play(rewards, stages=1))[-1]
+    sentence = list_coarse_answers(play(rewards, mechanism={"tolerance": 1e-6}, stages=1))[-1]
     assert sentence.startswith("what b earns by its choices is off by")
     if "mechanism.tolerance" in sentence:
         cured = play(rewards, mechanism={"tolerance": float(sentence.rpartition("= ")[2])}, stages=1)
     else:
         cured = play(np.array([(r - r.min()) / np.ptp(r) for r in rewards]), stages=1)
     assert measure_gains(usual, cured).max() < 1e-6
+
+
+@pytest.mark.parametrize(("unit", "constant"), [(1e-7, 0.0), (1.0, 1e7)])
+def test_the_default_tolerance_follows_the_player_with_the_least_at_stake(unit, constant):
+    usual = revealing_rewards(2.0)
+    result = play(np.array([usual[0], unit * usual[1] + constant]), stages=1)
+    assert result.passed, result.verdict
+    assert measure_gains(usual, result).max() < 1e-6
 
 
 def test_a_gain_that_the_direct_sums_confirm_keeps_its_bits(monkeypatch):

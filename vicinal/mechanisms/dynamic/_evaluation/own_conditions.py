@@ -15,6 +15,7 @@ from vicinal.interface._coarse_answers import (
     describe_coarse_answer,
 )
 from vicinal.mechanisms.dynamic._evaluation.direct_sums import StateGraph
+from vicinal.mechanisms.dynamic._protocol.schema import FINEST_TOLERANCE
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
@@ -22,8 +23,6 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
 Rows = Sequence[dict[str, Any]]
-# ``mechanism.tolerance`` is at least 1e-9. Below that, only other rewards help.
-_FINEST_TOLERANCE = 1e-9
 _RESCALE = "set each player's rewards between 0 and 1 by a factor and a constant, which keeps the equilibria"
 
 
@@ -99,7 +98,7 @@ class DirectPayoffs:
             if gain <= self._max_regret and (stake := float(np.ptp(rewards))):
                 cure = advise_tolerance(
                     OWN_SIZE_TOLERANCE * stake / self._game.largest_reward,
-                    finest=_FINEST_TOLERANCE,
+                    finest=FINEST_TOLERANCE,
                     setting="mechanism.tolerance",
                     last_resort=_RESCALE,
                 )
