@@ -8,6 +8,8 @@ import pytest
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies._loading import unstated_inputs
+from vicinal.topologies.catalog import SCENARIO_FOLDER
 
 PATH = [("a", "b"), ("b", "c")]
 FLATS = {i: {"theta": -0.5, "sigma": sigma} for i, sigma in zip("abc", (12, 10, 2), strict=True)}
@@ -40,6 +42,27 @@ def test_utilities_are_drawn_only_with_a_distribution_or_a_seed(is_file, tmp_pat
     assert shares(run(source, overrides={"utilities.theta": -1})) == pytest.approx([2, 2, 2], abs=1e-4)
     for stated in ({"utilities.theta": {"uniform": [-2, -1]}}, {"utilities.seed": 1}):
         assert len(set(shares(run(source, overrides=stated)))) == 3
+
+
+@pytest.mark.extended("loads every bundled scenario", but=["star-9", "apex-matching-9"])
+@pytest.mark.parametrize("name", sorted(path.stem for path in SCENARIO_FOLDER.glob("*.toml")))
+def test_a_bundled_scenario_states_what_it_draws(name, monkeypatch, tmp_path):
+    monkeypatch.setattr(unstated_inputs, "SCENARIO_FOLDER", tmp_path)  # as for a user's copy
+    assert load_scenario(name).private
+
+
+def test_overrides_replace_the_distribution_of_a_bundled_scenario():
+    def return_one(node):
+        return 1
+        yield
+
+    mean = {"environment": {"kind": "consensus"}, "mechanism.name": "consensus"}
+    assert run("star-9", overrides=mean).passed
+    assert run("star-9", return_one, overrides={"environment": {}}).values[0] == 1
+    with pytest.raises(ScenarioError, match="utilities: "):
+        load_scenario("star-9", mean | {"utilities.sigma": {"uniform": [1, 2]}})
+    values = {f"environment.values.a{k:02}": k for k in range(6)}
+    assert load_scenario("gossip-pairwise-6", values).spec.environment.values["a05"] == 5
 
 
 def test_a_flow_without_a_utility_is_refused():

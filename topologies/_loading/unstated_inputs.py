@@ -23,7 +23,7 @@ def require_stated_inputs(loaded: LoadedScenario) -> None:
     """Raise ``Invalid`` unless the scenario gives the agents' inputs, or a distribution or seed for them.
 
     A user's own environment decides for itself what it draws. A bundled scenario is an experiment on random
-    inputs, and may draw them from the default distributions.
+    inputs, and remains one if an override replaces its environment or its distributions.
     """
     environment = loaded.environment
     if environment.agent_table is None or not is_bundled(environment):
