@@ -1,16 +1,27 @@
-"""Test that a standing network is as accurate as a single run."""
+"""Test that a standing network is as accurate as a single run, and guesses as little."""
+
+import json
 
 import pytest
 
 from tests.standing.adapters.support import latest, make_network, start
 from tests.standing.adapters.test_repeated import write
+from vicinal._cli.entry_point import main
+from vicinal._standing.files.network import load_network
+from vicinal.topologies import ScenarioError
+
+FLATS = {i: {"theta": -0.5, "sigma": sigma} for i, sigma in zip("abc", (12, 10, 2), strict=True)}
+
+
+def decide(network, inputs, folder):
+    with start(network, {i: write(folder / f"{i}.json", own) for i, own in inputs.items()}) as world:
+        world.run(1)
+        return list(latest(world).values())
 
 
 def confirm(network, inputs, folder):
     """Return the results of all members in one confirmed decision."""
-    with start(network, {i: write(folder / f"{i}.json", own) for i, own in inputs.items()}) as world:
-        world.run(1)
-        decisions = latest(world).values()
+    decisions = decide(network, inputs, folder)
     assert {decision.status for decision in decisions} == {"confirmed"}
     return [decision.result for decision in decisions]
 
@@ -36,3 +47,66 @@ def test_a_nearly_full_plant_sets_the_price(tmp_path):
     }
     prices = [result["price"][0] for result in confirm(network, devices, tmp_path)]
     assert prices == pytest.approx([30] * 4, rel=1e-3)
+
+
+@pytest.mark.parametrize("mechanism", ["private-goods", "summary", {"payments": "vcg"}])
+def test_a_negative_share_without_a_floor_is_not_confirmed(mechanism, tmp_path):
+    if isinstance(mechanism, dict):
+        mechanism = {"name": "private-goods", **mechanism}
+    network = make_network({"capacities": [6]}, mechanism, None, members="abc")
+    for decision in decide(network, FLATS, tmp_path):
+        assert decision.status == "fallback"
+        assert 'environment.floor = 0 to forbid this, or environment.floor = "none"' in decision.reason
+
+
+@pytest.mark.parametrize(
+    ("settings", "shares"),
+    [
+        ({"floor": 0}, [4, 2, 0]),
+        ({"floor": "none"}, [6, 4, -4]),
+        ({"ceilings": {"c": 0}}, [6, 4, -4]),
+        ({"capacities": [18]}, [10, 8, 0]),  # rounding must not make the last share count as negative
+        ({"capacities": [0]}, [4, 2, -6]),
+    ],
+)
+def test_shares_of_a_clear_sign_are_confirmed(settings, shares, tmp_path):
+    network = make_network({"capacities": [6], **settings}, "private-goods", None, members="abc")
+    found = [result["allocation"][0] for result in confirm(network, FLATS, tmp_path)]
+    assert found == pytest.approx(shares, abs=1e-4)
+
+
+def test_no_market_is_confirmed_at_a_capacity_that_nobody_has_stated(tmp_path):
+    market = {"name": "proportional-gossip", "sums": "tree"}
+    network = make_network({"kind": "two-sided-market"}, market, None, members="abcd")
+    buyers = {i: {"valuation": {"form": "log", "weight": 50.0, "scale": 1.0}} for i in "ab"}
+    seller = {"cost": {"form": "quadratic", "slope": 1.0}}
+    decisions = decide(network, buyers | dict.fromkeys("cd", seller), tmp_path)
+    assert "confirmed" not in {decision.status for decision in decisions}
+    assert "such as capacity = 1" in decisions[-1].reason
+    results = confirm(network, buyers | dict.fromkeys("cd", seller | {"capacity": 1}), tmp_path)
+    assert results[-1]["allocation"] == pytest.approx([1])
+
+
+def test_a_new_network_file_must_state_an_unclear_order_of_players(tmp_path, capsys):
+    newcomer = {"types": ["new"], "prior": [1], "actions": ["in", "out"], "rewards": [[[[2, 1], [0, 0]]]]}
+    firm = {"types": ["any"], "prior": [1], "actions": ["fight", "yield"], "rewards": [[[[0, 1], [3, 4]]]]}
+    game = {"kind": "typed-game", "players": {"newcomer": newcomer, "firm": firm}, "stages": 1}
+    tables = {"topology": {"edges": [["newcomer", "firm"]]}, "decisions": {"interval": 60}}
+    tables |= {"name": "entry", "environment": game, "broker": {"url": "mqtt://localhost:1883"}}
+    file, folder = tmp_path / "entry.json", str(tmp_path / "operator")
+    with pytest.raises(ScenarioError, match=r"environment\.order: missing"):
+        load_network(write(file, tables))
+
+    # A file that an operator has handed out keeps its reading, but nothing new is made from it.
+    former = load_network(write(file, tables | {"revision": 0})).adapter.rules
+    assert main(["network", "init", str(file), "--out", folder]) == 2
+    assert "environment.order: missing" in capsys.readouterr().err
+    by_id = tables | {"environment": game | {"order": ["firm", "newcomer"]}}
+    assert json.dumps(load_network(write(file, by_id)).adapter.rules) == json.dumps(former)
+    assert main(["network", "init", str(file), "--out", folder]) == 0
+    assert main(["network", "update", folder, str(write(file, tables | {"revision": 0}))]) == 2
+    assert "environment.order: missing" in capsys.readouterr().err
+
+    listed = load_network(write(file, tables | {"environment": game | {"order": ["newcomer", "firm"]}}))
+    results = confirm(listed, {"firm": {"type": "any"}, "newcomer": {"type": "new"}}, tmp_path)
+    assert [result["allocation"] for result in results] == [[1], [0]]  # the firm yields to an entry

@@ -170,6 +170,11 @@ class NetworkFile:
         folder = self.path.absolute().parent
         return self.spec.broker.model_copy(update={key: str(folder / path) for key, path in paths.items()})
 
+    def require_clear_settings(self) -> None:
+        """Raise ``ScenarioError`` if the file has two readings, as loading does without a ``revision``."""
+        with scenario.as_scenario_errors(self.path, {}, {}):
+            self.adapter.require_clear_settings()
+
     def pool(self, member: str, source: object = None) -> MechanismWithInput:
         """Return a ``MechanismWithInput``, which combines the network's mechanism with one member's private
         input.
@@ -218,12 +223,15 @@ def parse_network(
             [key for key in (*Scenario.model_fields, *_NETWORK_ONLY_KEYS) if key not in _REFUSED_KEYS],
         )
         decisions = _read_decisions(data.pop("decisions", {}))
+        is_issued = "revision" in data
         shares, revision = data.pop("fallback", None), data.pop("revision", 0)
         key_table = data.pop("keys", None)
         if type(revision) is not int or not 0 <= revision <= 2**53:  # a roll call compares them as floats
             raise invalid("revision", format_got(revision), "a whole number >= 0, up to 2^53")
         turns_table, series = data.pop("turns", None), read_series(data.pop("series", None))
         adapter = _create_adapter(path, data, decisions, pooled=shares is not None)
+        if not is_issued:
+            adapter.require_clear_settings()
         capacities = {} if shares is None else adapter.list_capacities()
         fallback = None if shares is None else _read_fallback_shares(shares, adapter)
         turns = {} if turns_table is None else read_turns(turns_table, fallback, decisions.interval)

@@ -18,7 +18,7 @@ from vicinal._standing.operator.network_folder import (
     NetworkFolder,
     describe_awaited_keys,
     describe_keys,
-    read_editable_network,
+    read_drafted_network,
     replace_file_atomically,
     validate_edited_network,
 )
@@ -53,7 +53,7 @@ def create_network_folder(
             access.require_mosquitto_values(value)
         except BrokerError as error:
             raise UserError(f"{option}: {error}") from None
-    network, data = read_editable_network(source)
+    network, data = read_drafted_network(source)
     address = network_broker_address(network)
     if not address.tls and not is_loopback(address.host):
         raise UserError(

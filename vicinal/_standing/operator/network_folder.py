@@ -226,6 +226,14 @@ def read_editable_network(path: Path, *, is_stored: bool = False) -> tuple[Netwo
     return network, data
 
 
+def read_drafted_network(path: Path) -> tuple[NetworkFile, dict[str, Any]]:
+    """Do as ``read_editable_network`` for a file that the operator has written, which must be unambiguous."""
+    network, data = read_editable_network(path)
+    with as_user_error(ScenarioError):
+        network.require_clear_settings()
+    return network, data
+
+
 def validate_edited_network(path: Path, data: Mapping[str, object], hint: str = "") -> NetworkFile:
     """Validate the TOML data that is about to be stored at ``path``.
 

@@ -14,6 +14,8 @@ from vicinal._standing.adapters.base import (
     read_choice_index,
 )
 from vicinal.interface.errors import invalid
+from vicinal.mechanisms.dynamic._scenario.environment import require_stated_order
+from vicinal.mechanisms.dynamic._scenario.sections import TypedGameSection
 
 if TYPE_CHECKING:
     from vicinal._standing.member.mechanism_interface import Vector
@@ -34,6 +36,10 @@ class DynamicGameAdapter(StandingAdapter):
                 raise invalid(f"environment.players.{member}.type", "given", PRIVATE_KEY_MESSAGE)
         self._placeholders = self.build_private_inputs(self.spec)
         self.run_precheck(self._placeholders)
+
+    def require_clear_settings(self) -> None:
+        if isinstance(self.spec.environment, TypedGameSection):
+            require_stated_order(self.spec.environment)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         private_input, section = self._placeholders[member], self.spec.environment
