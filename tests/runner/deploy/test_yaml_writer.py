@@ -6,7 +6,9 @@ import yaml
 from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
 
 
-@pytest.mark.parametrize("text", ["089", "1e3", "1E-3", "-.5", "0o17", "0X1f", "1_0e2", "y", "N", "no", "12"])
+@pytest.mark.parametrize(
+    "text", ["089", "1e3", "1E-3", "-.5", "0o17", "0X1f", "1_0e2", "y", "N", "no", "12", "2027-1-5"]
+)
 def test_a_text_that_looks_like_another_value_is_quoted(text):
     written = dump_yaml({text: text}, "")
     assert written.strip() == f"'{text}': '{text}'"

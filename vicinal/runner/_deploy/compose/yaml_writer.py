@@ -10,9 +10,11 @@ from vicinal.broker._system.installation import install_extra_command
 from vicinal.runner.errors import UserError
 
 # The numbers of YAML 1.2, such as 089 and 1e3. Go's readers, which Compose and Kubernetes use, also allow
-# underscores and capital prefixes, and take y and n for truth values.
+# underscores and capital prefixes, and take y and n for truth values, and 2027-1-5 for a date.
 _NO_TEXT_TO_OTHER_READERS = re.compile(
-    r"([-+]?(0[xob][0-9a-f_]+|(\.[0-9_]+|[0-9][0-9_]*(\.[0-9_]*)?)(e[-+]?[0-9_]+)?)|[yn])\Z", re.IGNORECASE
+    r"([-+]?(0[xob][0-9a-f_]+|(\.[0-9_]+|[0-9][0-9_]*(\.[0-9_]*)?)(e[-+]?[0-9_]+)?)"
+    r"|[yn]|[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([t ].*)?)\Z",
+    re.IGNORECASE,
 )
 
 
