@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from vicinal.broker._spelling import format_count
 from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 
 _MAX_NAMED_AGENTS = 20  # of those that wait at the same line
@@ -31,7 +32,7 @@ def locate_waits(main: object, tasks: Iterable[object]) -> str | None:
     first = locate_wait(main)
     others = sorted({place for place in map(locate_wait, tasks) if place and place != first})
     if len(others) > _MAX_NAMED_TASKS:
-        others[_MAX_NAMED_TASKS:] = [f"each of {len(others) - _MAX_NAMED_TASKS} more places"]
+        others[_MAX_NAMED_TASKS:] = [f"each of {format_count(len(others) - _MAX_NAMED_TASKS, 'more place')}"]
     return "\n  and a task in ".join([first, *others] if first else others) or None
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 
+from vicinal.broker._spelling import format_count
 from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
@@ -45,7 +46,7 @@ def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:
         known.update(fresh)
         if fresh and round_ > diameter:
             raise DiameterTooSmall(
-                f"agent {me}: the diameter was given as {diameter}, but agent {fresh[0]} is {round_} hops "
-                "away; expected the diameter or more"
+                f"agent {me}: the diameter was given as {diameter}, but agent {fresh[0]} is "
+                f"{format_count(round_, 'hop')} away; expected the diameter or more"
             )
     return len(known)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.node.utilities.errors import CurvatureLeft
 
 if TYPE_CHECKING:
@@ -46,7 +47,8 @@ class BoundedUtility:
             )
         if self.low.shape != (self.goods,) or self.high.shape != (self.goods,):
             raise ValueError(
-                f"a floor of {self.low.size} and a ceiling of {self.high.size} numbers, expected {self.goods}"
+                f"a floor of {self.low.size} and a ceiling of {format_count(self.high.size, 'number')}, "
+                f"expected {self.goods}"
             )
         if not (self.low <= self.high).all():
             raise ValueError(f"the floor {self.low.tolist()} is not below the ceiling {self.high.tolist()}")

@@ -112,7 +112,7 @@ def test_random_runs_agree_with_the_oracle_and_prove_no_more_than_is_true(seed, 
     assert result.rounds_to_tolerance == rounds
     assert max(private[i][1] for i in epochs) ** proven <= TOLERANCE
     notices = [notice for notice in result.notices if "different rounds" in notice]
-    assert [f"only after {proven} rounds" in notice for notice in notices] == [True] * (proven > rounds)
+    assert [f"only after {proven} round" in notice for notice in notices] == [True] * (proven > rounds)
     # A float takes 9 bytes, and crosses each edge in both directions.
     assert result.bytes_to_tolerance == rounds * 18 * graph.subgraph(epochs).number_of_edges()
     line = trace_error_line(open_runs([tmp_path / "run"])[0])

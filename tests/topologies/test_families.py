@@ -162,7 +162,7 @@ MISTAKES = {
         "utilities.agents.a0.hessian: got 0.4 in row 1, column 0, and 0.5 in row 0, column 1", "a symmetric matrix",
     ),
     one("quadratic-form", "{hessian=[[-1.0]], sigma=1}"): (
-        "utilities.agents.a0.hessian: got 1 rows", "2 rows of 2 numbers",
+        "utilities.agents.a0.hessian: got 1 row", "2 rows of 2 numbers",
     ),
     one("quadratic-form", "{hessian=[[-1.0, 0.5]], sigma=1}"): (
         "utilities.agents.a0.hessian: got [[-1.0, 0.5]]", "a list of K lists of K finite numbers",

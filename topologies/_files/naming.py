@@ -10,8 +10,9 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
+from vicinal.broker._spelling import format_count
 from vicinal.broker.topics import LEVEL
-from vicinal.topologies._files.graph_data import DIRECTED_ADVICE, format_count, has_all_reverse_edges
+from vicinal.topologies._files.graph_data import DIRECTED_ADVICE, has_all_reverse_edges
 
 if TYPE_CHECKING:
     from vicinal.topologies._files.graph_data import FileEdge, GraphData

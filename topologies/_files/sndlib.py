@@ -6,14 +6,9 @@ import math
 import re
 from collections.abc import Iterable
 
+from vicinal.broker._spelling import format_count
 from vicinal.topologies._files.attributes import parse_cell
-from vicinal.topologies._files.graph_data import (
-    FileEdge,
-    GraphData,
-    TrafficDemand,
-    UnreadableFile,
-    format_count,
-)
+from vicinal.topologies._files.graph_data import FileEdge, GraphData, TrafficDemand, UnreadableFile
 
 _SECTION = re.compile(r"^\s*([A-Z_]+)\s*\(\s*$")
 _WORD = re.compile(r"[()]|[^\s()]+")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface._masking import MaskingSupport, is_masked, masking_conflict
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import format_got, invalid
@@ -58,7 +59,7 @@ def check_masked_graph(scenario: Scenario, graph: nx.DiGraph, directed: bool) ->
         raise masking_conflict("topology", "is directed", "an undirected graph")
     if not MIN_PARTICIPANTS <= len(graph) <= MAX_MASKED_AGENTS:
         expected = f"{MIN_PARTICIPANTS} to {MAX_MASKED_AGENTS:,} agents"
-        raise masking_conflict("topology", f"has {len(graph):,} agents", expected)
+        raise masking_conflict("topology", f"has {format_count(len(graph), 'agent')}", expected)
     min_participants = scenario.privacy.min_participants
     if min_participants is not None and not MIN_PARTICIPANTS <= min_participants <= len(graph):
         expected = f"{MIN_PARTICIPANTS} to {len(graph)}, the number of agents"

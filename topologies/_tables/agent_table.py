@@ -11,6 +11,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks
@@ -123,7 +124,7 @@ def _read_unnamed_rows(
         raise invalid(key, f"got {type(table).__name__} {format_for_error(table)}", expected)
     if nodes is None or len(entries) != len(nodes):
         expected = f"{len(nodes)}, one for each node" if nodes else "a table that names the agents"
-        raise invalid(key, f"got {len(entries)} rows without names", expected)
+        raise invalid(key, f"got {format_count(len(entries), 'row')} without names", expected)
     order = list(nodes.values())
     if set(order) == set(range(len(order))):
         order = list(range(len(order)))

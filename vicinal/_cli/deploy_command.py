@@ -9,6 +9,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from vicinal._cli.compose_command import add_deployment_arguments, print_warning, warn_of_unused_url
+from vicinal.broker._spelling import format_count
 from vicinal.runner._request.load_scenario import load_user_scenario, parse_seed_range
 from vicinal.runner.errors import UserError
 
@@ -103,10 +104,10 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
     )
     warn_of_unused_url(loaded, "the cluster gets its own broker; `vicinal deploy machines` can use yours")
     sys.stdout.write(
-        f"{deployment.out}: {len(loaded.agents)} agents in {len(deployment.plan.seats)} pods, "
-        f"a broker and a recorder; run {deployment.run}\n"
-        f"{deployment.describe_reserved_memory()}\n"
-        f"    sh {shlex.quote(str(deployment.out / 'play.sh'))}\n"
+        f"{deployment.out}: {format_count(len(loaded.agents), 'agent')} in "
+        f"{format_count(len(deployment.plan.seats), 'pod')}, a broker and a recorder; run "
+        f"{deployment.run}\n{deployment.describe_reserved_memory()}\n    sh "
+        f"{shlex.quote(str(deployment.out / 'play.sh'))}\n"
     )
     return 0
 
@@ -163,7 +164,9 @@ def _load_series(arguments: argparse.Namespace) -> list[LoadedScenario]:
 
 
 def _describe_folders(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[str]:
-    placement = f"{len(loaded.agents)} agents in {len(deployment.plan.seats)} folders"
+    placement = (
+        f"{format_count(len(loaded.agents), 'agent')} in {format_count(len(deployment.plan.seats), 'folder')}"
+    )
     if not deployment.has_broker_folder:
         lines = [
             f"{deployment.out}: {placement}, and a recorder",
@@ -207,7 +210,7 @@ def _list_steps(loaded: LoadedScenario, deployment: MachinesDeployment) -> list[
             f"    vicinal start {folder:<{width}}  # {remark}" if remark else f"    vicinal start {folder}"
         )
     if unlisted:
-        lines.append(f"    and likewise for the other {unlisted} folders")
+        lines.append(f"    and likewise for the other {format_count(unlisted, 'folder')}")
     if deployment.has_kept_secrets:
         lines.append("The broker's folder is unchanged, so leave the broker running.")
     return [*lines, "For another run, add the same --run NAME to each command. The broker can stay up."]

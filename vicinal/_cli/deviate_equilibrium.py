@@ -9,6 +9,7 @@ from rich.console import Console
 from rich.text import Text
 
 from vicinal._cli import standard_streams
+from vicinal.broker._spelling import format_count
 from vicinal.interface._input_changes import format_value
 from vicinal.interface.direct import DirectMechanism
 from vicinal.runner._deviate.equilibria import (
@@ -23,7 +24,6 @@ from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
 from vicinal.runner._show.progress_counter import ProgressCounter
 from vicinal.runner._show.result_table import create_titled_table
 from vicinal.runner._show.terminal_text import print_lines, print_styled_table
-from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     import argparse

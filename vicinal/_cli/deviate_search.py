@@ -6,9 +6,9 @@ import json
 from typing import TYPE_CHECKING
 
 from vicinal._cli import standard_streams
+from vicinal.broker._spelling import format_count
 from vicinal.interface._input_changes import format_values
 from vicinal.runner.errors import UserError
-from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     import argparse

@@ -13,6 +13,7 @@ from rich.console import Console
 from vicinal._cli import standard_streams
 from vicinal._cli.run_command import make_warning_printer
 from vicinal._functions.result_keys import EXPECTED_CHECK
+from vicinal.broker._spelling import format_count
 from vicinal.runner._async_runs.scenario_search import (
     ExploreRequest,
     explore_scenario,
@@ -108,7 +109,7 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
     has_many_seeds = request.seconds is not None or request.jobs > 1
     heading = f"--seed {failure.search_seed} FAILED" if has_many_seeds else f"run {exploration.runs} FAILED"
     if is_undecided(failure):
-        heading = f"no failure in {exploration.runs:,} runs, but one is UNDECIDED"
+        heading = f"no failure in {format_count(exploration.runs, 'run')}, but one is UNDECIDED"
     return _Report(heading, data, failure, _replay_command(loaded, failure, source, overrides))
 
 
@@ -129,11 +130,13 @@ def _search(loaded: LoadedScenario, seeds: Sequence[int], arguments: argparse.Na
             skip_ignored(loaded, make_warning_printer(error_console)),
         )
     if outcome.failure is None:
-        heading = f"{len(seeds)} seeds, 0 failed, up to {loaded.rules['duration']:g} virtual s each"
+        heading = (
+            f"{format_count(len(seeds), 'seed')}, 0 failed, up to {loaded.rules['duration']:g} virtual s each"
+        )
         return _Report(heading, outcome.as_dict())
     if outcome.is_empty:
         return _Report(f"FAILED: in all runs, {outcome.failure.reason}", outcome.as_dict(), outcome.failure)
-    heading = f"seed {outcome.tried[-1]} FAILED after {len(outcome.tried) - 1} seeds passed"
+    heading = f"seed {outcome.tried[-1]} FAILED after {format_count(len(outcome.tried) - 1, 'seed')} passed"
     return _Report(
         heading,
         outcome.as_dict(),

@@ -13,6 +13,7 @@ from rich.console import Console
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
+from vicinal.broker._spelling import format_count
 from vicinal.runner._request import load_scenario as given
 from vicinal.runner._request.load_scenario import parse_seed_range
 from vicinal.runner._request.notices import skip_ignored
@@ -136,7 +137,7 @@ def format_tally(tally: SeedTally, seconds: float) -> str:
 
     injected = {kind: count for kind, count in tally.faults.items() if count}
     lines = [
-        f"{tally.seeds} seeds, {len(tally.failed)} failed",
+        f"{format_count(tally.seeds, 'seed')}, {len(tally.failed)} failed",
         f"  cases    {counts(tally.instances)}",
         f"  faults   {counts(injected) or 'message faults only'}; {tally.epochs} new epochs",
         f"  time     {tally.virtual_seconds:.0f} virtual s, {tally.steps:,} steps in {seconds:.1f} s",

@@ -24,6 +24,7 @@ from vicinal._functions.measurements import ESTIMATE
 from vicinal._functions.record_endings import count_own_rounds, describe_not_finite_endings
 from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal._functions.start_check import START_DIFFERENCE, describe_passing_start, measure_passing_start
+from vicinal.broker._spelling import format_count
 from vicinal.interface._coarse_answers import as_numbers
 from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
@@ -220,9 +221,10 @@ def collect_convergence_notices(numbers: Mapping[str, Any]) -> dict[str, str]:
         )
     if proven := numbers.get("proven_rounds_to_tolerance"):
         notices["rounds"] = (
-            f"the agents record in different rounds, so {numbers['rounds_to_tolerance']} rounds to tolerance "
-            f"may be too few: the record proves the tolerance only after {proven} rounds. Record "
-            f"{ESTIMATE!r} in the same rounds at all agents"
+            "the agents record in different rounds, so "
+            f"{format_count(numbers['rounds_to_tolerance'], 'round')} to tolerance may be too few: the "
+            f"record proves the tolerance only after {format_count(proven, 'round')}. Record {ESTIMATE!r} "
+            "in the same rounds at all agents"
         )
     if START_DIFFERENCE in numbers:
         notices["start"] = describe_passing_start(numbers)

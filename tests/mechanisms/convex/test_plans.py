@@ -305,7 +305,7 @@ def test_a_heat_pump_ends_at_its_end_temperature_and_the_table_shows_the_states(
         ({"environment.agents.car.min_power": 8}, "from 0 to power, which is 7"),
         ({"environment.agents.house.min_power": 1}, "only the keys of a load"),
         ({"environment.agents.car": PUMP | {"start": 21, "outside": 0, "end": 24}}, "at most high"),
-        ({"environment.export_price": [0.1]}, "got 1 numbers"),
+        ({"environment.export_price": [0.1]}, "got 1 number"),
         *(
             ({key: value, "mechanism.payments": "vcg", "environment.price_cap": 9}, "need exact optima")
             for key, value in (("environment.agents.car.min_power", 2), ("environment.export_price", 0.15))

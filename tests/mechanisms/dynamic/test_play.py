@@ -226,7 +226,7 @@ CONTRIBUTION = [
     ("environment.costs=[inf, 0.2]", r"environment\.costs\[0\]: got inf"),
     ("environment.prior=[0.5, 0.6]", r"environment\.prior: got \[0\.5, 0\.6\].*; expected .* whose sum is 1"),
     ("environment.prior=[1.5, -0.5]", r"environment\.prior: got \[1\.5, -0\.5\].*; expected .*numbers >= 0"),
-    ("environment.prior=[1.0]", r"environment\.prior: got 1 probabilities.*; expected 2"),
+    ("environment.prior=[1.0]", r"environment\.prior: got 1 probability.*; expected 2"),
     ('environment.players=["a00"]', r"environment\.players: got \[\"a00\"\].*; expected at least two agents"),
     ('environment.players=["a00", "a9"]', r"environment\.players: names \"a9\".*; expected one of a00"),
     ("environment.types={a00=0.3}", r"environment\.types\.a00: got 0\.3.*; expected one of \[1\.2, 0\.2\]"),
@@ -240,7 +240,7 @@ TYPED = [
         "environment.players.a00.types=[]",
         r"environment\.players\.a00\.types: got \[\].*; expected a list of names",
     ),
-    ("environment.players.a00.prior=[1.0]", r"environment\.players\.a00\.prior: got 1 probabilities"),
+    ("environment.players.a00.prior=[1.0]", r"environment\.players\.a00\.prior: got 1 probability"),
     (
         "environment.players.a00.rewards=[[1.0]]",
         r"a00\.rewards: got 1 by 1.*; expected lists of 2 by 2 by 2 by 2",

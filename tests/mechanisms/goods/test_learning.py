@@ -467,7 +467,7 @@ def test_utility_with_the_wrong_number_of_goods_is_refused_at_once():
     graph = tree(7)
     contract = rules("public-goods", goods=2)
     part = parts(graph, thesis(graph, 1), contract)["n00"]
-    with pytest.raises(ValueError, match="agent n00: utility of 1 goods, expected 2"):
+    with pytest.raises(ValueError, match="agent n00: utility of 1 good, expected 2"):
         next(allocate(part))
 
 

@@ -90,7 +90,7 @@ def test_play_adopts_a_stated_lie(caplog):
 def test_the_limit_of_runs_covers_the_declared_values_too(runs):
     found = solitaire(len, "s", Literal[*"stuvwxyz"], ["t"]).find_equilibria("a", runs)
     assert (found.plays[0].runs, found[0].exact) == (runs, False)
-    assert f"limit of {runs} runs" in found.not_checked[0]
+    assert f"limit of {runs} run" in found.not_checked[0]
 
 
 @pytest.mark.vicinal_unchecked

@@ -87,7 +87,7 @@ def test_a_sweep_measures_the_gain_also_of_runs_that_it_has_stored(tmp_path, cap
         "sweep maxmin-links-10 --seeds 0 --lockstep --jobs 1 --metric gain --set record.plot=false --out"
     )
     assert main([*command.split(), str(tmp_path / "none")]) == 0
-    assert "the gain of 1 of 1 runs was not measured" in capsys.readouterr().err
+    assert "the gain of 1 of 1 run was not measured" in capsys.readouterr().err
 
 
 @pytest.mark.vicinal_unchecked

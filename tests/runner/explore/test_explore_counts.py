@@ -210,7 +210,7 @@ def test_jobs_that_cannot_be_sent_to_processes_search_their_seeds_here(caplog):
 
 def list_progress(capsys):
     return [
-        tuple(map(int, row)) for row in re.findall(r"(\d+) of (\d+) .*, (\d+) runs", capsys.readouterr().err)
+        tuple(map(int, row)) for row in re.findall(r"(\d+) of (\d+) .*, (\d+) run", capsys.readouterr().err)
     ]
 
 

@@ -186,7 +186,7 @@ CASES = [
         lambda at: vicinal.sweep(crashing_auction(at), seeds=[0], jobs=1, library="pyarrow"),
         50,
         0.01,
-        "1 of 1 runs passed, but partly not checked",
+        "1 of 1 run passed, but partly not checked",
     ),
     ("check_claims", lambda name: kit.check_claims(auction(name)), "ForgetsReturn", "Auction", "efficiency"),
     (
@@ -208,7 +208,7 @@ CASES = [
         lambda runs: vicinal.find_equilibria(auction("Auction"), ["a"], runs),
         1,
         None,
-        "ended at the limit of 1 runs",
+        "ended at the limit of 1 run",
     ),
     ("vicinal show", lambda name: run_and_then("show", name), "ForgetsAll", "Auction", "partly not checked"),
     ("vicinal check", lambda name: run_and_then("check", name), "ForgetsReturn", "Auction", "no optimum"),

@@ -105,7 +105,7 @@ def test_a_row_with_nan_stays_a_row_and_names_the_number(tmp_path, caplog):
     options = {"agent": notice_sources.Priceless, "private": PRIVATE, "lockstep": True}
     (row,) = vicinal.sweep(PATH, out=tmp_path / "sweep", jobs=1, library="pyarrow", **options).to_pylist()
     assert (row["error"], row["regret"], row["agents"]) == (None, None, 3)
-    assert "in 1 of 1 runs: the result has regret = nan" in caplog.text
+    assert "in 1 of 1 run: the result has regret = nan" in caplog.text
     assert NOTICES_KEY not in row
     with pytest.raises(vicinal.RunFailed, match="regret = nan"):
         vicinal.run(PATH, out=tmp_path / "run", **options)

@@ -41,7 +41,7 @@ def test_without_a_total_a_line_has_only_the_count_and_the_time():
     with ProgressCounter(Console(file=file), "seeds", clock=lambda: now[0]) as count:
         now[0] += 60
         count.advance()
-    assert file.getvalue() == "1 seeds, 60 s\n"
+    assert file.getvalue() == "1 seed, 60 s\n"
 
 
 def test_the_bar_gives_the_terminal_back_while_it_is_hidden_and_at_its_end():

@@ -89,8 +89,8 @@ def test_without_a_terminal_each_phase_is_one_line():
         for k in range(50, 90):
             shown.update("a", info(k, record=FACTS))
     assert file.getvalue().splitlines() == [
-        "discovery: 1 agents, round 0, 0.0 s",
-        "running: 1 agents, round 50, 0.0 s; contraction bound 0.992717 per round, at xi 0.9927, delta 15.96",
+        "discovery: 1 agent, round 0, 0.0 s",
+        "running: 1 agent, round 50, 0.0 s; contraction bound 0.992717 per round, at xi 0.9927, delta 15.96",
     ]
 
 

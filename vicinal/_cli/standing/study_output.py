@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
 
+from vicinal.broker._spelling import format_count
 from vicinal.runner._show.outcome_text import OutcomeText, replace_control_characters
 from vicinal.runner._show.terminal_text import lay_out_lines, lay_out_table
 
@@ -37,7 +38,7 @@ def format_summary(summary: StudySummary, *, everybody: bool) -> str:
     else:
         lines += _format_rows(list(_outcome_rows(members, None if everybody else _MAX_OUTCOMES)))
     if omitted := len(summary["members"]) - len(members):
-        lines.append(f"    and {omitted:,} more members; --agents prints all")
+        lines.append(f"    and {format_count(omitted, 'more member')}; --agents prints all")
     resources = [
         {"resource": name, **{key.replace("_", " "): value for key, value in figures.items()}}
         for name, figures in summary["resources"].items()

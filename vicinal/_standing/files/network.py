@@ -26,6 +26,7 @@ from vicinal._standing.files.private_inputs import MechanismWithInput
 from vicinal._standing.files.series import apply_series, read_series
 from vicinal._standing.files.turns import read_turns
 from vicinal._standing.member.config import NetworkConfig
+from vicinal.broker._spelling import format_count
 from vicinal.interface import plugins
 from vicinal.interface.errors import (
     Invalid,
@@ -357,7 +358,9 @@ def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, 
         if isinstance(amounts, list):
             if len(amounts) != len(capacities):
                 raise invalid(
-                    key, f"got {len(amounts)} numbers", f"one for each of {format_name_list([*capacities])}"
+                    key,
+                    f"got {format_count(len(amounts), 'number')}",
+                    f"one for each of {format_name_list([*capacities])}",
                 )
             amounts = dict(zip(capacities, amounts, strict=True))
         elif not isinstance(amounts, dict):

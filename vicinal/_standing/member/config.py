@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.member.holding import Holding
+from vicinal.broker._spelling import format_count
 from vicinal.node.utilities._exact_fit import measure_room
 
 if TYPE_CHECKING:
@@ -101,7 +102,7 @@ class NetworkConfig:
         for member, share in fallback.items():
             if len(share) != len(self.capacity):
                 raise ValueError(
-                    f"fallback.{member}: got {len(share)} numbers; "
+                    f"fallback.{member}: got {format_count(len(share), 'number')}; "
                     f"expected {len(self.capacity)}, one for each capacity"
                 )
             for amount in share:

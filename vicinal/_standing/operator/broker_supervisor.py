@@ -19,6 +19,7 @@ from vicinal._standing.operator.network_folder import (
 from vicinal._standing.service.state_folder import file_version
 from vicinal.broker import embedded, tls
 from vicinal.broker._guarded_server import GuardedServer
+from vicinal.broker._spelling import format_count
 from vicinal.broker.transport import Address, BadCertificate, BrokerError
 from vicinal.runner._user_errors import as_user_error
 from vicinal.runner.errors import UserError
@@ -169,7 +170,7 @@ class _NetworkBrokerSupervisor:
 
     def _describe(self) -> str:
         config = self._folder.network.config
-        return f"{config.name} with {len(config.neighbours)} members"
+        return f"{config.name} with {format_count(len(config.neighbours), 'member')}"
 
 
 async def _wait_for_log(server: GuardedServer, text: str, count: int) -> bool:

@@ -24,6 +24,7 @@ from vicinal._standing.operator.network_folder import (
 )
 from vicinal._standing.service.addresses import network_broker_address
 from vicinal.broker import access, tls
+from vicinal.broker._spelling import format_count
 from vicinal.broker.transport import BadCertificate, BrokerError
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 from vicinal.runner._deploy.machines.broker_site import is_loopback
@@ -89,7 +90,10 @@ def create_network_folder(
     command = ["vicinal", "agent", str(folder.file), "--credentials", str(folder.login_files(first)[0])]
     public = f"{folder.file}, {out / CA_FILE}" if CA_FILE in files else folder.file
     lines = [
-        f"Created {network.config.name} with {len(network.config.neighbours)} members in {out}.",
+        (
+            f"Created {network.config.name} with {format_count(len(network.config.neighbours), 'member')} in "
+            f"{out}."
+        ),
         f"Give each owner {public} and only their own two files from {out / 'logins'}.",
         *([describe_awaited_keys(folder)] if folder.network.awaits_keys else []),
         f"Start the broker:  {shlex.join(['vicinal', 'network', 'broker', str(out)])}",

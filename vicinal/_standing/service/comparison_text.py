@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import format_count
+
 if TYPE_CHECKING:
     from datetime import tzinfo
 
@@ -33,7 +35,7 @@ def describe_bills(comparison: LedgerComparison) -> list[str]:
     ]
     lines += [
         f"{' and '.join(group) or 'Unknown members'} together {format_debt(amount, plural=True)} more, "
-        f"from {_count(rebuilt[group], 'decision')} with missing or denied rows"
+        f"from {format_count(rebuilt[group], 'decision')} with missing or denied rows"
         for group, amount in comparison.joint_amounts.items()
     ]
     return [*lines, describe_total(comparison)]
@@ -43,7 +45,7 @@ def describe_findings(findings: Sequence[MeterFinding], zone: tzinfo | None) -> 
     """Return a line for each member's excesses, and one for its doubtful readings. None is the local zone."""
     counts = Counter((finding.member, finding.kind) for finding in findings)
     return [
-        f"{member}: {_FINDING_TITLES[kind]} in {_count(counts[member, kind], 'interval')}, first on "
+        f"{member}: {_FINDING_TITLES[kind]} in {format_count(counts[member, kind], 'interval')}, first on "
         f"{datetime.fromtimestamp(first.start, UTC).astimezone(zone):%Y-%m-%d %H:%M:%S}: {first.text:.200}"
         for (member, kind), first in sorted({(x.member, x.kind): x for x in reversed(findings)}.items())
     ]
@@ -54,7 +56,7 @@ def describe_total(comparison: LedgerComparison) -> str:
     total, imbalance = comparison.total, comparison.imbalance
     if comparison.unchecked:
         return (
-            f"The bills sum to {total:.8g}; {_count(comparison.unchecked, 'decision')} "
+            f"The bills sum to {total:.8g}; {format_count(comparison.unchecked, 'decision')} "
             "cannot be balanced without the other participants' records"
         )
     if imbalance:
@@ -66,13 +68,9 @@ def describe_total(comparison: LedgerComparison) -> str:
 def _describe_bill(member: str, bill: MemberBill, rebuilt_rows: int, *, has_records: bool) -> str:
     notes = (
         not has_records and "no records given",
-        rebuilt_rows and f"includes {bill.rebuilt:.8g} from {_count(rebuilt_rows, 'rebuilt row')}",
+        rebuilt_rows and f"includes {bill.rebuilt:.8g} from {format_count(rebuilt_rows, 'rebuilt row')}",
         bill.confirmed_by_others and f"includes {bill.confirmed_by_others:.8g} that only others confirmed",
         bill.energy is not None and f"{bill.energy:.8g} kWh metered",
     )
     text = "; ".join(str(note) for note in notes if note)
     return f"{member} {format_debt(bill.due)}{f' ({text})' if text else ''}"
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

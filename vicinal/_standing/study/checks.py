@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
@@ -91,9 +92,8 @@ def _check_progress(study: StudyResult, history: StudyHistory) -> StudyCheck:
     if failed.size:
         reasons = history.reasons[int(failed[0])]
         cause = "; ".join(reasons) or "a member recorded nothing"
-        text = (
-            f"{failed.size:,} decisions were not confirmed, first {_format_start(study, failed[0])}: {cause}"
-        )
+        first = _format_start(study, failed[0])
+        text = f"{_count_with_verb(failed.size, 'decision')} not confirmed, first {first}: {cause}"
         return StudyCheck("progress", False, text)
     if not history.confirmed.any():
         return StudyCheck("progress", False, "no decision was confirmed, because agents were offline")
@@ -128,9 +128,15 @@ def _check_demands(study: StudyResult, history: StudyHistory) -> StudyCheck:
     ]:
         faults.append(f"cars fall short of their energy: {format_name_list(short)}")
     if (failed := np.flatnonzero(history.infeasible)).size:
-        faults.append(f"{failed.size:,} horizons were infeasible, first {_format_start(study, failed[0])}")
+        faults.append(
+            f"{_count_with_verb(failed.size, 'horizon')} infeasible, first {_format_start(study, failed[0])}"
+        )
     text = "; ".join(faults) or "every horizon was feasible, and no car falls short of its energy"
     return StudyCheck("demands", not faults, text)
+
+
+def _count_with_verb(count: int, noun: str) -> str:
+    return f"{format_count(count, noun)} {'was' if count == 1 else 'were'}"
 
 
 def _format_start(study: StudyResult, k: int) -> str:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._standing.service.outcomes import PAYMENT, PRICE
+from vicinal.broker._spelling import format_count
 from vicinal.runner._show.figures import canvas
 
 if TYPE_CHECKING:
@@ -63,7 +64,10 @@ def draw_study(study: StudyResult, history: StudyHistory, path: Path, failed: Se
             if omitted
             else ""
         )
-        title = f"{config.name}: {len(study.numbers):,} decisions, one every {config.interval:g} s{more}"
+        title = (
+            f"{config.name}: {format_count(len(study.numbers), 'decision')}, one every {config.interval:g} "
+            f"s{more}"
+        )
         figure.suptitle(f"{title}; checks failed" if failed else title, x=0.01, ha="left", fontweight="bold")
 
 
@@ -99,7 +103,11 @@ class _StudyPlot:
         layers = [(self._study.members[k], colour, limits[:, k]) for k, colour in self._colours.items()]
         if self._rest:
             layers.append(
-                (f"{len(self._rest)} others", _OTHER_MEMBERS_COLOUR, limits[:, self._rest].sum(axis=1))
+                (
+                    format_count(len(self._rest), "other"),
+                    _OTHER_MEMBERS_COLOUR,
+                    limits[:, self._rest].sum(axis=1),
+                )
             )
         base = np.zeros(len(limits))
         for name, colour, values in layers:
@@ -132,7 +140,7 @@ class _StudyPlot:
             self._legend["all members"] = self._draw_line(axes, highest, color="black", linewidth=1.3)
             return
         for k in self._rest:
-            self._legend[f"{len(self._rest)} others"] = self._draw_line(
+            self._legend[format_count(len(self._rest), "other")] = self._draw_line(
                 axes, values[:, k], color=_OTHER_MEMBERS_COLOUR, lw=0.7
             )
         for rank, (k, colour) in enumerate(self._colours.items()):

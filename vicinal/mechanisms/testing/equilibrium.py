@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.testing.instance import flatten_profile, max_abs_entry, unflatten_profile
 
 if TYPE_CHECKING:
@@ -45,7 +46,7 @@ def find_nash(instance: Instance) -> tuple[Profile | None, str]:
     profile: Profile = instance.opening()
     profile, residual, rounds = _iterate_best_responses(instance, profile, _WARM_UP_ROUNDS)
     if residual <= _ACCURACY:
-        return profile, f"{rounds} rounds of best response"
+        return profile, f"{format_count(rounds, 'round')} of best response"
     solved, residual = _refine_by_newton(instance, profile)
     if residual <= 1e-9:
         return solved, "Newton's method"

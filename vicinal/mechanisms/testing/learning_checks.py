@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
+from vicinal.broker._spelling import format_count
 from vicinal.interface.learning.dynamics import OWN
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.mechanisms.testing import samples
@@ -147,7 +148,8 @@ def check_learns_repeated_message(make: Callable[[], Learning], seed: int, round
         remaining = float(np.abs(belief[j] - constant[j]).max()) / before
         worst.see(
             remaining,
-            f"{rounds} rounds after {j!r} changed its message, {remaining:.3g} of the old belief remains",
+            f"{format_count(rounds, 'round')} after {j!r} changed its message, {remaining:.3g} of the old "
+            "belief remains",
         )
     return worst.finding("adaptive", _MAX_REMAINING_ERROR)
 
@@ -220,7 +222,8 @@ def check_converges_to_nash(make: Callable[[], Learning], play: Instance, rounds
     worst = WorstCase()
     worst.see(
         remaining,
-        f"after {rounds} rounds of play {remaining:.3g} of the distance to the Nash message is left",
+        f"after {format_count(rounds, 'round')} of play {remaining:.3g} of the distance to the Nash message "
+        "is left",
     )
     return worst.finding("converges", _MAX_REMAINING_ERROR)
 

@@ -9,13 +9,13 @@ import math
 from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface._input_changes import collect_numbers, format_values
 from vicinal.interface._input_reshaping import MAX_FULLY_PERMUTED
 from vicinal.interface.errors import format_name_list
 from vicinal.runner._deviate.declared_domain import with_values
 from vicinal.runner._deviate.domain_search import MAX_PAIRED_AMOUNTS, PROBE_FRACTION, list_pairs
 from vicinal.runner._deviate.input_schema import MAX_COMBINATIONS
-from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     from vicinal.runner._deviate.climb import Climb

@@ -11,6 +11,7 @@ import tempfile
 import time
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import format_count
 from vicinal.broker._system.installation import install_command
 from vicinal.broker._system.portability import is_posix
 from vicinal.broker._system.processors import count_usable_processors
@@ -54,7 +55,9 @@ def check_open_file_limit(connections: int, processes: int) -> Diagnosis:
 
     needed = open_files.required_open_files(connections, processes)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    observed = f"{_limit(soft)}; {processes:,} processes with {connections:,} connections need {needed:,}"
+    observed = (
+        f"{_limit(soft)}; {connections:,} connections in {format_count(processes, 'process')} need {needed:,}"
+    )
     if open_files.limit_allows(soft, needed):
         return Diagnosis("open files", "ok", observed)
     if open_files.limit_allows(hard, needed):

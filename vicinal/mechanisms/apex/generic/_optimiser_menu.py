@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.apex.generic.problem import ApexObjective, ApexProblem
 from vicinal.node.protocol.errors import AgentError
 
@@ -46,7 +47,10 @@ def describe_odd_length(inputs: Mapping[str, object]) -> str:
         return ""
     usual = statistics.mode(lengths.values())
     odd, other = (next(i for i, n in lengths.items() if (n == usual) == same) for same in (False, True))
-    return f"; the input of agent {odd} has {lengths[odd]} entries, and that of agent {other} has {usual}"
+    return (
+        f"; the input of agent {odd} has {format_count(lengths[odd], 'entry')}, and that of agent {other} "
+        f"has {usual}"
+    )
 
 
 def utility_normalisation(problem: ApexProblem[T], private: T) -> tuple[float, float]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.apex.generic.mechanism import ApexMechanism
 
 if TYPE_CHECKING:
@@ -40,7 +41,11 @@ class Budgeting(ApexMechanism[list[float]]):
         distinct = 1 <= len(set(self.projects)) == count <= _MAX_PROJECTS
         suits = f"Budgeting suits a few dozen voters and at most {_MAX_PROJECTS} projects"
         self._require("projects", distinct, f"1 to {_MAX_PROJECTS} different names; {suits}")
-        self._require("costs", len(self.costs) == count and min(self.costs) >= 0.0, f"{count} numbers >= 0")
+        self._require(
+            "costs",
+            len(self.costs) == count and min(self.costs) >= 0.0,
+            f"{format_count(count, 'number')} >= 0",
+        )
         self._require("funds", self.funds > 0.0, "a number > 0")
         super()._validate(values)
 
@@ -64,7 +69,9 @@ class Budgeting(ApexMechanism[list[float]]):
     def utility_range(self, private: list[float]) -> tuple[float, float]:
         """Return the scores of the worst and the best affordable plan."""
         if len(private) != len(self.costs):
-            raise ValueError(f"{len(private)} scores for {len(self.costs)} projects")
+            raise ValueError(
+                f"{format_count(len(private), 'score')} for {format_count(len(self.costs), 'project')}"
+            )
         scores = self._affordable_plans @ private
         return scores.min(), scores.max()
 

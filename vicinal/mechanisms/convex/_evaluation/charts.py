@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface._chart import PeriodChart
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, name_devices
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
@@ -85,7 +86,7 @@ def _label_layers(game: Game, result: Result, members: list[str]) -> dict[str, s
         return kinds
     ranked = sorted(members, key=lambda i: -sum(map(abs, result.allocation[i])))
     rest = ranked[_MAX_SERIES - 1 :]
-    return {i: i for i in ranked[: _MAX_SERIES - 1]} | dict.fromkeys(rest, f"{len(rest)} others")
+    return {i: i for i in ranked[: _MAX_SERIES - 1]} | dict.fromkeys(rest, format_count(len(rest), "other"))
 
 
 def _chart_power_use(game: Game, result: Result, limit: str) -> PeriodChart:

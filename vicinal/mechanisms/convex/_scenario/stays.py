@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from datetime import UTC, date, time
 from typing import Any
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import format_for_error, format_got
 from vicinal.mechanisms.convex._scenario.periods import Periods, require_known_zone
 from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, ConvexDevice
@@ -89,7 +90,9 @@ def _round_departure(written: object, position: float, arrival: float, periods: 
 
 
 def _describe_span(periods: Periods) -> str:
-    span = periods.describe() if periods.start is not None else f"within {periods.count} periods"
+    span = (
+        periods.describe() if periods.start is not None else f"within {format_count(periods.count, 'period')}"
+    )
     return f"{span}; environment.start and end set that span"
 
 

@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
@@ -45,7 +46,7 @@ class ScenarioTable:
         if isinstance(value, list) and len(value) != self.periods:
             raise invalid(
                 f"{self.key}.{name}",
-                f"got {len(value)} numbers",
+                f"got {format_count(len(value), 'number')}",
                 f"one number, or a list of {self.periods} (environment.periods)",
             )
         return broadcast_to_vector(value, self.periods)
@@ -223,7 +224,9 @@ def _check_program(table: ScenarioTable) -> None:
             )
     program = DEVICE_BUILDERS["program"](table.periods, table.hours, **device)
     if program.linear_row_count < 0:
-        raise table.error("h", f"at least {len(program.h) - program.linear_row_count} entries, for the cones")
+        raise table.error(
+            "h", f"at least {format_count(len(program.h) - program.linear_row_count, 'entry')}, for the cones"
+        )
     program, _ = program.normalise()
     if np.linalg.eigvalsh(program.P)[0] < -1e-10 * largest_entry(np.abs(program.P)):
         raise table.error("P", f"a positive semidefinite matrix; {NOT_CONVEX_HINT}")

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._standing.adapters.base import check_input_keys
+from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import Invalid, format_got, invalid
 from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, PROFILE_QUANTITIES, STRICTEST
 from vicinal.mechanisms.convex._series.series_reading import SeriesReader
@@ -96,7 +97,7 @@ def series_to_json(key: str, series: TimeSeries, every: float | None, by_clock: 
         every = math.gcd(*(round(1000 * (time - start)) for time in changes)) / 1000
         count = round((series.edges[-1] - start) / every)
         if count > _MAX_SERIES_VALUES:
-            description = f"{series.source} spans {count} steps of {every:g} s"
+            description = f"{series.source} spans {format_count(count, 'step')} of {every:g} s"
             raise invalid(key, description, f"at most {_MAX_SERIES_VALUES}; use rounder times or fewer rows")
         values = replace(series, repeat=False).means([start + k * every for k in range(count + 1)])
     if not series.dated:

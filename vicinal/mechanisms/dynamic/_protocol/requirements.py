@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker._errors import VicinalError
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
 from vicinal.node.protocol.errors import ComponentTooSmall
 
@@ -50,8 +51,8 @@ def why_not_equilibrium(book: EquilibriumPolicy, found: PolicyVerification) -> s
     )
     if found.bellman > max_regret:
         return (
-            f"the recursion has not converged: after {book.terms.sweeps} sweeps values are still "
-            f"{found.bellman:.3g} away from those of the prescriptions, and the largest residual is "
+            f"the recursion has not converged: after {format_count(book.terms.sweeps, 'sweep')} values are "
+            f"still {found.bellman:.3g} away from those of the prescriptions, and the largest residual is "
             f"{found.residual:.3g}, at the beliefs {beliefs}; expected at most {max_regret:g}"
         )
     if found.residual > max_regret:

@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 from pydantic import Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.section import Section
 from vicinal.topologies._sections.derived_settings import omit_absent_from_dumps
 from vicinal.topologies._sections.value_types import AgentId, Number, Seed, conflicting_key_error
@@ -131,7 +132,9 @@ class TypesSection(Section):
         for key, entries in (("prior", self.prior), ("counts", self.counts)):
             if entries is not None and len(entries) != len(self.types):
                 raise conflicting_key_error(
-                    key, list(entries), f"{len(self.types)} numbers, one for each of environment.types"
+                    key,
+                    list(entries),
+                    f"{format_count(len(self.types), 'number')}, one for each of environment.types",
                 )
         if self.weather is not None:
             if self.prior is not None:
@@ -144,7 +147,9 @@ class TypesSection(Section):
                 )
             if any(len(state.prior) != len(self.types) for state in self.weather):
                 raise conflicting_key_error(
-                    "weather", "priors of other lengths", f"{len(self.types)} numbers in each prior"
+                    "weather",
+                    "priors of other lengths",
+                    f"{format_count(len(self.types), 'number')} in each prior",
                 )
         if self.counts is not None and min(self.counts) < 0:
             raise conflicting_key_error("counts", list(self.counts), "whole numbers >= 0")

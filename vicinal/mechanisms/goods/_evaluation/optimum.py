@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.node.utilities import BoundedUtility, Quadratic, QuadraticForm, Utility, UtilityError
 from vicinal.node.utilities.inversion import EPS, TOLERANCE, solve_coupled_demand, solve_separable_demand
 
@@ -56,7 +57,9 @@ class GoodsProblem(abc.ABC):
     def __init__(self, goods: int, utilities: Mapping[AgentId, Utility]) -> None:
         for agent, utility in utilities.items():
             if utility.goods != goods:
-                raise ValueError(f"{agent}: a utility of {utility.goods} goods, expected {goods}")
+                raise ValueError(
+                    f"{agent}: a utility of {format_count(utility.goods, 'good')}, expected {goods}"
+                )
         self.goods = goods
         self.utilities = {agent: utilities[agent] for agent in sorted(utilities)}
 

@@ -9,6 +9,7 @@ from collections.abc import Generator
 from dataclasses import astuple, dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface import learning
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._supervision import play_with_stopping_rule
@@ -168,7 +169,8 @@ def utility_of(part: AgentConfig) -> Utility:
     utility = utilities.build(part.private)
     if utility.goods != count_goods(rules):
         raise ValueError(
-            f"agent {part.agent}: utility of {utility.goods} goods, expected {count_goods(rules)}"
+            f"agent {part.agent}: utility of {format_count(utility.goods, 'good')}, expected "
+            f"{count_goods(rules)}"
         )
     return utility
 

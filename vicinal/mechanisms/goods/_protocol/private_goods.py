@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.goods._protocol.proxies import Proxies, ProxyView
 
 if TYPE_CHECKING:
@@ -56,7 +57,8 @@ class PrivateGoods(Proxies):
             raise ValueError(f"capacities must be finite, got {list(capacities)}")
         if utility.goods != len(capacities):
             raise ValueError(
-                f"agent {routes.me}: utility of {utility.goods} goods, {len(capacities)} capacities"
+                f"agent {routes.me}: utility of {format_count(utility.goods, 'good')}, {len(capacities)} "
+                "capacities"
             )
         self._others = self.agents - 1
         self.slope = np.ones(utility.goods)  # derivative of the allocation with respect to the demand

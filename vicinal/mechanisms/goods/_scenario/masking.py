@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface._masking import (
     MaskingSupport,
     masking_conflict,
@@ -37,7 +38,7 @@ class GoodsMasking(MaskingSupport):
             raise masking_conflict(key, got, expected, "the price search needs it")
         goods = scenario.environment.goods
         require_maskable_length(
-            "environment", f"has {goods} goods", CANDIDATES_PER_BATCH * REPLY_ROWS * goods
+            "environment", f"has {format_count(goods, 'good')}", CANDIDATES_PER_BATCH * REPLY_ROWS * goods
         )
 
     def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:

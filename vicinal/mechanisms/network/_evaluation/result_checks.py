@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface._missing_results import list_unheard, needs_all_results
 from vicinal.interface.checks import (
     DEVIATION,
@@ -107,9 +108,9 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         yield measured(RATIONALITY, found.loss, max_loss, text, value=value, group=group)
     agent_count, value = len(found.allocation), f"{found.regret:.1e}"
     searched = (
-        f"{agent_count} agents"
+        format_count(agent_count, "agent")
         if found.regret_agents == agent_count
-        else f"{found.regret_agents} of {agent_count} agents"
+        else f"{found.regret_agents} of {format_count(agent_count, 'agent')}"
     )
     text = f"best one-shot deviation found, {searched}; {_kind(found)}"
     # A run that did not converge would pass the deviation check trivially, because the allowed gain grows
@@ -145,4 +146,4 @@ def _reach(errors: Mapping[int, float], tolerance: float) -> str:
     late = max((step for step, error in errors.items() if error >= tolerance), default=-1)
     if late == max(errors):
         return f"never within {tolerance:g}"
-    return f"within {tolerance:g} after {late + 1} steps"
+    return f"within {tolerance:g} after {format_count(late + 1, 'step')}"

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.proportional._protocol.agent import MarketResult, check_enough_players
 from vicinal.mechanisms.proportional._protocol.bidding import (
     MAX_SCALE_PER_TRADE,
@@ -58,7 +59,9 @@ def run_gossip_player(
     routes = yield from survey(part.agent)
     players = len(routes.agents)
     if players <= minimum_suppliers(rules):
-        raise ComponentTooSmall(f"{players} players; the market needs at least 3: a consumer and 2 suppliers")
+        raise ComponentTooSmall(
+            f"{format_count(players, 'player')}; the market needs at least 3: a consumer and 2 suppliers"
+        )
     opening = yield from _agree_on_market(part, routes)
     check_enough_players(opening, minimum_suppliers(rules))
     market = opening.market(rules["power"])

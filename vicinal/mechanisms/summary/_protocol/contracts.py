@@ -37,6 +37,7 @@ from typing import TYPE_CHECKING, Self, cast
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.contract import OWN, Outcome
 from vicinal.node.utilities import BoundedUtility
 
@@ -89,8 +90,8 @@ class SummaryContract(ABC):
         goods = share.size
         if utility.goods != goods or terms.weight.size != goods:
             raise ValueError(
-                f"agent {place.me}: utility of {utility.goods} goods, weights of {terms.weight.size}, "
-                f"expected {goods}"
+                f"agent {place.me}: utility of {format_count(utility.goods, 'good')}, weights of "
+                f"{terms.weight.size}, expected {goods}"
             )
         self.settle(utility, terms, share)
         self.shape = (place.own.rows, goods)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.mechanisms.trading._evaluation.dominant_shares import (
     allocate_dominant_fair_jobs,
     dominant_share_per_job,
@@ -214,5 +215,5 @@ def _solve_link_prices(
         )
         prices, slack = prices + length * step, slack + length * change
     raise ArithmeticError(
-        f"no optimum after {steps} steps; a supply is missed by {error.max():.1e} of itself"
+        f"no optimum after {format_count(steps, 'step')}; a supply is missed by {error.max():.1e} of itself"
     )

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NoReturn
 
 from vicinal.broker._errors import VicinalError
+from vicinal.broker._spelling import format_count
 from vicinal.node._async.agent_function import describe_exception
 from vicinal.node._notice import Notice
 from vicinal.runner._explore.interception.stand_ins import EPOCH, restore_real_clocks
@@ -221,7 +222,7 @@ class Program:
         self._report_silent_exceptions()
         lines = [thread.describe() for thread in self.threads[:_SHOWN_THREADS]]
         if len(self.threads) > _SHOWN_THREADS:
-            lines.append(f"and {len(self.threads) - _SHOWN_THREADS} more threads")
+            lines.append(f"and {format_count(len(self.threads) - _SHOWN_THREADS, 'more thread')}")
         if isinstance(self._main_result, SystemExit) and not self.main.is_alive:
             lines.append("thread MainThread has ended")
         if any(loop.oversleeps for loop in self.loops):

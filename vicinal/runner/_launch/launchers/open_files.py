@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from vicinal.broker._spelling import format_count
 from vicinal.broker._system.portability import is_posix
 from vicinal.runner._request.sharing_advice import advise_sharing
 from vicinal.runner.errors import UserError
@@ -45,8 +46,8 @@ def raise_open_file_limit(connections: int, processes: int) -> None:
         return
     if not limit_allows(hard, wanted):
         raise UserError(
-            f"{processes:,} processes with {connections:,} connections need {wanted:,} open files, and the "
-            f"hard limit is {hard:,}; share connections with {advise_sharing(processes)}"
+            f"{connections:,} connections in {format_count(processes, 'process')} need {wanted:,} open "
+            f"files, and the hard limit is {hard:,}; share connections with {advise_sharing(processes)}"
         )
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 

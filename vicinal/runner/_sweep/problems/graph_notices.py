@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import format_name_list
 from vicinal.node._notice import Notice, name_of, reword
 from vicinal.runner._sweep.options import GRAPH_NOTICES_KEY
@@ -46,7 +47,10 @@ def summarise_graph_notices(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> It
         first = next(iter(by_notice))
         affected = set().union(*by_notice.values())
         names = _name_graphs([label for label in labels if label in affected])
-        yield reword(first, f"in {len(affected)} of {len(labels)} graphs ({names}): {_drop_path(first)}")
+        yield reword(
+            first,
+            f"in {len(affected)} of {format_count(len(labels), 'graph')} ({names}): {_drop_path(first)}",
+        )
 
 
 def _name_graphs(labels: Sequence[str]) -> str:

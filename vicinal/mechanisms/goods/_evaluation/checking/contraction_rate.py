@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.checks import CONTRACTION, Check, inapplicable, measured, unchecked
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import message_rounding_error
 from vicinal.mechanisms.goods._evaluation.checking.reported_outcomes import describe_wrong_field
-from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -162,7 +162,7 @@ def _check_only_rounding_remains(
         CONTRACTION,
         largest,
         noise,
-        f"the bound is 0: the largest residual after {after} rounds of play (tree diameter + 1)"
-        f"{'; ' + missing if missing else ''}; the limit is the rounding error",
+        f"the bound is 0: the largest residual after {format_count(after, 'round')} of play (tree diameter "
+        f"+ 1){'; ' + missing if missing else ''}; the limit is the rounding error",
         flaw,
     )

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.broker._spelling import format_count
 from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
 from vicinal.mechanisms.goods._protocol.proxies import Proxies
@@ -92,7 +93,9 @@ def read_allocations_and_taxes(run: RecordedRun, goods: int) -> tuple[dict[str, 
             for key in ("allocation", "price"):
                 numbers = np.array(result[key], dtype=np.float64)
                 if numbers.shape != (goods,) or not np.isfinite(numbers).all():
-                    raise ValueError(f"agent {i}: {key} is {result[key]}; expected {goods} numbers")
+                    raise ValueError(
+                        f"agent {i}: {key} is {result[key]}; expected {format_count(goods, 'number')}"
+                    )
         allocation = {i: np.array(result["allocation"], dtype=np.float64) for i, result in results.items()}
         return allocation, {i: float(result["tax"]) for i, result in results.items()}
 

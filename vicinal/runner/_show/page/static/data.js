@@ -349,3 +349,9 @@ export function followTheme(menu, repaint) {
   addEventListener("afterprint", () => setPaper(false));
   matchMedia("print").addEventListener("change", ({ matches }) => setPaper(matches));
 }
+
+// Return a count with its noun, such as "1 round" or "1,000 rounds".
+/** @param {number} count @param {string} noun */
+export function formatCount(count, noun) {
+  return `${Number(count).toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
+}

@@ -1,6 +1,6 @@
 // The details panel: the neighbours and measurements of the selected agent, edge or link in the current round.
 
-import { nameOf, number, titleOf, verbOf, wayOf } from "./data.js";
+import { formatCount, nameOf, number, titleOf, verbOf, wayOf } from "./data.js";
 import { writeReading } from "./readings.js";
 import { STATES } from "./states.js";
 import { element } from "./verdict.js";
@@ -72,7 +72,7 @@ export class Details {
     }
     const near = [...new Set([...this.tells[i], ...this.hears[i]])];
     said.push(this.table([i, ...near.slice(0, MOST)], i));
-    if (near.length > MOST) said.push(element("p", `and ${near.length - MOST} more neighbours`));
+    if (near.length > MOST) said.push(element("p", `and ${formatCount(near.length - MOST, "more neighbour")}`));
     const route = network?.links.filter(({ users }) => users.some(([user]) => user === i)) ?? [];
     if (route.length) said.push(element("h3", "Its links"), this.links(route.map((link) => link.name), network));
     return { title: name(i), said };

@@ -1,6 +1,6 @@
 // A member's ledger: the current decision, totals, charts and a table. The page polls for changes.
 
-import { followTheme } from "./data.js";
+import { followTheme, formatCount } from "./data.js";
 import { LedgerCharts, listOutcomes } from "./ledger-charts.js";
 import { element } from "./verdict.js";
 
@@ -99,7 +99,7 @@ class LedgerPage {
     let look = ["…", "live"], title = "No decision yet", text = "", badge = ["live", "live"];
     if (simulated) {
       look = ["≈", "live"];
-      title = `In this study, ${member} ${resources.length || totals.due ? money(totals.due) : `confirmed ${totals.confirmed} decisions`}`;
+      title = `In this study, ${member} ${resources.length || totals.due ? money(totals.due) : `confirmed ${formatCount(totals.confirmed, "decision")}`}`;
       text = `It runs from ${moment(this.ledger.oldest * interval)} to ${moment(newest.start + interval)}.`;
       badge = ["study", "kept"];
     } else if (current !== undefined) {
@@ -145,7 +145,7 @@ class LedgerPage {
     const parts = resources.length
       ? [`limit ${amount(decision.limit[k])}${resources.length > 1 ? ` of ${resources[k]}` : ""}`, ...(confirmed ? [`price ${amount(decision.price[k])}`] : [])]
       : Object.entries(decision.outcome).slice(0, 4).map(([name, value]) => `${name} ${amount(value)}`);
-    return [...parts, confirmed ? `confirmed by ${decision.members} members` : decision.status].join(", ");
+    return [...parts, confirmed ? `confirmed by ${formatCount(decision.members, "member")}` : decision.status].join(", ");
   }
 
   drawTable() {

@@ -1,5 +1,6 @@
 // The result card at the top of the page: the verdict, the checks, the notices and a summary of the outcome.
 
+import { formatCount } from "./data.js";
 import { showPeriodCharts } from "./periods.js";
 
 const LOOKS = {
@@ -57,7 +58,7 @@ function showOutcome(box, outcome) {
   const withInfinity = (text, k) => (k > 0 ? text.replace(/(?<=^|, )(-?)inf(?=$|,| and )/g, "$1∞") : text);
   for (const cells of outcome.rows) fill(body.insertRow(), "td", cells.map(withInfinity));
   box.replaceChildren(table);
-  if (outcome.omitted) box.append(element("p", `and ${outcome.omitted} more agents; vicinal export writes all`));
+  if (outcome.omitted) box.append(element("p", `and ${formatCount(outcome.omitted, "more agent")}; vicinal export writes all`));
 }
 
 function law({ name, value, remark, holds }) {
