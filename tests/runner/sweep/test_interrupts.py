@@ -15,6 +15,7 @@ import pytest
 
 import vicinal
 from vicinal import averages
+from vicinal.topologies import load_scenario
 
 # Python drops an interrupt that strikes in a finalizer, and one may strike before `with` has closed a file.
 pytestmark = pytest.mark.filterwarnings(
@@ -156,3 +157,20 @@ def test_calls_after_an_interrupted_sweep_read_their_files_anew(tmp_path, monkey
         del stop
         gc.collect()
         assert_that_an_edit_is_read()
+
+
+@pytest.mark.parametrize("load", [load_scenario, lambda path: vicinal.compose(path, out="project")])
+def test_calls_after_an_interrupted_loading_read_their_files_anew(load, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("edges.csv").write_text("source,target\na,b\n")
+    Path("pair.toml").write_text(
+        'topology.file = "edges.csv"\nenvironment.capacities = [1]\nutilities.seed = 1'
+    )
+    with press_at(None, ends_use_of_snapshot) as calls:
+        load("pair.toml")
+    for moment in range(next(calls)):
+        with pytest.raises(KeyboardInterrupt) as stop, press_at(moment, ends_use_of_snapshot):
+            load("pair.toml")
+        assert_that_an_edit_is_read()  # a notebook keeps the last exception
+        del stop
+        gc.collect()
