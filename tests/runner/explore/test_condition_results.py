@@ -111,6 +111,23 @@ def test_a_condition_that_can_only_pass_by_none_does(condition, caplog):
     assert not caplog.messages
 
 
+def test_an_early_return_before_an_assert_is_named_and_the_advice_cures_it():
+    def mixed(net):
+        if not net.states:
+            return True
+        assert len(net.states) == 2
+
+    def cured(net):
+        if not net.states:
+            return True
+        assert len(net.states) == 2
+        return True
+
+    with pytest.raises(TypeError, match=r"an early `return True` before an `assert`.*end it with"):
+        check(mixed)
+    assert check(cured).results == {"a": None, "b": None}
+
+
 @pytest.mark.parametrize("result", [{"a": False}, {"a": None}, {"a": 0}, [True, np.False_], [None], all])
 def test_what_counts_as_true_whatever_it_says_is_refused(result):
     with pytest.raises(TypeError, match="counts as true; expected one truth value"):
