@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from vicinal.mechanisms.convex import mechanism
+from vicinal.mechanisms.convex._protocol import price_search, smallest_prices
 from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask
 
 
@@ -22,19 +23,22 @@ def weaken_search(monkeypatch, **changes):
 
 
 @pytest.fixture
-def earlier_search(monkeypatch):
-    """Let a search end before its prices have settled."""
-    weaken_search(monkeypatch, settles=False, is_fine=False, resolves_ties=False)
+def earlier_search(monkeypatch, earlier_accuracy):
+    """Let a search, and the choice among its prices, end before these have settled."""
+    weaken_search(monkeypatch, settles=False, resolves_ties=False)
+    monkeypatch.setattr(smallest_prices, "is_small_move", lambda *move: True)
     monkeypatch.setattr(mechanism, "_state_settling", lambda limits: {})
 
 
 @pytest.fixture
-def earlier_choice(monkeypatch):
+def earlier_choice(monkeypatch, earlier_accuracy):
     """Let the agents' choice miss some smaller prices."""
-    weaken_search(monkeypatch, is_fine=False, resolves_ties=False)
+    weaken_search(monkeypatch, resolves_ties=False)
 
 
 @pytest.fixture
 def earlier_accuracy(monkeypatch):
     """Let a search end while small agents may be far off."""
-    weaken_search(monkeypatch, is_fine=False)
+    monkeypatch.setattr(price_search, "_SETTLED_GAP", 1e100)
+    monkeypatch.setattr(smallest_prices, "_SLACK_MARGIN", 1e100)
+    monkeypatch.setattr(smallest_prices, "_FINEST_CHOICE", 1e100)
