@@ -25,7 +25,13 @@ from vicinal.node._user_code.instances import (
     to_plain_content,
 )
 from vicinal.node._user_code.instances import sort_members as sort_members
-from vicinal.node._user_code.oversize import FEW_ITEMS, NUMBER_TYPES, SHORT_TEXT, are_numbers, refuse_oversize
+from vicinal.node._user_code.oversize import (
+    FEW_ITEMS,
+    NUMBER_TYPES,
+    SHORT_TEXT,
+    is_short_table,
+    refuse_oversize,
+)
 
 if TYPE_CHECKING:
     from vicinal.broker.codec import WireFormat
@@ -147,7 +153,7 @@ def _pack_small(body: Any, depth: int) -> Any:
     """Pack a tuple, list or dict whose shape shows that it is small, or return None. Most messages are."""
     kind = type(body)
     if len(body) > FEW_ITEMS:
-        if kind is dict or len(body) > SHORT_TEXT or not are_numbers(map(type, body)):
+        if kind is dict or not (depth and is_short_table(body)):
             return None
         return body if kind is tuple else (LIST_TAG, *body)
     if kind is tuple:

@@ -21,11 +21,12 @@ from vicinal.broker.codec import MAX_MESSAGE_MIB, NEST_LIMIT, SIZE_LIMIT, WireFo
 from vicinal.node._user_code.classes import find_name, is_model
 
 NUMBER_TYPES = frozenset({float, int, bool, type(None), float64})
-are_numbers = NUMBER_TYPES.issuperset
+_are_numbers = NUMBER_TYPES.issuperset
+_are_tuples = frozenset({tuple}).issuperset
 _are_rows = frozenset({tuple, list}).issuperset
 _CONTAINERS = (tuple, list, dict, set, frozenset, deque)
 _SEQUENCES = (tuple, list, deque, range)
-FEW_ITEMS = 16  # a loop is faster for these than ``are_numbers``
+FEW_ITEMS = 16  # a loop is faster for these than ``_are_numbers``
 SHORT_TEXT = 4096  # in bytes or characters
 _LARGEST_MESSAGE = MAX_MESSAGE_MIB * SIZE_LIMIT
 
@@ -49,10 +50,19 @@ def refuse_oversize_measurement(name: str, value: Any, wire: WireFormat, *, may_
         may_be_long: whether a higher limit would let it be recorded.
     """
     count = count_array_entries(value)
-    if count * getattr(getattr(value, "dtype", None), "itemsize", FLOAT64.itemsize) > wire.size_limit:
+    size = count * getattr(getattr(value, "dtype", None), "itemsize", FLOAT64.itemsize)
+    if size > wire.size_limit:
         raise ValueError(
             f"record[{name!r}] has {count:,} entries, whose size exceeds the limit of {wire.size_limit} "
             f"bytes; record a number, such as a norm{_advise_raising(wire) if may_be_long else ''}"
+        )
+    if (
+        count > FEW_ITEMS
+        and isinstance(value, _CONTAINERS)
+        and _deduct(value, wire.size_limit, 1, NEST_LIMIT) < 0
+    ):
+        raise ValueError(
+            f"the size of record[{name!r}] exceeds the limit of {wire.size_limit} bytes; record a number"
         )
 
 
@@ -62,16 +72,27 @@ def _advise_raising(wire: WireFormat) -> str:
     return f", or raise {wire.size_setting}, which can be at most {MAX_MESSAGE_MIB}"
 
 
+def is_short_table(items: Collection[Any]) -> bool:
+    """Return whether some items are numbers or tuples of numbers, with a few thousand entries at most."""
+    if len(items) > SHORT_TEXT:
+        return False
+    if _are_numbers(map(type, items)):
+        return True
+    if not _are_tuples(map(type, items)) or sum(map(len, items)) > SHORT_TEXT:
+        return False
+    return _are_numbers(map(type, chain.from_iterable(items)))
+
+
 def _deduct(items: Collection[Any], room: int, discount: int, depth: int) -> int:
     """Return the room, in bytes, that some items leave. Stop as soon as it is negative."""
     count = len(items)
     room -= count
     if count > FEW_ITEMS:
-        if room < 0 or are_numbers(map(type, items)):
+        if room < 0 or _are_numbers(map(type, items)):
             return room
         if _are_rows(map(type, items)):
             entries = sum(map(len, items))
-            if entries > room or are_numbers(map(type, chain.from_iterable(items))):
+            if entries > room or _are_numbers(map(type, chain.from_iterable(items))):
                 return room - entries
     if not depth:
         raise ValueError(f"the message has values nested deeper than {NEST_LIMIT}")

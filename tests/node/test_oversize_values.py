@@ -73,6 +73,15 @@ def test_a_huge_measurement_is_refused_with_its_line(name, kind):
         run(agent, lockstep=True)
 
 
+@pytest.mark.parametrize("value", [[0.5, *HUGE["texts"]], [[0.5], *ROWS]], ids=["texts", "ragged"])
+def test_a_huge_measurement_with_a_small_first_item_is_refused(value):
+    def agent(config):
+        yield vicinal.Say(0, record={"x": value})
+
+    with pytest.raises(vicinal.RunFailed, match=r"record\['x'\] exceeds the limit"):
+        run(agent, lockstep=True)
+
+
 @pytest.mark.parametrize("value", [np.ndarray, SimpleNamespace(shape="ring"), np.ones(1001)], ids=range(3))
 def test_a_small_measurement_that_has_no_rows_is_only_left_out(value):
     def agent(config):
