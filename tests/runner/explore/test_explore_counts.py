@@ -265,5 +265,5 @@ def test_the_summary_shows_each_count_that_applies():
 @pytest.mark.parametrize(("fifo", "name"), [(False, "reorder"), (True, "long delay")])
 def test_the_summary_lists_a_rate_of_reordering_only_if_links_may_reorder(fifo, name, set_plans):
     set_plans(plan({"reorder": 0.1}))
-    tried = explore([(0, 1)], reader, duration=10, steps=1000, always=[holds], fifo=fifo)
+    tried = explore([(0, 1)], reader, duration=10, steps=1000, always=[holds], fifo=fifo, **AS_PLANNED)
     assert f"Runs with rates: {name} {tried.rates['reorder']}." in str(tried)

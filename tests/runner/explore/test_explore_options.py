@@ -28,7 +28,7 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
     rng = random.Random(0)
     planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0, until=0.7, early_share=0)
     classifier, tactics = StepClassifier(setup.configs), set()
-    for number in range(30):
+    for number in range(45):
         plan = planner.add_permanent_crashes(
             planner.add_holds(planner.draw(number, classifier.counts)), "012"
         )
@@ -39,7 +39,7 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
         assert replace(plain.run(), digest=None) == replace(struck.snapshot, digest=None)
         assert list_messages(plain) == list_messages(struck)
         tactics |= {type(tactic) for tactic in plan.tactics}
-    assert len(tactics) == 4
+    assert len(tactics) == 5
 
 
 def test_held_messages_arrive_before_the_quiet_period():
@@ -74,7 +74,12 @@ def test_shrinking_leaves_the_held_messages_that_matter(without):
         explore(PAIR, take_turns, hold=True, **options)
     found = caught.value
     assert found.faults.keys() == {"event"}
-    assert sum(event.get("count", 1) for event in found.faults["event"]) <= 2
+    events = found.faults["event"]
+    assert len(events) <= 2
+    for index, event in enumerate(events):  # with any one message fewer, the run passes
+        count = event.get("count", 1) - 1
+        fewer = [*events[:index], *[event | {"count": count}] * bool(count), *events[index + 1 :]]
+        Simulation(PAIR, take_turns, seed=found.seed, faults={"event": fewer}, duration=2).run()
     assert "hold ('round'" in found.diagram
     with pytest.raises(Failure) as again:
         Simulation(PAIR, take_turns, seed=found.seed, faults=found.faults, duration=2).run()
@@ -89,7 +94,8 @@ def test_fewer_than_half_of_the_listed_agents_crash_for_ever():
         return True
 
     graph = [*TRIANGLE, (2, 3), (3, 4)]
-    tried = explore(graph, metronome, minority=[0, 1, 2, 3], duration=0.5, steps=6000, eventually=[note])
+    options = {"duration": 0.5, "steps": 6000, "seed": 1}  # such short runs rarely have a permanent crash
+    tried = explore(graph, metronome, minority=[0, 1, 2, 3], eventually=[note], **options)
     assert {()} < missing <= {(), (0,), (1,), (2,), (3,)}
     assert tried.faults["permanent crash"]
     assert "permanent crashes" not in tried.not_tried

@@ -1,6 +1,7 @@
 """Test that the plans of ``explore`` have every fault that is allowed, no other, and none that ends late."""
 
 import functools
+import itertools
 import math
 import random
 
@@ -11,7 +12,13 @@ from vicinal.runner._explore.arguments import build_setup
 from vicinal.runner._explore.searching.fault_tables import TableDrawer
 from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
 from vicinal.runner._explore.searching.step_kinds import StepKind
-from vicinal.runner._explore.searching.tactics import Ambush, PermanentCrashes, SlowPhase, Stragglers
+from vicinal.runner._explore.searching.tactics import (
+    Ambush,
+    LateAfterRestart,
+    PermanentCrashes,
+    SlowPhase,
+    Stragglers,
+)
 
 ALL = tuple(FAULT_CLASSES)
 COMPLETE = {"a": list("bcde"), "b": list("cde"), "c": list("de"), "d": ["e"]}
@@ -189,13 +196,32 @@ def test_a_single_outage_usually_hits_the_busiest_agent_and_may_lose_its_message
     assert {plan.rules[0].mute for plan in plans} == {False, True}
 
 
-def test_half_of_the_plans_get_holds_beside_their_faults_or_in_place_of_them():
+def test_a_single_outage_also_strikes_an_agent_that_never_answers():
+    planner = create_planner()
+    blank = planner.draw(0, ()).without_faults()
+    plans = [plan for _ in range(50) if (plan := planner.add_permanent_crashes(blank, "abc")).rules]
+    assert {plan.rules[0].action for plan in plans} == {"crash", "isolate", "pause"}
+    for plan in plans:
+        assert any(rule.family(KINDS["learn"]) and rule.share == 1 for rule in plan.rules)
+
+
+def test_half_of_the_plans_get_holds_beside_their_faults_or_beside_milder_ones():
+    planner = create_planner(drift=0.1)
+    storm = next(plan for plan in draw_plans(planner, 10) if plan.faults.storm and plan.faults.drift)
+    plans = [planner.add_holds(storm) for _ in range(400)]
+    assert 160 < plans.count(storm) < 240
+    found = {(type(tactic), bool(plan.faults.storm)) for plan in plans for tactic in plan.tactics}
+    assert found == set(itertools.product((Stragglers, SlowPhase, Ambush, LateAfterRestart), (False, True)))
+    milder = {(plan.strikes, plan.faults.loss, plan.faults.drift) for plan in plans if not plan.faults.storm}
+    assert milder == set(itertools.product((0, 1), (0, 0.1), [0.1]))
+
+
+def test_half_of_the_plans_get_stalls_and_few_of_those_lose_their_other_faults():
     planner = create_planner()
     storm = next(plan for plan in draw_plans(planner, 10) if plan.faults.storm)
-    plans = [planner.add_holds(storm) for _ in range(200)]
-    assert 80 < plans.count(storm) < 120
-    found = {(type(tactic), bool(plan.faults.storm)) for plan in plans for tactic in plan.tactics}
-    assert found == {(kind, keeps) for kind in (Stragglers, SlowPhase, Ambush) for keeps in (False, True)}
+    stalled = [plan for _ in range(400) if (plan := planner.add_stalls(storm)).stalls]
+    assert 160 < len(stalled) < 240
+    assert 0 < sum(not plan.faults.storm for plan in stalled) < len(stalled) / 5
 
 
 def test_permanent_crashes_join_a_plan_or_a_single_outage_and_displace_no_holds():
@@ -204,7 +230,7 @@ def test_permanent_crashes_join_a_plan_or_a_single_outage_and_displace_no_holds(
     plans = [planner.add_permanent_crashes(storm, "abc") for _ in range(40)]
     found = {(plan.strikes, *map(type, plan.tactics)) for plan in plans}
     assert found == {(0,), (0, PermanentCrashes), (1, PermanentCrashes)}
-    holds = Stragglers(random.Random(0), 4, may_duplicate=False)
+    holds = Stragglers(random.Random(0), 0, 4, may_duplicate=False)
     for _ in range(20):
         assert holds in planner.add_permanent_crashes(storm.with_tactic(holds), "abc").tactics
 

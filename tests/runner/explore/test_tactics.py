@@ -1,5 +1,6 @@
 """Test the held messages and permanent crashes of ``explore``, on steps that are made by hand."""
 
+import collections
 import random
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from tests.runner.explore.test_plans import ALL, KINDS, create_planner
 from vicinal.runner._explore.searching.tactics import (
     Ambush,
+    LateAfterRestart,
     Outgoing,
     PermanentCrashes,
     SlowPhase,
@@ -66,7 +68,7 @@ def play(create_tactic, steps, seeds=20, **options):
 
 
 def stragglers(rng):
-    return Stragglers(rng, UNTIL, may_duplicate=True)
+    return Stragglers(rng, 0, UNTIL, may_duplicate=True)
 
 
 def slow_phase(rng):
@@ -95,12 +97,15 @@ def test_holds_outlast_an_ordinary_delay_and_end_by_the_latest_release(tactic):
 def test_a_copy_is_held_only_if_it_may_be_duplicated_and_overtaken(classes, fifo, copies):
     planner = create_planner(classes, fifo=fifo, until=UNTIL)
     plan = planner.draw(0, ())
-    found = {Stragglers: set(), Ambush: set(), SlowPhase: set()}
-    for _ in range(80):
+    found = collections.defaultdict(set)
+    for _ in range(200):
         for tactic in planner.add_holds(plan).tactics:
-            (run,) = play(lambda rng, tactic=tactic: tactic, create_steps(), seeds=1)
+            run = Run()
+            for step in create_steps():
+                tactic.follow(step, run)
             found[type(tactic)] |= {hold.duplicate for hold in run.list_aimed()}
-    assert found == {Stragglers: copies, Ambush: copies, SlowPhase: {False}}
+    restarts = {LateAfterRestart: copies} if "crash" in classes else {}
+    assert found == {Stragglers: copies, Ambush: copies, SlowPhase: {False}, **restarts}
 
 
 def test_stragglers_are_some_messages_of_some_kinds():

@@ -60,11 +60,11 @@ _MILD_CHANCE = 0.6
 _RATE_CHANCE_IN_STORM = 0.6
 _RATE_CHANCE_BESIDE_RULES = 0.2
 
-_FLAPPING_RATES_CHANCE = 0.3
+_FLAPPING_RATES_CHANCE = 0.5
 _FLAPPING_BRIDGE_CHANCE = 0.5
 _FLAPPING_STRIKES = (6, 6, 40)
 
-_AIMED_RATES_CHANCE = 0.5
+_AIMED_RATES_CHANCE = 0.6
 _AIMED_LATE_BEGIN_CHANCE = 0.15  # otherwise the strikes are often used up while the protocol starts
 _AIMED_RULE_COUNTS = (1, 1, 1, 2, 2, 3)
 _AIMED_STRIKES = (2, 8, 25, 60, 60)
@@ -74,20 +74,26 @@ _STRIKE_CHANCES = (0.25, 0.5, 0.8, 0.9)
 _MUTE_CHANCES = {"drop": 1.0, "cut": 0.6, "isolate": 0.7, "crash": 0.6, "restart": 0.25, "pause": 0.0}
 _SPREAD_CHANCE = 0.15
 
-# These are plain choices, checked on ``benchmarks/etcd_bugs.py``.
+# These are plain choices, checked on ``benchmarks/etcd_bugs.py`` and ``hard_bugs.py``.
 _HOLD_CHANCE = 0.5
-_HOLD_TACTICS = ("stragglers",) * 3 + ("slow phase",) * 3 + ("ambush",) * 4
-_STRAGGLERS_ALONE_CHANCE = 0.25
-_AMBUSH_ALONE_CHANCE = 0.85  # it brings its own outage, and needs agents that make progress before that
-_SLOW_RECOVERY_CHANCE = 0.6  # that a slow phase follows a single outage
-_SINGLE_OUTAGES = ("crash", "crash", "crash", "isolate")
-_AMBUSH_OUTAGES = {"loss": ("partition",) * 4, "crash": ("crash",), "pause": ("pause",)}  # by class
+_HOLD_TACTICS = ("stragglers", "ambush") * 3 + ("slow phase", "late after restart") * 2
+# What goes with each tactic: the faults that were drawn, a calm plan, or one long outage whose recovery it
+# disturbs. An ambush brings its own outage, and needs agents that make progress before that.
+_BACKGROUNDS = {
+    "stragglers": {"drawn": 0.7, "calm": 0.1, "outage": 0.2},
+    "ambush": {"drawn": 0.15, "calm": 0.85},
+    "slow phase": {"drawn": 0.4, "outage": 0.6},
+    "late after restart": {"drawn": 0.3, "calm": 0.5, "outage": 0.2},
+}
+_CALM_RATES_CHANCE = 0.35  # a lost message sends a client to another server, where it may see the damage
+_SINGLE_OUTAGES = ("crash", "crash", "crash", "isolate", "pause", "pause")
+_AMBUSH_OUTAGES = {"loss": ("partition",) * 4, "crash": ("crash",), "pause": ("pause",) * 2}  # by class
 _DOUBLE_FAULT_CHANCE = 0.4  # among the plans without holds
 _ADDED_CRASH_CHANCE = 0.2  # among all others; it is low because such a run cannot end early
 
 # These are plain choices, checked on ``benchmarks/existing_libraries.py``.
 _STALL_CHANCE = 0.5
-_STALLS_ALONE_CHANCE = 0.5  # a crash would wipe out what a stall has leaked
+_STALLS_ALONE_CHANCE = 0.1  # a crash would wipe out what a stall has leaked
 _SHORT_READ_RATES = (0.0, 0.0, 0.1, 0.6)
 
 
@@ -220,6 +226,9 @@ class Planner:
         self._classes = [name for name in classes if self._links or name in _CLASSES_WITHOUT_LINKS]
         self._actions = [action for name in self._classes for action in FAULT_CLASSES[name]]
         self._single_outages = [action for action in _SINGLE_OUTAGES if action in self._actions]
+        self._ambush_outages = [kind for name in self._classes for kind in _AMBUSH_OUTAGES.get(name, ())]
+        is_possible = {"ambush": bool(self._ambush_outages), "late after restart": "crash" in self._classes}
+        self._hold_tactics = [name for name in _HOLD_TACTICS if is_possible.get(name, True)]
         self._may_hold_copies = "duplicate" in self._classes and not setup.fifo
         self._tables = TableDrawer(rng, self._classes, self._links, until)
 
@@ -332,10 +341,8 @@ class Planner:
             return _sends, 0.3  # other steps have nothing to drop
         return family, share
 
-    # The plans that users must ask for. Without them, no random number is drawn here.
-
     def add_stalls(self, plan: Plan) -> Plan:
-        """Add stalls to half of the plans. Some of those lose their other faults."""
+        """Add stalls to half of the plans. A few of those lose their other faults."""
         if self._rng.random() >= _STALL_CHANCE:
             return plan
         if self._rng.random() < _STALLS_ALONE_CHANCE:
@@ -352,38 +359,35 @@ class Planner:
         return replace(plan, faults=plan.faults.model_copy(update=rates))
 
     def add_holds(self, plan: Plan) -> Plan:
-        """Add held messages to half of the plans. Some of those lose their other faults."""
-        if not self._links or self._rng.random() >= _HOLD_CHANCE:
+        """Add held messages to half of the plans. Some of those get milder faults in place of their own."""
+        rng = self._rng
+        if not self._links or rng.random() >= _HOLD_CHANCE:
             return plan
-        tactic = self._rng.choice(_HOLD_TACTICS)
-        outages = [kind for fault_class in self._classes for kind in _AMBUSH_OUTAGES.get(fault_class, ())]
-        if tactic == "ambush" and outages:
-            return self._add_ambush(plan, outages)
-        if tactic == "slow phase":
-            return self._add_slow_phase(plan)
-        return self._add_stragglers(plan)
+        name = rng.choice(self._hold_tactics)
+        chances = _BACKGROUNDS[name]
+        (background,) = rng.choices(list(chances), list(chances.values()))
+        if background == "calm":
+            plan = self._calm(plan)
+        elif background == "outage" and self._single_outages:
+            plan = self._draw_single_outage_plan(self._calm(plan))
+        return plan.with_tactic(self._draw_hold_tactic(name, plan.begin))
 
-    def _add_stragglers(self, plan: Plan) -> Plan:
-        if self._rng.random() < _STRAGGLERS_ALONE_CHANCE:
-            plan = plan.without_faults()
-        return plan.with_tactic(Stragglers(self._rng, self._until, may_duplicate=self._may_hold_copies))
+    def _draw_hold_tactic(self, name: str, begin: float) -> Tactic:
+        rng, until, copies = self._rng, self._until, self._may_hold_copies
+        if name == "ambush":
+            return Ambush(rng, until, self._targets, self._ambush_outages, may_duplicate=copies)
+        if name == "late after restart":
+            return LateAfterRestart(rng, begin, until, self._targets, may_duplicate=copies)
+        if name == "slow phase":
+            return SlowPhase(rng, begin, until, self._links)
+        return Stragglers(rng, begin, until, may_duplicate=copies)
 
-    def _add_ambush(self, plan: Plan, outages: list[str]) -> Plan:
-        if self._rng.random() < _AMBUSH_ALONE_CHANCE:
-            plan = plan.without_faults()
-        ambush = Ambush(self._rng, self._until, self._targets, outages, may_duplicate=self._may_hold_copies)
-        return plan.with_tactic(ambush)
-
-    def _add_slow_phase(self, plan: Plan) -> Plan:
-        if self._single_outages and self._rng.random() < _SLOW_RECOVERY_CHANCE:
-            plan = self._draw_single_outage_plan(plan.without_faults())
-        return plan.with_tactic(SlowPhase(self._rng, plan.begin, self._until, self._links))
-
-    def draw_late_after_restart(self) -> Plan:
-        """Return a plan whose only faults are held messages, each with a restart of its receiver."""
-        plan = Plan(self._rng.randrange(10**6), _NO_FAULTS, self._until, self._draw_patience())
-        tactic = LateAfterRestart(self._rng, self._until, self._targets, may_duplicate=self._may_hold_copies)
-        return plan.with_tactic(tactic)
+    def _calm(self, plan: Plan) -> Plan:
+        """Return a plan under which the agents make progress: it has no outage, and at most mild rates."""
+        plan = plan.without_faults()
+        if self._rng.random() >= _CALM_RATES_CHANCE:
+            return plan
+        return plan.with_table(plan.faults.model_dump(exclude_unset=True) | self._tables.build_mild_rates())
 
     def add_permanent_crashes(self, plan: Plan, group: Collection[str]) -> Plan:
         """In some plans, let fewer than half of ``group`` crash for ever."""
@@ -399,14 +403,16 @@ class Planner:
     def _draw_single_outage_plan(self, blank: Plan) -> Plan:
         """Return a plan with one long outage, so that a tactic can disturb the recovery from it.
 
-        The outage follows a change of which the others may not have learnt, so that the agents disagree.
+        The outage tends to follow a change of which the others may not have learnt, so that the agents
+        disagree. Many agents make no such change, so any other step may start it too.
         """
         rng = self._rng
         action = rng.choice(self._single_outages)
         seconds = self._until * rng.uniform(0.3, 0.6)
         mute = "loss" in self._classes and rng.random() < _MUTE_CHANCES[action]
         rule = Rule(action, seconds, _answers, share=0.5, chance=0.5, mute=mute)
+        rules = (rule, replace(rule, family=_is_any, share=1.0, chance=0.1))
         begin = self._until * rng.uniform(0.05, 0.6)
         return replace(
-            blank, rules=(rule,), begin=begin, strikes=1, targets_busiest=rng.random() < BUSIEST_CHANCE
+            blank, rules=rules, begin=begin, strikes=1, targets_busiest=rng.random() < BUSIEST_CHANCE
         )

@@ -75,8 +75,7 @@ class StallDrawer:
         self._chance = rng.choice(_STALL_CHANCES)
         # Otherwise the stalls would often be used up while the agents start.
         self.begin = rng.choice((0.0, until * rng.random() ** 2))
-        # This is drawn at the first need, so that it changes no run of agents whose steps have one turn.
-        self._has_crashes: bool | None = None if may_crash else False
+        self._has_crashes = may_crash and rng.random() < _CRASHING_RUN_CHANCE
         self._is_selected: dict[Hashable, bool] = {}
         self._instant = -1.0
         self._turns = Counter[str]()  # in this instant
@@ -90,7 +89,7 @@ class StallDrawer:
             self._instant = now
             self._turns.clear()
         self._turns[agent] += 1
-        crashes = bool(loop.ready) and incarnation.has_acted_now() and self._draw_has_crashes()
+        crashes = self._has_crashes and bool(loop.ready) and incarnation.has_acted_now()
         place = (agent, _list_waiting_lines(loop) or self._turns[agent], crashes)
         if not self._selects(place, _SHARE_OF_CRASH_PLACES if crashes else self._share):
             return None, False
@@ -101,11 +100,6 @@ class StallDrawer:
         self._stalls_left -= 1
         stall = PauseEvent(kind="pause", at=now, agents=(agent,), lasts=seconds, turns=self._turns[agent])
         return stall, crashes
-
-    def _draw_has_crashes(self) -> bool:
-        if self._has_crashes is None:
-            self._has_crashes = self._rng.random() < _CRASHING_RUN_CHANCE
-        return self._has_crashes
 
     def _selects(self, place: Hashable, share: float) -> bool:
         if place not in self._is_selected:
