@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from vicinal.interface import plugins
 from vicinal.interface._utility_parameters import is_scalar_utility
 from vicinal.node.utilities._valuations import VALUATION_FAMILIES
 from vicinal.topologies._sections.key_paths import is_overridden, look_up
 from vicinal.topologies._sections.utility_families import FAMILY_SECTIONS
-from vicinal.topologies.model import fill_default_plugins
 
 _SELECTING_KEYS = ("utilities.file", "utilities.agents", "utilities.family", "utilities.function")
 
@@ -36,21 +34,8 @@ def drop_replaced_distribution(data: dict[str, Any], keys: Sequence[str]) -> Non
         table.clear()
 
 
-def drop_replaced_utilities(data: dict[str, Any], overridden: Collection[str]) -> None:
-    """Drop the distributions of utilities if an override has selected an environment that takes none."""
-    section = data.get("utilities")
-    if not (isinstance(section, dict) and is_overridden("environment.kind", overridden)):
-        return
-    try:
-        environment = plugins.environment(str(look_up(fill_default_plugins(data), ("environment", "kind"))))
-    except KeyError:  # validation reports the unknown kind
-        return
-    for key in () if environment.takes_utilities else _list_distributions(section):
-        if not is_overridden(f"utilities.{key}", overridden):
-            del section[key]
-
-
-def _list_distributions(section: dict[str, Any]) -> set[str]:
+def list_distributions(section: dict[str, Any]) -> set[str]:
+    """Return the keys of a section whose values are distributions."""
     return {key for key in section if look_up(section, (key, "uniform")) is not None}
 
 
@@ -62,7 +47,7 @@ def _list_unused_by_flows(section: dict[str, Any]) -> set[str]:
 
 
 def _list_unused_distributions(section: dict[str, Any]) -> set[str]:
-    drawn = _list_distributions(section)
+    drawn = list_distributions(section)
     family = FAMILY_SECTIONS.get(str(section.get("family", "quadratic")))
     if family is None or "file" in section or "agents" in section or is_scalar_utility(section):
         return drawn
