@@ -25,7 +25,6 @@ JOBS: dict[str, dict[str, Any]] = {
     "hour-800": {"buses": 800},
     "day-73": {"buses": 73, "periods": 24, "ramps": True},
 }
-MECHANISM = {"name": "clearing", "prices": "working-set"}
 COST_TOLERANCE, PRICE_TOLERANCE = 1e-6, 1e-4
 
 
@@ -35,7 +34,7 @@ def run_agents(grid: Grid) -> tuple[Any, float]:
     with tempfile.TemporaryDirectory() as folder:
         began = time.process_time()
         result = vicinal.run(
-            nx.Graph(grid.lines), MECHANISM, **problem, lockstep=True, plot=False, out=f"{folder}/run"
+            nx.Graph(grid.lines), "clearing", **problem, lockstep=True, plot=False, out=f"{folder}/run"
         )
         return result, time.process_time() - began
 
