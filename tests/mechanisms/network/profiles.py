@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.network._protocol.contracts.contract import group_quotes_by_link
-from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract, max_scaling_factor
+from vicinal.mechanisms.network._protocol.contracts.link_sums import link_sums_from_table
 from vicinal.mechanisms.network._protocol.prices.best_response import (
     MAX_DEMAND_MULTIPLE,
     payoff_given_quotes,
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
     from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quotes, Tables
+    from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Vector
 
@@ -172,3 +173,8 @@ def refund_power_sums(prices: Sequence[float], loads: Sequence[float]) -> tuple[
         math.fsum(p * z * z for p, z in pairs),
         math.fsum((p * z) ** 2 for p, z in pairs),
     )
+
+
+def max_scaling_factor(link, demands):
+    """Return the factor by which a unicast link lets these demands be multiplied (thesis equation 1.8)."""
+    return link_sums_from_table(link, link.members[0], {i: (y, 0.0, 0.0) for i, y in demands.items()}).limit

@@ -20,6 +20,7 @@ from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_sa
 from vicinal.mechanisms.network._protocol.agent.link_trees import LinkTreePosition, sum_over_link_trees
 from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 from vicinal.mechanisms.network._protocol.contracts import constraint_sums, link_sums
+from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 from vicinal.node.protocol import Heard, Say, lockstep
 from vicinal.topologies import load_scenario
@@ -221,14 +222,20 @@ def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):
             assert math.fsum((*parts, -value[k])) == others
 
 
-@pytest.mark.parametrize("demands", [(0.0, 0.0, 0.0), (0.0, 0.7, 0.0), (0.2, 0.0, 0.9), (1e-300, 1.0, 2.0)])
-def test_zeros_travel_with_the_sums(demands):
-    from vicinal.mechanisms.network._protocol.contracts.unicast import max_scaling_factor
-
+@pytest.mark.parametrize(
+    ("demands", "limit"),
+    [
+        ((0.0, 0.0, 0.0), NO_LIMIT),
+        ((0.0, 0.7, 0.0), 2.0 / (0.5 * (0.7 + 1.0))),  # thesis (1.8) for a single demand
+        ((0.2, 0.0, 0.9), 2.0 / (0.2 + 3.0 * 0.9)),
+        ((1e-300, 1.0, 2.0), 2.0 / 6.5),
+    ],
+)
+def test_zeros_travel_with_the_sums(demands, limit):
     link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 0.5, "c": 3.0})
     table = {i: (y, 1.0, 1.0, 1.0, 0.5) for i, y in zip("abc", demands, strict=True)}
     found = link_sums.link_sums_from_table(link, "a", table)
-    assert found.limit == max_scaling_factor(link, dict(zip("abc", demands, strict=True)))
+    assert found.limit == limit
 
 
 @pytest.mark.parametrize(

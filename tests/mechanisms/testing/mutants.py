@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.interface.contract import OWN, Outcome
-from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods, ProxyView
+from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.mechanisms.testing import samples
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.goods._protocol.proxies import ProxyView
 
 CAPACITY = 5.0
 

@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
-__all__ = ["PrivateGoods", "ProxyView", "equilibrium_demands"]
-
 
 class PrivateGoods(Proxies):
     """One agent's allocation rule, tax rule and best response for private goods.

@@ -36,8 +36,6 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
-__all__ = ["ProxyView", "PublicGoods", "equilibrium_demands"]
-
 
 class PublicGoods(Proxies):
     """One agent's allocation rule, tax rule and best response for a public good.

@@ -91,7 +91,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         members,
         "play+tree-counters",
         convergence_test,
-        initial_telemetry(all_parameters[0], tree, convergence_test),
+        initial_telemetry(all_parameters[0], tree.agents, tree.diameter, convergence_test),
         measured=frozenset(i for i in members if parts[i].record_every),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )

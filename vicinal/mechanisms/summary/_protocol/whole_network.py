@@ -22,7 +22,7 @@ from vicinal.mechanisms.goods._protocol.scales import ProblemScales, compute_sca
 from vicinal.mechanisms.summary._protocol.agent import (
     build_convergence_test,
     contract_class_and_share,
-    initial_telemetry_for_size,
+    initial_telemetry,
     shared_result_fields,
 )
 from vicinal.mechanisms.summary._protocol.stacked_messages import SummaryContractBatch, WholeTreeMessageIndex
@@ -103,7 +103,7 @@ def _run_whole_network(
         tuple(configs),
         "play+tree-counters",
         convergence_test,
-        initial_telemetry_for_size(parameters, agents, tree.diameter, convergence_test),
+        initial_telemetry(parameters, agents, tree.diameter, convergence_test),
         measured=frozenset(i for i, config in configs.items() if config.record_every),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )

@@ -148,13 +148,12 @@ class BestBids:
 
     Attributes:
         amount: the supremum of the amount that the agent can get.
-        costs: bids that yield this amount, or almost.
-        attained: whether they yield it exactly. A token bid replaces a free request that would be refused.
+        costs: bids that yield this amount, or almost if a token bid replaces a free request that would be
+            refused.
     """
 
     amount: float
     costs: BidCosts
-    attained: bool
 
 
 def best_response(
@@ -196,4 +195,4 @@ def best_response(
         spent = math.fsum(costs[j] or 0.0 for j in payers)
         kept = max(1.0 - TOKEN_BID_COST * len(tokens) / spent, 0.5)
         costs |= {j: (costs[j] or 0.0) * kept for j in payers} | dict.fromkeys(tokens, TOKEN_BID_COST)
-    return BestBids(min(cap, bought), costs, attained=not tokens or bool(capped))
+    return BestBids(min(cap, bought), costs)
