@@ -247,6 +247,27 @@ def test_a_module_that_was_just_written_keeps_the_callers_values(source, monkeyp
     assert run_step() == 10
 
 
+def test_a_name_that_the_program_only_looks_up_is_no_assigned_value(source):
+    module = importlib.import_module("stepping")
+    assert hasattr(module, "step")
+    assert getattr(module, "Say", None)
+    assert run_step() == 1
+    edit(source, SOURCE.replace("= 1", "= 3"), time.time())
+    assert run_step() == 3
+
+
+def test_an_assignment_before_the_programs_own_reload_is_forgotten(source):
+    text = SOURCE.replace("= 1", "= abs(-1)")
+    edit(source, text, LONG_AGO + 60)
+    module = importlib.import_module("stepping")
+    module.STEP = module.STEP + 2
+    assert run_step() == 3
+    importlib.reload(module)
+    assert run_step() == 1
+    edit(source, text.replace("return STEP", "return 10 * STEP"), time.time())
+    assert run_step() == 10
+
+
 def test_the_advice_works_for_a_value_that_the_calling_code_does_not_show(source):
     module = import_without_bytecode(source)
     vars(module).update(STEP=2)
