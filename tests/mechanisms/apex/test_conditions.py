@@ -16,7 +16,8 @@ import vicinal
 from vicinal.mechanisms.apex._protocol import market, regularised
 from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
-from vicinal.mechanisms.apex._scenario.environment import Alternatives
+from vicinal.mechanisms.apex._protocol.schema import count_all_scores
+from vicinal.mechanisms.apex._scenario.environment import Alternatives, Items
 from vicinal.runner._judge.run_loading import load_recorded_run
 
 SCORES = {0: [3, 1, 0], 1: [4, 3, 0], 2: [5, 1, 2]}
@@ -61,7 +62,7 @@ def vote_formerly(monkeypatch, counting, score_of_x, out):
     build = Alternatives.build
 
     def build_formerly(*problem):
-        return {i: {**own, "counts_excluded": int(i) in counting} for i, own in build(*problem).items()}
+        return {i: count_all_scores(own) if int(i) in counting else own for i, own in build(*problem).items()}
 
     with monkeypatch.context() as former_version:
         former_version.setattr(Alternatives, "build", build_formerly)
@@ -85,6 +86,41 @@ def test_a_stored_vote_is_plotted_by_the_rule_that_made_it(monkeypatch, tmp_path
     certificates, *_ = vicinal.open_run(tmp_path / "run").quantities
     _, bounds, _ = certificates.read(run.record, run.loaded.game(), None)
     assert bounds[-1] == pytest.approx(list(result.bounds.values()), abs=1e-6)
+
+
+IMPOSSIBLE_ITEM = [{"capacities": [1, 1, 1, 0]}, {"forbidden": {"0": ["4"], "1": ["4"], "2": ["4"]}}]
+
+
+def assign_without_the_last(impossible, score, out=False):
+    scores = {0: [9, 6, 5, score], 1: [9, 7, 5, 5], 2: [9, 8, 5, 5]}
+    return decide({**ALLOCATION, "rounds": 20}, {"scores": scores, **impossible}, out)
+
+
+@pytest.mark.parametrize("impossible", IMPOSSIBLE_ITEM, ids=["closed", "forbidden"])
+@pytest.mark.parametrize("score", [-30, 1000, -1e12])
+def test_the_score_of_an_item_that_an_agent_cannot_get_changes_nothing(impossible, score):
+    result, plain = assign_without_the_last(impossible, score), assign_without_the_last(impossible, 5)
+    assert result.passed
+    assert not result.notices
+    assert (result.allocation, result.bounds) == (plain.allocation, plain.bounds)
+
+
+@pytest.mark.parametrize("impossible", IMPOSSIBLE_ITEM, ids=["closed", "forbidden"])
+def test_a_stored_assignment_is_checked_and_plotted_by_its_own_rule(monkeypatch, tmp_path, impossible):
+    build = Items.build
+    with monkeypatch.context() as former_version:
+        former_version.setattr(
+            Items, "build", lambda *problem: {i: count_all_scores(own) for i, own in build(*problem).items()}
+        )
+        former = assign_without_the_last(impossible, -30, tmp_path / "former")
+    today = assign_without_the_last(impossible, -30, tmp_path / "today")
+    assert former.allocation != today.allocation
+    for name, result in {"former": former, "today": today}.items():
+        run = load_recorded_run(tmp_path / name)
+        assert "fail" not in {check.verdict for check in result.family.verify(run)}
+        certificates, *_ = vicinal.open_run(tmp_path / name).quantities
+        _, bounds, _ = certificates.read(run.record, run.loaded.game(), None)
+        assert bounds[-1] == pytest.approx(list(result.bounds.values()), abs=1e-6)
 
 
 @pytest.mark.parametrize(("low", "high", "count"), [(0, 0.4, 1), (0, 40, 0), (0.3, 0.1 + 0.2, 0)])

@@ -73,10 +73,10 @@ def _list_outcomes(agent: str, own: ApexInput, entries: int, present: Sequence[s
 def _list_scalings(own: ApexInput) -> Iterator[tuple[Vector, float]]:
     """Yield the scores scaled to run from 0 to 1, and the error that such a utility may have.
 
-    A vote with excluded alternatives has a second scaling, since their scores could count up to version 0.20.
+    An agent that cannot get some outcomes has a second scaling, since their scores counted up to 0.20.
     """
     scores = np.array(list_stated_scores(own)) / 2.0  # the difference of two halves cannot overflow
-    ranges = [np.delete(scores, own["excluded"]), scores] if "excluded" in own else [scores]
+    ranges = [np.delete(scores, own["ignored"]), scores] if own.get("ignored") else [scores]
     for counted in ranges:
         lowest, highest = counted.min(), counted.max()
         span = (highest - lowest) or np.inf  # equal scores all have the utility 0

@@ -22,7 +22,12 @@ from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
 from vicinal.mechanisms.apex._protocol.market import get_cached_market
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
 from vicinal.mechanisms.apex._protocol.regularised import CERTIFICATE_SAMPLE_ROUNDS
-from vicinal.mechanisms.apex._protocol.schema import PUBLIC_INPUT_KEYS, typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import (
+    PUBLIC_INPUT_KEYS,
+    list_counted_scores,
+    typed_input,
+    typed_rules,
+)
 from vicinal.mechanisms.apex._protocol.shared_results import reuse_last_result
 from vicinal.mechanisms.apex._protocol.token_scaling import (
     budget_share,
@@ -131,7 +136,7 @@ def build_market(
 
 def normalised_preferences(agent: str, own: ApexInput) -> AgentPreferences:
     """Return the normalised preferences that an agent broadcasts."""
-    sides, scores = matching_sides(own), list(own["scores"])
+    sides, scores = matching_sides(own), list_counted_scores(own)
     if sides is None:
         return agent, 0, normalise_scores(scores)
     # By default, staying unmatched is as good as the least liked partner.

@@ -58,7 +58,7 @@ class ApexInput(TypedDict):
     alone: NotRequired[float]  # the score for staying unmatched
     forbidden: NotRequired[dict[str, list[int]]]  # agent -> indices of items or partners
     excluded: NotRequired[list[int]]  # the indices of the alternatives that cannot win
-    counts_excluded: NotRequired[bool]  # to replay a stored run in which their scores widened the range
+    ignored: NotRequired[list[int]]  # the alternatives or items that this agent cannot get
     complete: NotRequired[bool]  # whether a matching must have as many pairs as possible
     stated_ranks: NotRequired[list[int]]  # for display; 0 means not ranked
 
@@ -92,15 +92,20 @@ def list_candidates(private_input: ApexInput) -> list[int]:
 
 
 def list_counted_scores(private_input: ApexInput) -> list[float]:
-    """Return the scores from which an agent's utilities are scaled. An excluded alternative has the lowest
-    score of the others, so that it does not shrink their differences.
+    """Return the scores from which an agent's utilities are scaled. An outcome that it cannot get has the
+    lowest score of the others, so that it does not shrink their differences.
     """
-    scores = list(private_input["scores"])
-    if "excluded" in private_input and not private_input.get("counts_excluded"):
-        lowest = min(scores[k] for k in list_candidates(private_input))
-        for k in private_input["excluded"]:
+    scores, ignored = list(private_input["scores"]), set(private_input.get("ignored", ()))
+    if ignored:
+        lowest = min(score for k, score in enumerate(scores) if k not in ignored)
+        for k in ignored:
             scores[k] = lowest
     return scores
+
+
+def count_all_scores(private_input: ApexInput) -> ApexInput:
+    """Return the input of an agent that ignores no score, as in stored runs up to version 0.20."""
+    return {**private_input, "ignored": []}
 
 
 def typed_rules(rules: Mapping[str, object]) -> ApexRules:

@@ -1,10 +1,10 @@
-"""Keep the range of an agent's scores from hiding its preferences, or say where it does."""
+"""Say where the range of an agent's scores hides its preferences."""
 
 from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_name_list
@@ -16,34 +16,20 @@ from vicinal.topologies._sections.value_types import Uniform
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# Impossible outcomes that still count get a notice beyond this factor, by plain choice.
-_NOTICED_WIDENING = 100.0
-
-
-def _measure_widening(scores: Sequence[float], impossible: Collection[int]) -> float:
-    """Return the range of all scores divided by that of the possible outcomes, or 1 if those are tied."""
-    possible = [score for k, score in enumerate(scores) if k not in impossible]
-    width = max(possible, default=0.0) - min(possible, default=0.0)
-    return (max(scores) - min(scores)) / width if width else 1.0
-
 
 def list_scale_notices(loaded: LoadedScenario) -> Iterator[Notice]:
-    """Yield a notice for given scores that become ties, and one for impossible outcomes that shrink them."""
+    """Yield a notice for given scores that become ties."""
     section = loaded.spec.environment
     is_sampled = isinstance(getattr(section, "scores", None), Uniform) and not getattr(section, "file", None)
     if is_sampled or getattr(loaded.spec.mechanism, "rule", TOTAL_RULE) == TOTAL_RULE:
         return
-    ties, shrunk = {}, []
+    ties = {}
     for agent, own in typed_inputs(loaded.private).items():
         scores = list_counted_scores(own)
         if "alone" in own:
             scores.append(own["alone"])
-        closed = [k for k, places in enumerate(own.get("capacities", ())) if not places]
-        impossible = {*own.get("excluded", ()), *closed}
-        if tie := _find_new_tie(scores, impossible):
+        if tie := _find_new_tie(scores):
             ties[agent] = tie
-        if _measure_widening(scores, impossible) > _NOTICED_WIDENING:
-            shrunk.append(agent)
     if ties:
         low, high = next(iter(ties.values()))
         text = (
@@ -52,19 +38,11 @@ def list_scale_notices(loaded: LoadedScenario) -> Iterator[Notice]:
             "highest and lowest scores closer to the others"
         )
         yield Notice("mechanism-caveat", text)
-    if shrunk:
-        text = (
-            f"environment.scores of {format_name_list(shrunk)}: outcomes that cannot occur make the range "
-            f"over {_NOTICED_WIDENING:g} times as wide, so the other scores weigh little; score those "
-            "outcomes within the range of the others"
-        )
-        yield Notice("mechanism-caveat", text)
 
 
-def _find_new_tie(scores: Sequence[float], impossible: Collection[int]) -> tuple[float, float] | None:
+def _find_new_tie(scores: Sequence[float]) -> tuple[float, float] | None:
     """Return two scores that differ by more than rounding but get the same utility, or None."""
-    pairs = enumerate(zip(scores, normalise_scores(scores), strict=True))
-    ascending = sorted(pair for k, pair in pairs if k not in impossible)
+    ascending = sorted(zip(scores, normalise_scores(scores), strict=True))
     for (low, low_utility), (high, high_utility) in itertools.pairwise(ascending):
         if low_utility == high_utility and not math.isclose(low, high, rel_tol=1e-15):
             return low, high
