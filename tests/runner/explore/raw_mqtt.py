@@ -7,7 +7,7 @@ from typing import NamedTuple
 from vicinal.agents import mqtt_broker
 from vicinal.runner._explore.arguments import build_setup
 from vicinal.runner._explore.setup import parse_faults
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK, DISCONNECT = 2, 3, 4, 5, 6, 7, 9, 11, 14
 PINGRESP = 13
@@ -161,7 +161,7 @@ def simulate(story, *, faults=None, duration=10_000, **broker_options):
 
     setup, _ = build_setup({"broker": ["tester"]}, agent, duration=duration, intercept=True)
     try:  # a `Simulation` would audit the run, which takes several times as long
-        World(setup, 0, parse_faults(faults, setup, {})).run()
+        SeededRun(setup, 0, parse_faults(faults, setup, {})).run()
     finally:
         _WRITERS.clear()
     return results[0]

@@ -19,9 +19,9 @@ from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
 from vicinal.runner._explore.searching.seed_search import find_failing_run
 from vicinal.runner._explore.searching.shrinking import _Shrinker
 from vicinal.runner._explore.searching.step_kinds import StepClassifier
-from vicinal.runner._explore.searching.strikes import StruckWorld
+from vicinal.runner._explore.searching.strikes import StruckRun
 from vicinal.runner._explore.setup import parse_faults
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 from vicinal.runner._show import progress_counter
 
 PAIR = [("a", "b")]
@@ -76,10 +76,10 @@ def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
     planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, early_share=0)
     classifier, strikes = StepClassifier(setup.configs), 0
     for number in range(26):
-        struck = StruckWorld(setup, planner.draw(number, classifier.counts), classifier, rng)
+        struck = StruckRun(setup, planner.draw(number, classifier.counts), classifier, rng)
         struck.run_plan(10**6)
         classifier.count_run(struck.seen)
-        plain = World(setup, struck.seed, struck.faults)
+        plain = SeededRun(setup, struck.seed, struck.faults)
         assert replace(plain.run(), digest=None) == replace(struck.snapshot, digest=None)
         assert list_messages(plain) == list_messages(struck)
         strikes += len(struck.faults.event)

@@ -15,8 +15,8 @@ from vicinal.agents import Undecided
 from vicinal.runner._explore.arguments import build_setup
 from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
 from vicinal.runner._explore.searching.step_kinds import StepClassifier
-from vicinal.runner._explore.searching.strikes import StruckWorld
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.searching.strikes import StruckRun
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 
@@ -32,10 +32,10 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
         plan = planner.add_permanent_crashes(
             planner.add_holds(planner.draw(number, classifier.counts)), "012"
         )
-        struck = StruckWorld(setup, plan, classifier, rng)
+        struck = StruckRun(setup, plan, classifier, rng)
         struck.run_plan(10**6)
         classifier.count_run(struck.seen)
-        plain = World(setup, struck.seed, struck.faults)
+        plain = SeededRun(setup, struck.seed, struck.faults)
         assert replace(plain.run(), digest=None) == replace(struck.snapshot, digest=None)
         assert list_messages(plain) == list_messages(struck)
         tactics |= {type(tactic) for tactic in plan.tactics}

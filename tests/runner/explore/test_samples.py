@@ -12,7 +12,7 @@ from vicinal.node._notice import name_of
 from vicinal.node._process.async_agents.reports import sample_number
 from vicinal.runner._async_runs import recording
 from vicinal.runner._async_runs.virtual_run import build_scenario_setup, run_async_agents_virtually
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._record.measurements.batch import decode_batch
 from vicinal.runner._record.measurements.parquet import read_record
@@ -66,7 +66,7 @@ def record_virtually(scenario, folder, warn=print):
 def sample_as_processes_do(scenario):
     """Give the buffer of a process every sample of each agent that is up, and the last one of any other."""
     configs = scenario.parts("run")
-    world = World(
+    world = SeededRun(
         build_scenario_setup(configs, print, scenario.nodes), configs["a"].rules["seed"], scenario.spec.faults
     )
     buffers = {i: TelemetryBuffer("run", i, 0, config.record_every) for i, config in configs.items()}

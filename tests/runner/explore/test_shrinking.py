@@ -11,7 +11,7 @@ from vicinal.runner._explore.arguments import build_setup
 from vicinal.runner._explore.searching import shrinking
 from vicinal.runner._explore.searching.disturbances import list_disturbances
 from vicinal.runner._explore.setup import parse_faults
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 PAIR = [("a", "b")]
 ALONE = {"a": []}
@@ -35,7 +35,7 @@ async def numbers(node):
 
 def run_numbers(faults, **options):
     setup, _ = build_setup(PAIR, numbers, duration=10, **options)
-    world = World(setup, 0, parse_faults(faults, setup, {}))
+    world = SeededRun(setup, 0, parse_faults(faults, setup, {}))
     with contextlib.suppress(Failure):
         world.run()
     return world

@@ -11,9 +11,9 @@ from vicinal.agents import Register, linearizable
 from vicinal.runner._explore.arguments import build_setup
 from vicinal.runner._explore.searching.plans import Plan, Rule
 from vicinal.runner._explore.searching.step_kinds import StepClassifier, StepKind
-from vicinal.runner._explore.searching.strikes import StruckWorld
+from vicinal.runner._explore.searching.strikes import StruckRun
 from vicinal.runner._explore.simulating.links import INSTANT, LONGEST_DELAY
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 from vicinal.topologies.faults import FaultsSection, HoldEvent, event_end_time
 
 STAR = {"a": ["b", "c", "d"]}
@@ -41,7 +41,7 @@ def create_world(*rules, setup=None, graph=PAIR, sends=None, seed=0, spare=(), s
     classifier.count_run(seen or {})
     table = FaultsSection.model_validate({"latency": LATENCY, **dict(faults)})
     plan = Plan(0, table, rules=rules, **{"until": 9, "strikes": 99, **plan})
-    return StruckWorld(setup, plan, classifier, random.Random(seed), spare=spare)
+    return StruckRun(setup, plan, classifier, random.Random(seed), spare=spare)
 
 
 def strike(*rules, max_steps=math.inf, **options):
@@ -51,7 +51,7 @@ def strike(*rules, max_steps=math.inf, **options):
 
 
 def assert_replays(world):
-    assert World(world.setup, world.seed, world.faults).run().states == world.snapshot.states
+    assert SeededRun(world.setup, world.seed, world.faults).run().states == world.snapshot.states
 
 
 def test_steps_are_counted_by_kind_until_the_quiet_period():

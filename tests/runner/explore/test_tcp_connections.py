@@ -7,7 +7,7 @@ import pytest
 from tests.runner.explore.test_strikes import LATENCY, create_world, rule
 from vicinal.runner._explore.interception.segments import Segment
 from vicinal.runner._explore.interception.tcp_state import WINDOW_BYTES, TcpState
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 HANDSHAKE = ["connect", "accept", "connected"]
 
@@ -190,7 +190,7 @@ class Connection:
 def connect(request):
     def open_connection(*events, listens=True, wait=1, **faults):
         model = create_world(sends={"a": []}, faults={"event": events, **faults})
-        world = World(model.setup, 0, model.faults)
+        world = SeededRun(model.setup, 0, model.faults)
         request.addfinalizer(world.close)
         connection = Connection(world, listens=listens)
         world.advance(wait)
@@ -302,6 +302,6 @@ def test_a_connection_in_a_struck_run_is_repeated_by_the_table_of_faults():
     world = create_world(rule("isolate", family=bool, mute=True), strikes=1)
     link = Connection(world)
     world.run_plan(100)
-    replay = Connection(World(world.setup, world.seed, world.faults))
+    replay = Connection(SeededRun(world.setup, world.seed, world.faults))
     replay.world.run()
     assert (len(link.accepted), link.changes) == (1, replay.changes)

@@ -12,7 +12,7 @@ from vicinal.agents import Nondeterministic
 from vicinal.runner._explore.arguments import build_setup
 from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Plan, Planner
 from vicinal.runner._explore.searching.step_kinds import StepClassifier
-from vicinal.runner._explore.searching.strikes import StruckWorld
+from vicinal.runner._explore.searching.strikes import StruckRun
 from vicinal.topologies.faults import FaultsSection
 
 GRAPH = {"tester": ["s0", "s1", "s2"], "s0": ["s1", "s2"]}
@@ -38,7 +38,7 @@ def list_events(spare, classes=FAULT_CLASSES):
     for number in range(100):
         plan = planner.add_holds(planner.draw(number, classifier.counts))
         plan = planner.add_permanent_crashes(plan, ["s0", "s1", "s2"])
-        world = StruckWorld(setup, plan, classifier, rng, spare=spare)
+        world = StruckRun(setup, plan, classifier, rng, spare=spare)
         world.run_plan(1000)
         classifier.count_run(world.seen)
         events += world.events
@@ -71,7 +71,7 @@ def test_no_kind_of_plan_strikes_a_spared_agent():
 def test_half_of_the_isolations_leave_spared_agents_in_touch_with_both_sides(spare, seed, links):
     setup, _ = build_setup(GRAPH, chatter, duration=1)
     plan = Plan(seed, FaultsSection(), until=0.9, patience=1)
-    world = StruckWorld(setup, plan, StepClassifier(setup.configs), random.Random(0), spare=spare)
+    world = StruckRun(setup, plan, StepClassifier(setup.configs), random.Random(0), spare=spare)
     event = world.build_isolation(("s1",), 0.2, 0.5)
     world.close()
     assert (event.at, event.lasts) == (0.2, 0.5)

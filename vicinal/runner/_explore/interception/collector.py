@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from vicinal.runner._explore.errors import is_verdict
 
 if TYPE_CHECKING:
-    from vicinal.runner._explore.simulating.seeded_run import World
+    from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 __tracebackhide__ = is_verdict
 
@@ -28,7 +28,7 @@ _saved: list[bool] = []
 class SeededCollector:
     """Replaces Python's automatic collections in one run, from its first simulated socket on."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: SeededRun) -> None:
         self._world = world
         self._is_needed = False
         self._is_in_charge = False

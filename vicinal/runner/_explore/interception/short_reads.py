@@ -10,7 +10,7 @@ from vicinal.runner._explore.interception.tls_records import list_record_ends
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.interception.tcp_state import TcpState
-    from vicinal.runner._explore.simulating.seeded_run import World
+    from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 SHORT_READ = "short read"  # its kind in the trace
 _EDGE_BYTES = 12  # headers and delimiters are about this near to the ends of a message; a plain choice
@@ -19,7 +19,7 @@ _EDGE_BYTES = 12  # headers and delimiters are about this near to the ends of a 
 class ShortReads:
     """Decides where the reads of one run end."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: SeededRun) -> None:
         self._world = world
         self._rate = world.faults.short_reads
         self._until = math.inf if world.faults.until is None else world.faults.until

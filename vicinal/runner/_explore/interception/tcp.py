@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.runner._explore.interception.addresses import Address
     from vicinal.runner._explore.interception.segments import Segment
     from vicinal.runner._explore.scheduling.clock import ScheduledEvent
-    from vicinal.runner._explore.simulating.seeded_run import World
+    from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 __tracebackhide__ = is_verdict
 
@@ -69,7 +69,7 @@ class TcpNetwork:
         connections: a number -> the ends of the client and the server, while a program can observe either.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: SeededRun) -> None:
         self.listeners: dict[Address, Callable[[TcpEnd], None]] = {}
         self.connections: dict[int, tuple[TcpEnd, TcpEnd]] = {}
         self.short_reads = ShortReads(world)

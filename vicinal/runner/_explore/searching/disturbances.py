@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.runner._explore.errors import Failure
 from vicinal.runner._explore.searching.step_kinds import StepClassifier
 from vicinal.runner._explore.simulating.links import INSTANT
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 from vicinal.topologies.faults import event_end_time
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def list_disturbances(setup: Setup, seed: int, faults: FaultsSection) -> list[di
     In place of the rates and the holds of ``faults``, these events give nearly the same run. It can differ if
     a link carries several messages of one kind at once, so the caller must try it.
     """
-    world = _RecordingWorld(setup, seed, faults)
+    world = _RecordingRun(setup, seed, faults)
     with contextlib.suppress(Failure):  # the caller knows that this run fails
         world.run()
     last_release = max((event_end_time(entry) for entry in faults.event if entry.kind == "hold"), default=0.0)
@@ -79,7 +79,7 @@ def _build_holds(
     return holds
 
 
-class _RecordingWorld(World):
+class _RecordingRun(SeededRun):
     def __init__(self, setup: Setup, seed: int, faults: FaultsSection) -> None:
         super().__init__(setup, seed, faults)
         self.journeys: dict[tuple[str, str, bytes, float], _Journey] = {}

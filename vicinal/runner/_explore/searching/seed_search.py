@@ -18,7 +18,7 @@ from vicinal.runner._explore.searching.shrinking import shrink_failure
 from vicinal.runner._explore.searching.spot_checks import SpotCheck
 from vicinal.runner._explore.setup import notice_once
 from vicinal.runner._explore.simulating.lasting_state import watch_lasting_state
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.reporting.events import TraceEvent
@@ -56,7 +56,7 @@ def find_failing_run(
     shrink: bool = True,
     audit: bool = False,
     evidence: Evidence | None = None,
-) -> World | None:
+) -> SeededRun | None:
     """Return the run of the first seed that fails, shrunk, or None if all pass.
 
     The first seed and a failing one run a second time, under the audit. With ``audit``, every run is audited.
@@ -68,7 +68,7 @@ def find_failing_run(
     _warn_of_late_faults(setup, faults)
     with watch_lasting_state(setup) as watch:
         for count, seed in enumerate(seeds):
-            world = World(setup, seed, faults, audit=audit, is_compared=count == 0)
+            world = SeededRun(setup, seed, faults, audit=audit, is_compared=count == 0)
             world.spot_check = SpotCheck.for_run(setup, count + 1)
             world.on_crash = watch.poll
             _run_to_end(world)
@@ -126,20 +126,20 @@ def _warn_of_late_faults(setup: Setup, faults: FaultsSection) -> None:
             setup.warn(f"{key} has no effect: it begins at {start:g} s, but duration is {setup.duration:g} s")
 
 
-def _run_to_end(world: World) -> World:
+def _run_to_end(world: SeededRun) -> SeededRun:
     with contextlib.suppress(Failure):  # the world keeps its failure
         world.run()
     return world
 
 
-def _repeat(world: World) -> World:
+def _repeat(world: SeededRun) -> SeededRun:
     if not can_audit():
         notice_once(world.setup, "audit", _NOT_AUDITED)
     silent = replace(world.setup, warn=lambda text: None)
-    return _run_to_end(World(silent, world.seed, world.faults, audit=can_audit(), is_compared=True))
+    return _run_to_end(SeededRun(silent, world.seed, world.faults, audit=can_audit(), is_compared=True))
 
 
-def _require_repeatable(first: World, *, is_compared: bool) -> None:
+def _require_repeatable(first: SeededRun, *, is_compared: bool) -> None:
     """Repeat a run, and raise ``Nondeterministic`` if more than the bytes in its sockets differ."""
     second = _repeat(first)
     if _failed_check(first) == _failed_check(second):
@@ -180,11 +180,11 @@ def describe_unconfirmed(failure: Failure | None) -> str:
     )
 
 
-def _failed_check(world: World) -> str | None:
+def _failed_check(world: SeededRun) -> str | None:
     return None if world.failure is None else world.failure.check
 
 
-def _describe_difference(first: World, second: World) -> str:
+def _describe_difference(first: SeededRun, second: SeededRun) -> str:
     if events := first.trace.first_difference(second.trace):
         one, other = map(_describe_event, events)
         if events[0] == events[1]:

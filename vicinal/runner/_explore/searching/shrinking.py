@@ -19,7 +19,7 @@ from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
 from vicinal.runner._explore.errors import Failure
 from vicinal.runner._explore.searching.disturbances import list_disturbances
 from vicinal.runner._explore.simulating.links import INSTANT
-from vicinal.runner._explore.simulating.seeded_run import World
+from vicinal.runner._explore.simulating.seeded_run import SeededRun
 from vicinal.runner._virtual.garbage import collect_garbage_rarely
 from vicinal.topologies.faults import FaultsSection
 
@@ -55,13 +55,13 @@ class _TooLong(Exception):
 
 
 def shrink_failure(
-    failed: World,
+    failed: SeededRun,
     on_run: Callable[[], None] = lambda: None,
     max_events: int | None = None,
     *,
     use_holds: bool = False,
     seconds: float = math.inf,
-) -> World:
+) -> SeededRun:
     """Return a run that fails the same check as ``failed``, and from whose faults no single event or rate
     can be removed. Its seed may differ. ``on_run`` is called after each attempt, and an attempt
     that exceeds ``max_events`` counts as a pass. With ``use_holds``, single held messages may replace
@@ -85,7 +85,7 @@ def shrink_failure(
 class _FailedRun:
     """A run that fails, with its faults as JSON data."""
 
-    world: World
+    world: SeededRun
     failure: Failure
     rates: Rates
     events: list[Event]
@@ -98,7 +98,7 @@ class _FailedRun:
 class _Shrinker:
     """The phases of shrinking. Each tries simpler faults, and replaces ``best`` if the same check fails."""
 
-    def __init__(self, failed: World, on_run: Callable[[], None], max_events: int | None) -> None:
+    def __init__(self, failed: SeededRun, on_run: Callable[[], None], max_events: int | None) -> None:
         failure = failed.failure
         assert failure is not None
         rates = {key: failure.faults[key] for key in (*_RATE_KEYS, "until") if key in failure.faults}
@@ -133,8 +133,8 @@ class _Shrinker:
         self.best = _FailedRun(world, world.failure, rates, list(events))
         return True
 
-    def _run(self, faults: FaultsSection, seed: int, seconds: float) -> World:
-        world = World(self._setup, seed, faults)
+    def _run(self, faults: FaultsSection, seed: int, seconds: float) -> SeededRun:
+        world = SeededRun(self._setup, seed, faults)
 
         def check_length(tick: int) -> None:
             if self._max_events is not None and world.trace.length > self._max_events:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
     from vicinal.runner._explore.simulating.holds import Trap
-    from vicinal.runner._explore.simulating.seeded_run import World
+    from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 
 class HeldMessage(NamedTuple):
@@ -21,7 +21,7 @@ class HeldMessage(NamedTuple):
 class Hold:
     """The messages that one call of ``Simulation.hold`` keeps back."""
 
-    def __init__(self, world: World, trap: Trap) -> None:
+    def __init__(self, world: SeededRun, trap: Trap) -> None:
         self._world = world
         self._trap = trap
 

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from vicinal.topologies.faults import event_end_time
 
 if TYPE_CHECKING:
-    from vicinal.runner._explore.simulating.seeded_run import World
+    from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 # A client pings after one keep-alive of silence, and gives up after another. The third is for reconnecting.
 _KEEP_ALIVES_TO_RECOVER = 3
 
 
-def advise_on_keep_alive(world: World) -> str:
+def advise_on_keep_alive(world: SeededRun) -> str:
     """Return a line for a failure of ``eventually`` if too little time has followed the faults, or ""."""
     keep_alives = world.tcp.mqtt.keep_alives
     if not keep_alives:
@@ -35,7 +35,7 @@ def advise_on_keep_alive(world: World) -> str:
     )
 
 
-def _find_end_of_faults(world: World) -> float | None:
+def _find_end_of_faults(world: SeededRun) -> float | None:
     """Return the time by which all faults have ended or become permanent, or None if there were none."""
     ends = []
     for event in world.events:
