@@ -11,8 +11,8 @@ from scipy.optimize import minimize
 
 import vicinal
 from tests.mechanisms.dynamic.oracle import largest_endless_gain, largest_gain, policy_of
+from vicinal.errors import RunFailed, UserError
 from vicinal.mechanisms import FairSharing
-from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 

@@ -18,7 +18,7 @@ from vicinal.broker import codec
 from vicinal.broker._faults.link_queues import LinkQueues
 from vicinal.mechanisms import Say
 from vicinal.node._driver import round_synchroniser
-from vicinal.runner._virtual.bandwidth import is_status_topic
+from vicinal.topologies._networks.bandwidth import is_status_topic
 
 if TYPE_CHECKING:
     from collections.abc import Generator

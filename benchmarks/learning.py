@@ -21,7 +21,7 @@ import numpy as np
 from scipy.sparse.csgraph import shortest_path
 
 import vicinal
-from vicinal.broker._system.blas_threads import limit_to_one_thread
+from vicinal._base.system.blas_threads import limit_to_one_thread
 
 RULES = ("cournot", "exponential", "k-period", "fictitious")
 WINDOW = 10

@@ -179,7 +179,7 @@ def measure(index: int) -> dict[str, int]:
 
 def format_row(case: Case, measured: dict[str, int]) -> str:
     """Return the table row that compares a case's measurements with its estimate."""
-    from vicinal.runner._request.limits import ExecutionMode, estimate_run_memory
+    from vicinal._caller.request.limits import ExecutionMode, estimate_run_memory
     from vicinal.topologies._loading.sizes import measure_size
 
     loaded = case.load()

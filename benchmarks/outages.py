@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 from rich.console import Console
 
 from benchmarks.jobs import AGENTS, BACK, Observer, calm, events, facts, ignore, play, reference, struck
+from vicinal._show.progress import RunProgressDisplay
 from vicinal.runner._launch.faults import fault_injector
-from vicinal.runner._show.progress import RunProgressDisplay
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

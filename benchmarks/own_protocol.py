@@ -18,7 +18,7 @@ import networkx as nx
 import numpy as np
 
 import vicinal
-from vicinal.broker._system.blas_threads import limit_to_one_thread
+from vicinal._base.system.blas_threads import limit_to_one_thread
 from vicinal.mechanisms import Say
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ Usage: ``python -m benchmarks.reported_outcomes``. Times are CPU seconds.
 import time
 from unittest import mock
 
-from vicinal.runner._judge import result
+from vicinal._results.judge import result
 from vicinal.runner._modes.unrecorded_run import run_unrecorded
 from vicinal.topologies import load_scenario
 

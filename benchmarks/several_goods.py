@@ -19,7 +19,7 @@ import numpy as np
 from scipy.optimize import LinearConstraint, minimize
 
 import vicinal
-from vicinal.broker._system.blas_threads import limit_to_one_thread
+from vicinal._base.system.blas_threads import limit_to_one_thread
 
 
 def time_run(mechanism: str, exponents: Any) -> tuple[vicinal.Result, float]:

@@ -22,7 +22,7 @@ import networkx as nx
 
 import vicinal
 from benchmarks import textbook_programs as programs
-from vicinal.broker._system.blas_threads import limit_to_one_thread
+from vicinal._base.system.blas_threads import limit_to_one_thread
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,10 +9,10 @@ import numpy as np
 
 import vicinal
 from tests.mechanisms.vcg import problems, reference
+from vicinal._studies.deviate.input_search import search_false_inputs
 from vicinal.broker import codec
 from vicinal.interface.registry import block_of, protocol_of
 from vicinal.node.protocol import lockstep
-from vicinal.runner._deviate.input_search import search_false_inputs
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 KINDS = ("private goods", "private goods", "public goods", "links", "devices")

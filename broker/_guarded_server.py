@@ -10,9 +10,9 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.system import children
+from vicinal._base.system.portability import is_posix
 from vicinal.broker import _temp_directory as place
-from vicinal.broker._system import children
-from vicinal.broker._system.portability import is_posix
 from vicinal.broker.transport import BrokerError
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from vicinal.broker._system.portability import is_posix
+from vicinal._base.system.portability import is_posix
 from vicinal.broker.transport import BrokerError
 
 # The preferred folder for the broker's files: Linux's in-memory file system, which is limited to half of the

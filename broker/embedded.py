@@ -21,11 +21,11 @@ from dataclasses import replace
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, Self
 
+from vicinal._base.system.installation import install_command
+from vicinal._base.system.portability import NEEDS_POSIX, O_BINARY, is_posix
+from vicinal._base.system.processors import count_usable_processors
 from vicinal.broker import access, mqtt
 from vicinal.broker._guarded_server import GuardedServer
-from vicinal.broker._system.installation import install_command
-from vicinal.broker._system.portability import NEEDS_POSIX, O_BINARY, is_posix
-from vicinal.broker._system.processors import count_usable_processors
 from vicinal.broker.cluster import LEADER_ELECTED_TEXT
 from vicinal.broker.transport import Address, BrokerError, BrokerRefused, BrokerUnreachable
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload

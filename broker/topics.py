@@ -16,7 +16,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 
 # A valid topic level. It excludes the special characters of MQTT (/ + #) and NATS (. > * and blanks).
 LEVEL = re.compile(r"[A-Za-z0-9_-]{1,64}\Z")

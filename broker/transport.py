@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from vicinal.broker._errors import VicinalError
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
+from vicinal.errors import VicinalError
 
 OnMessage = Callable[[str, bytes], None]
 OnLost = Callable[[str], None]

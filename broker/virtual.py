@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import OnMessage, Will

@@ -2,7 +2,7 @@
 #   agent     runs agents: an MQTT client and numerical libraries, without recording or plotting
 #   recorder  records and evaluates a run
 # Only the build needs the internet: docker build --target agent -t vicinal-agent:VERSION -f docker/Dockerfile .
-# vicinal/runner/_deploy/compose/image/Dockerfile builds the same images from an installed vicinal.
+# vicinal/_deploy/compose/image/Dockerfile builds the same images from an installed vicinal.
 
 # Pinned by tag and multi-platform digest. Update both manually.
 ARG VICINAL_PYTHON_IMAGE=python:3.12.12-slim-bookworm@sha256:593bd06efe90efa80dc4eee3948be7c0fde4134606dd40d8dd8dbcade98e669c
@@ -24,7 +24,7 @@ RUN python -m build --wheel --no-isolation --outdir /wheels
 FROM ${PYTHON} AS agent-environment
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ONLY_BINARY=:all:
 WORKDIR /src
-COPY vicinal/runner/_deploy/compose/image/requirements-agent.txt vicinal/runner/_deploy/compose/image/constraints.txt ./
+COPY vicinal/_deploy/compose/image/requirements-agent.txt vicinal/_deploy/compose/image/constraints.txt ./
 RUN python -m venv --without-pip /opt/vicinal \
     && pip --python /opt/vicinal/bin/python install -r requirements-agent.txt -c constraints.txt
 

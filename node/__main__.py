@@ -27,7 +27,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
+from vicinal._base.system.portability import NEEDS_POSIX, is_posix
 
 # Seconds that the agents' host processes get to shut down before they are killed.
 SHUTDOWN_GRACE_SECONDS = 3.0

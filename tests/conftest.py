@@ -87,7 +87,7 @@ def share_the_command_line_parser():
 @pytest.fixture(scope="session", autouse=True)
 def detect_the_memory_once():
     """Read the machine's limits once, instead of several times for each scenario that a test loads."""
-    from vicinal.broker._system import memory
+    from vicinal._base.system import memory
 
     find = memory._find_cgroup_limits
     find_once = functools.cache(lambda swap, *folders: find(swap))  # some tests replace the folders

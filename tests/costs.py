@@ -2,8 +2,8 @@
 
 import numpy as np
 
-from vicinal.runner._record.measurements.arrow import column_to_numpy, sorted_codes
-from vicinal.runner._record.measurements.costs import _COLUMNS, Costs, _locate_costs, _open_costs
+from vicinal._results.record.measurements.arrow import column_to_numpy, sorted_codes
+from vicinal._results.record.measurements.costs import _COLUMNS, Costs, _locate_costs, _open_costs
 
 
 def list_logged_costs(log):

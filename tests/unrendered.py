@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from vicinal.runner._show.figures import figure
+from vicinal._show.figures import figure
 
 
 def skip_rendering(monkeypatch):

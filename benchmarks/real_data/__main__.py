@@ -21,7 +21,7 @@ import numpy as np
 import vicinal
 from benchmarks.real_data.protocols import PIXELS, RING, run_bare_loop, track, train
 from benchmarks.real_data.regression import AGENTS
-from vicinal.broker._system.blas_threads import limit_to_one_thread
+from vicinal._base.system.blas_threads import limit_to_one_thread
 
 
 @dataclass(frozen=True)

@@ -94,7 +94,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - setup
     user: 0:0
     cap_add:
@@ -209,7 +209,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - record
   host-0:
     <<: *agent

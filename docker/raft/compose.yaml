@@ -95,7 +95,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - setup
     user: 0:0
     cap_add:
@@ -225,7 +225,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - record
   page:
     <<: *process
@@ -281,7 +281,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - page
   agent-client:
     <<: *agent

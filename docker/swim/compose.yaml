@@ -95,7 +95,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - setup
     user: 0:0
     cap_add:
@@ -217,7 +217,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - record
   agent-a00:
     <<: *agent

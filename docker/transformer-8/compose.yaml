@@ -95,7 +95,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - setup
     user: 0:0
     cap_add:
@@ -223,7 +223,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner._deploy.compose.entrypoints
+      - vicinal._deploy.compose.entrypoints
       - record
   agent-bakery:
     <<: *agent

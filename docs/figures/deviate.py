@@ -8,9 +8,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from vicinal.runner._deviate import figure
-from vicinal.runner._deviate.experiment import DeviateOptions, DeviationReport, measure_deviation_gains
-from vicinal.runner._deviate.trial import ExperimentSetup
+from vicinal._studies.deviate import figure
+from vicinal._studies.deviate.experiment import DeviateOptions, DeviationReport, measure_deviation_gains
+from vicinal._studies.deviate.trial import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 HERE = Path(__file__).resolve().parent

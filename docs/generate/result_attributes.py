@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from vicinal._results.judge.result_help import list_attribute_entries
 from vicinal.interface import plugins
 from vicinal.interface._payment_rules import select_payment_rule
-from vicinal.runner._judge.result_help import list_attribute_entries
 
 if TYPE_CHECKING:
     from vicinal.interface.mechanism import Mechanism

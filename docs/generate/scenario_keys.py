@@ -20,6 +20,7 @@ import annotated_types as limits
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
+from vicinal._base.notice import NOTICE_NAMES
 from vicinal._functions.async_agents import AsyncAgentsSection
 from vicinal._functions.function_mechanism import ProtocolFunctionSection
 from vicinal._functions.private_inputs import PrivateInputsSection
@@ -28,7 +29,6 @@ from vicinal._standing.files.network import _DecisionsSection
 from vicinal.interface import plugins
 from vicinal.interface.section import Section
 from vicinal.mechanisms.convex._series.series_options import SeriesOptions
-from vicinal.node._notice import NOTICE_NAMES
 from vicinal.topologies._loading.validation_errors import MODEL_SELECTOR_KEYS, taught_fields
 from vicinal.topologies._tables.column_types import AgentTableFile
 from vicinal.topologies.model import Scenario

@@ -15,8 +15,8 @@ from pathlib import Path
 from PIL import Image
 
 from vicinal import run
-from vicinal.runner._show.figures.figure import draw_and_save_figure
-from vicinal.runner._show.figures.plotted_run import open_runs
+from vicinal._show.figures.figure import draw_and_save_figure
+from vicinal._show.figures.plotted_run import open_runs
 
 HERE = Path(__file__).resolve().parent
 # File name of a convergence plot -> its scenario.

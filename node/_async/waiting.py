@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 
 _MAX_NAMED_AGENTS = 20  # of those that wait at the same line

@@ -14,11 +14,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
+from vicinal._base.system.atomic_files import write_file_durably
+from vicinal._base.system.portability import O_BINARY
 from vicinal.broker import codec
-from vicinal.broker._errors import VicinalError
-from vicinal.broker._system.atomic_files import write_file_durably
-from vicinal.broker._system.portability import O_BINARY
 from vicinal.broker.codec import Malformed
+from vicinal.errors import VicinalError
 
 if TYPE_CHECKING:
     from pathlib import Path

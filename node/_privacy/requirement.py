@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from importlib.util import find_spec
 
-from vicinal.broker._system.installation import install_extra_command
+from vicinal._base.system.installation import install_extra_command
 
 
 def describe_missing_cryptography() -> str | None:

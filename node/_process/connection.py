@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._tasks import cancel_and_wait
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import NoReturn
 
-from vicinal.broker._system import children
+from vicinal._base.system import children
 from vicinal.node._process.import_cleanup import leave_cleanup_to_caller
 from vicinal.node._process.last_words import print_line_by_line, report_crashes
 from vicinal.node._process.unclosed_files import complete_files, skip_frozen_objects

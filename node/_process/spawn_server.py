@@ -24,7 +24,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
-from vicinal.broker._system import children
+from vicinal._base.system import children
 from vicinal.node._process.ending import run_and_exit
 from vicinal.node._process.ticket import connect_to_runner
 

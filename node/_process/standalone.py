@@ -30,12 +30,12 @@ from collections.abc import Coroutine, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from vicinal._base.build import describe_build_mismatch
+from vicinal._base.system.atomic_files import write_file_durably
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker import codec, topics
-from vicinal.broker._system.atomic_files import write_file_durably
-from vicinal.broker._tasks import cancel_and_wait
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
-from vicinal.node._build import describe_build_mismatch
 from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
 from vicinal.node._process import control_socket, report_format
 from vicinal.node._process.async_agents.errors import AsyncAgentError

@@ -9,7 +9,7 @@ from __future__ import annotations
 import signal
 from typing import TYPE_CHECKING
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 from vicinal.node._process.ending import STALL_SIGNAL
 from vicinal.node._process.hosted_drivers import HostGroup
 

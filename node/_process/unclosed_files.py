@@ -14,7 +14,7 @@ from functools import partial
 from itertools import chain, filterfalse
 from typing import Any
 
-from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS
+from vicinal._base.system.import_time import FILE_CLOCK_LAG_NS
 from vicinal.node._user_code.source_files import is_user_file
 from vicinal.node.protocol.imports import is_in_requested_package
 

@@ -11,7 +11,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from types import FunctionType, ModuleType
 from typing import NamedTuple
 
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 from vicinal.node._shared_state.digests import digest_value
 from vicinal.node._shared_state.variables import AgentCode
 from vicinal.node._shared_state.watch import format_variable_names

@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 from vicinal.node._user_code.source_files import is_user_file
 from vicinal.node.protocol._async_rules import has_async_agents
 from vicinal.node.protocol._world import find_world

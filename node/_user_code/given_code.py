@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
-from vicinal.broker._context_blocks import set_in_block
+from vicinal._base.context_blocks import set_in_block
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager

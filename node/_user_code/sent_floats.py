@@ -9,9 +9,9 @@ from typing import Any
 
 import numpy as np
 
+from vicinal._base.notice import Notice
 from vicinal.broker import codec
 from vicinal.broker._arrays import FLOAT64
-from vicinal.node._notice import Notice
 from vicinal.node._user_code.divergence import HUGE_FLOAT, has_infinity
 
 # Smaller floats need no attention. Even a number that is cubed in each round shows twice above this limit.

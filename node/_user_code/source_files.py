@@ -10,7 +10,7 @@ import traceback
 from pathlib import Path
 from types import ModuleType
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 from vicinal.node._user_code.compiled_packages import is_in_compiled_package
 from vicinal.node._user_code.script_objects import copied_cell_labels
 

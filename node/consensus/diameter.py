@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError

@@ -8,7 +8,7 @@ from dataclasses import fields, is_dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance

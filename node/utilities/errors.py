@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector

@@ -2,7 +2,7 @@
 
 from contextvars import ContextVar
 
-from vicinal.broker._context_blocks import set_in_block
+from vicinal._base.context_blocks import set_in_block
 
 FIRST = ContextVar("first", default="unset")
 SECOND = ContextVar("second", default="unset")

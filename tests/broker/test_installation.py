@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from vicinal.broker._system import installation
-from vicinal.runner._doctor import software_checks
+from vicinal._base.system import installation
+from vicinal._cli.doctor import software_checks
 
 ROOT = Path(__file__).parents[2]
 
@@ -40,16 +40,7 @@ def test_a_command_names_the_interpreter_and_the_packages(monkeypatch, pip, uv, 
 
 
 def test_no_message_or_page_asks_the_package_index_for_vicinal():
-    folders = (
-        "broker",
-        "node",
-        "topologies",
-        "vicinal/runner",
-        "vicinal/mechanisms",
-        "vicinal/_cli",
-        "vicinal/_standing",
-        "docs",
-    )
+    folders = ("broker", "node", "topologies", "vicinal", "docs")
     assert all((ROOT / folder).is_dir() for folder in folders)
     files = [path for folder in folders for kind in ("*.py", "*.md") for path in (ROOT / folder).rglob(kind)]
     from_index = re.compile(rb"pip install\s+'?vicinal(?!\S* @ )")  # "vicinal @ URL" asks no index

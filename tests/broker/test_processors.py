@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from vicinal.broker._system import processors
+from vicinal._base.system import processors
 
 
 @pytest.mark.parametrize(

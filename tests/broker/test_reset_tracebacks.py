@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from vicinal.broker._system import portability
+from vicinal._base.system import portability
 
 
 @pytest.mark.parametrize(("error", "is_logged"), [(ConnectionResetError, False), (PermissionError, True)])

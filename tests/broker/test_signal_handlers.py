@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from vicinal.broker._system.signal_handlers import swap_signal_handlers
+from vicinal._base.system.signal_handlers import swap_signal_handlers
 
 
 def ours(number, frame):

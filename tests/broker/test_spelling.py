@@ -2,7 +2,7 @@
 
 import pytest
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.measurements import parquet
+from vicinal._results.record.measurements import parquet
 
 QUICK = ["summary-tree-31", "--set=topology.agents=4", "--set=record.plot=false", "--lockstep", "--quiet"]
 

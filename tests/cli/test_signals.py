@@ -16,7 +16,7 @@ from vicinal._cli.exit_handling import await_until_signal
 
 PARENT = """
 import multiprocessing, sys
-from vicinal.runner._threads import pool_worker as workers
+from vicinal._caller.threads import pool_worker as workers
 
 def work(queue):
     workers.initialise_pool_worker()

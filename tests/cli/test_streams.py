@@ -14,7 +14,7 @@ import pytest
 
 from vicinal._cli import standard_streams
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.measurements import parquet as record
+from vicinal._results.record.measurements import parquet as record
 
 FULL = Path("/dev/full")
 needs_full = pytest.mark.skipif(not FULL.exists(), reason="this system has no /dev/full")

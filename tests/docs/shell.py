@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 
 from tests.docs.blocks import ROOT
 from vicinal._cli import entry_point
-from vicinal.runner._show.page import server
-from vicinal.runner._show.page.page_process import PageProcess
+from vicinal._show.page import server
+from vicinal._show.page.page_process import PageProcess
 
 if TYPE_CHECKING:
     import pytest

@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from vicinal import agents
-from vicinal.runner._request.keywords import OptionKeywords
+from vicinal._caller.request.keywords import OptionKeywords
 
 EXPORTED = [
     *(f"vicinal.{name}" for name in vicinal.__all__),

@@ -19,13 +19,13 @@ import size_limits
 NOT_LIMITS = {
     ("vicinal/mechanisms/apex/_protocol/optimal_assignment.py", "MAX_EXACT_WEIGHT"),
     ("vicinal/mechanisms/network/_scenario/rules.py", "MAX_STEP_BY_PRICE_RULE"),
-    ("vicinal/runner/_deploy/compose/memory_limits.py", "_MIN_LIMIT_MIB"),
+    ("vicinal/_deploy/compose/memory_limits.py", "_MIN_LIMIT_MIB"),
     ("vicinal/runner/_launch/restart_broker.py", "MAX_STORE_MOVES"),
-    ("vicinal/runner/_simulate/invariant_checker.py", "MAX_VIOLATIONS"),
+    ("vicinal/_studies/simulate/invariant_checker.py", "MAX_VIOLATIONS"),
     ("topologies/_graphs/generators.py", "MAX_EXPECTED_ISOLATED"),
     ("vicinal/_standing/member/inputs.py", "_MAX_UNIX_TIME"),
     ("broker/codec.py", "COUNT_LIMIT"),
-    ("vicinal/runner/_record/measurements/batch.py", "_MAX_ROUND"),
+    ("vicinal/_results/record/measurements/batch.py", "_MAX_ROUND"),
     ("vicinal/mechanisms/dynamic/_experiments/reproduction/learning.py", "MAX_REACHABLE_BELIEFS"),
 }
 LIMIT = re.compile(r"MOST|MAX|LIMIT|LARGEST|LONGEST|DEEPEST")
@@ -52,21 +52,13 @@ def test_the_generated_page_shows_the_values():
 def test_every_limit_in_the_code_is_documented():
     found = {
         (path.relative_to(ROOT).as_posix(), name)
-        for folder in (
-            "broker",
-            "node",
-            "topologies",
-            "vicinal/runner",
-            "vicinal/mechanisms",
-            "vicinal/_cli",
-            "vicinal/_standing",
-        )
+        for folder in ("broker", "node", "topologies", "vicinal")
         for path in (ROOT / folder).rglob("*.py")
         if re.search(rf"\n\w*({LIMIT.pattern})\w* = ", text := path.read_text("utf-8"))
         for name in find_limits(ast.parse(text))
     }
     assert ("broker/codec.py", "SIZE_LIMIT") in found
-    assert ("vicinal/runner/_sweep/planning/grid.py", "MAX_CELLS") in found
+    assert ("vicinal/_studies/sweep/planning/grid.py", "MAX_CELLS") in found
     assert ("vicinal/mechanisms/vcg/_plugin.py", "MAX_VCG_ECONOMIES") in found
     listed = {tuple(line.partition("  ")[0].split(":")) for line in size_limits.LINES}
     assert sorted(found - listed - NOT_LIMITS) == [], "add these to docs/generate/size_limits.txt"

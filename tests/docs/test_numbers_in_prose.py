@@ -13,8 +13,8 @@ import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
-from vicinal.runner._record.run_files.stored_code import load_for_display
-from vicinal.runner.errors import RunFailed
+from vicinal._results.record.run_files.stored_code import load_for_display
+from vicinal.errors import RunFailed
 from vicinal.topologies.model import StoppingSection
 
 PAIR = [(0, 1)]

@@ -9,9 +9,9 @@ import pytest
 
 from tests.docs.blocks import DOCS
 from vicinal._standing.files.network import parse_network
+from vicinal._studies.deviate.input_trials import InputTrials
+from vicinal.errors import UserError
 from vicinal.interface import plugins
-from vicinal.runner._deviate.input_trials import InputTrials
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._authoring.template import build_template
 

@@ -32,10 +32,10 @@ from vicinal.node.protocol._islands import split_into_islands, step_islands
 from vicinal.node.protocol._resumable import add_resume_parameter
 from vicinal.node.protocol._stopping import SETTLING_KIND
 from vicinal.node.protocol.plain_data import to_plain_data
-from vicinal.runner._virtual.graph_configs import RUN, assign_node_ids
-from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._loading.node_names import find_agent_id, number_groups
+from vicinal.topologies._networks.graph_configs import RUN, assign_node_ids
+from vicinal.topologies._networks.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.topologies._python_api.sources import to_simple_graph
 from vicinal.topologies.faults import FaultsSection, schedule
 

@@ -16,15 +16,15 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import networkx as nx
 
 from tests.harness.network import NetworkMembers, ProtocolOf, refuse_async_agent
-from vicinal.broker._spelling import choose_spelling
+from vicinal._base.spelling import choose_spelling
+from vicinal._caller.scripts.copying import copy_script_code
 from vicinal.interface._importable import assign_import_path, find_import_root
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.given_code import keep_given_code
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
 from vicinal.runner._launch.faults.link_cuts import read_cut_links, write_cut_links
-from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._virtual.graph_configs import RUN
 from vicinal.topologies._graphs.connectivity import is_strongly_connected
+from vicinal.topologies._networks.graph_configs import RUN
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:

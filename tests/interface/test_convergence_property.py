@@ -11,12 +11,12 @@ import pytest
 import vicinal
 from tests.runner.records import record_of_rows, rows_of
 from vicinal._functions.estimate_errors import EstimateComparison
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal._show.figures.convergence import trace_error_line
+from vicinal._show.figures.plotted_run import open_runs
 from vicinal.interface._component import Component
 from vicinal.interface._record import align_final_epochs, select_rows
 from vicinal.mechanisms import Say
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner._show.figures.convergence import trace_error_line
-from vicinal.runner._show.figures.plotted_run import open_runs
 
 ROUNDS = 50
 TOLERANCE = 0.01

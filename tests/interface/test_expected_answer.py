@@ -11,10 +11,10 @@ import vicinal
 from tests.interface.converging import diffuse, halve, mean, record_awkward_values, return_input
 from tests.runner.show.figures.inspection import read_notes
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner._show.page.frames import FrameBuffer
-from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner.errors import UserError
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal._show.page.frames import FrameBuffer
+from vicinal._show.page.scene import read_scene
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 GRAPH = nx.path_graph(4)

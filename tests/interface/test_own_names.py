@@ -10,10 +10,10 @@ import pytest
 import vicinal
 from tests.interface.guessing import Guess
 from vicinal._functions.measurements import flatten_measurements
+from vicinal._show.figures.plotted_run import open_runs
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
 from vicinal.mechanisms import Say
-from vicinal.runner._show.figures.plotted_run import open_runs
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
 from vicinal.topologies import load_scenario
 
 GRAPH = nx.path_graph(3)

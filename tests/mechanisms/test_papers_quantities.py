@@ -12,7 +12,7 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.declared_tables import format_table
+from vicinal._show.declared_tables import format_table
 from vicinal.topologies._authoring.template import build_template
 
 RELEASED_RUNS = Path(__file__).parents[1] / "released/1993e9b/runs"

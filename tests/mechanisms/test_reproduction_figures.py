@@ -10,6 +10,7 @@ from matplotlib.backends.backend_agg import FigureCanvasAgg
 from numpy.testing import assert_allclose
 
 from tests.runner.show.figures.inspection import find_notes, read_curves, read_legend, read_levels, read_ticks
+from vicinal._show.figures import canvas
 from vicinal.mechanisms.apex._experiments.reproduction.figure import plot_equilibrium_distances
 from vicinal.mechanisms.dynamic._experiments.reproduction.figures import plot_contribution_figures
 from vicinal.mechanisms.fair._experiments.reproduction.data_points import HIGHS
@@ -18,7 +19,6 @@ from vicinal.mechanisms.goods._experiments.reproduction import figures as goods
 from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
 from vicinal.mechanisms.proportional._experiments.reproduction import figures as proportional
 from vicinal.mechanisms.trading._experiments.reproduction import figures as trading
-from vicinal.runner._show.figures import canvas
 
 
 @pytest.fixture

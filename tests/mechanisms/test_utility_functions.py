@@ -12,11 +12,11 @@ import pandas as pd
 import pytest
 
 import vicinal
+from vicinal._caller.user_code.user_state import copy_agent_code
 from vicinal.mechanisms import Mechanism, OutcomeSpec
 from vicinal.node._user_code.script_copy import ScriptCopy
 from vicinal.node.utilities import _fitted_slope
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._user_code.user_state import copy_agent_code
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

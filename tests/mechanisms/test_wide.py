@@ -4,10 +4,10 @@ import pytest
 
 import vicinal
 from benchmarks.wide import PROBLEMS
+from vicinal._caller.request import limits as _limits
+from vicinal._results.record.measurements import parquet
 from vicinal.broker import codec
 from vicinal.interface import plugins
-from vicinal.runner._record.measurements import parquet
-from vicinal.runner._request import limits as _limits
 from vicinal.topologies._loading import sizes as _sizes
 from vicinal.topologies._python_api import from_python
 

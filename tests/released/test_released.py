@@ -40,7 +40,7 @@ def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys, monkeypatc
 
 @pytest.mark.parametrize("run", RUNS + FAILED_RUNS, ids=name_stored)
 def test_a_result_reads_back_with_its_stored_numbers_and_verdict(run):
-    from vicinal.runner._show.figures.plotted_run import open_runs
+    from vicinal._show.figures.plotted_run import open_runs
 
     stored = json.loads((run / "result.json").read_text())
     (opened,) = open_runs([run])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from vicinal._results.judge.result import Result
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism
-from vicinal.runner._judge.result import Result
 
 
 def result_of(n: int = 5, **other: Any) -> Result:

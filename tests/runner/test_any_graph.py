@@ -13,10 +13,10 @@ import pytest
 import vicinal
 from vicinal import averages
 from vicinal._cli.entry_point import main
+from vicinal._show.graph_layout import lay_out_graph
 from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms import Say
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._show.graph_layout import lay_out_graph
 from vicinal.topologies._graphs.terminal_drawing import draw
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

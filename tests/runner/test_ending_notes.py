@@ -10,9 +10,9 @@ import pytest
 import vicinal
 from vicinal import Say
 from vicinal._cli.entry_point import main
+from vicinal._show.result_table import result_sections
+from vicinal.errors import RunFailed
 from vicinal.node.consensus.spanning_tree import tree_sum
-from vicinal.runner._show.result_table import result_sections
-from vicinal.runner.errors import RunFailed
 
 PAIR = nx.path_graph(2)
 

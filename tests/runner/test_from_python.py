@@ -19,7 +19,7 @@ from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api import from_python
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.result import Result
+    from vicinal._results.judge.result import Result
 
 WANTS = pd.DataFrame({"agent": [3, 1, 2, 0], "theta": -0.5, "sigma": [13.0, 11.0, 12.0, 10.0]})
 

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal._results.record.measurements import downsampling
+from vicinal.errors import UserError
 from vicinal.mechanisms import Say
 from vicinal.runner._launch.faults.fault_injector import reject_unsupported_faults
 from vicinal.runner._launch.hosts.stores import create_stores
 from vicinal.runner._launch.workload import workload_of
-from vicinal.runner._record.measurements import downsampling
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies.faults import FaultsSection

@@ -10,12 +10,12 @@ import vicinal
 from tests.runner.records import build_record
 from tests.runner.results import result_of, result_showing
 from tests.runner.sweep.training import record_many
+from vicinal._base.garbage import collect_garbage_as_usual, collect_garbage_rarely
+from vicinal._results.judge import conclusion
+from vicinal._results.record.measurements.arrow import write_pieces
 from vicinal.interface.checks import shown
 from vicinal.node.utilities import UtilityError
 from vicinal.runner import api
-from vicinal.runner._judge import conclusion
-from vicinal.runner._record.measurements.arrow import write_pieces
-from vicinal.runner._virtual.garbage import collect_garbage_as_usual, collect_garbage_rarely
 from vicinal.topologies import load_scenario
 
 
@@ -70,7 +70,7 @@ def test_a_run_of_the_users_code_saves_its_checks_for_display(tmp_path):
     ],
 )
 def test_a_failing_disk_gives_a_notice_and_still_a_result(tmp_path, monkeypatch, caplog, step):
-    monkeypatch.setattr(f"vicinal.runner._record.{step}", Mock(side_effect=OSError("bad disk")))
+    monkeypatch.setattr(f"vicinal._results.record.{step}", Mock(side_effect=OSError("bad disk")))
     result = run(tmp_path, overrides={"record.every": 1})
     assert ["bad disk" in notice for notice in result.notices] == [True]
     assert caplog.messages == result.notices
@@ -91,7 +91,7 @@ def test_a_plot_needs_a_record_and_its_failure_is_a_notice(
     tmp_path, monkeypatch, settings, rounds, error, is_drawn
 ):
     draw = Mock(side_effect=error)
-    monkeypatch.setattr("vicinal.runner._show.figures.figure.save_overview_figure", draw)
+    monkeypatch.setattr("vicinal._show.figures.figure.save_overview_figure", draw)
     write_pieces([build_record("a", [0], {"x": [[1]]})] * rounds, tmp_path / "telemetry.parquet")
     notices = []
     api.save_run_plot(load_scenario("star-9", settings), result_of(run_dir=str(tmp_path)), notices.append)

@@ -11,9 +11,9 @@ import pytest
 from tests.harness.network import Network
 from tests.runner.user_run import write
 from vicinal import RunFailed, run
+from vicinal._results.record.measurements import parquet as record
 from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol.errors import AgentError
-from vicinal.runner._record.measurements import parquet as record
 from vicinal.topologies import load_scenario
 
 

@@ -40,12 +40,12 @@ def test_the_paths_without_a_mirror_image_exist():
     ("source", "expected"),
     [
         ("node/_driver/agent.py", {"node/driver"}),
-        ("vicinal/runner/_sweep/planning/grid.py", {"runner/sweep"}),
+        ("vicinal/_studies/sweep/planning/grid.py", {"runner/sweep"}),
         ("vicinal/runner/_virtual/simulated_agents.py", {"runner/virtual", "runner/simulate"}),
         ("vicinal/_cli/deploy_command.py", {"cli", "runner/deploy"}),
         ("vicinal/_cli/plot_command.py", {"cli", "runner/show/figures"}),
         ("node/_arrays/references.py", {"node", "runner/arrays"}),
-        ("vicinal/runner/_deploy/dask/__init__.py", {"runner/deploy", "runner/dask"}),
+        ("vicinal/_deploy/dask/__init__.py", {"runner/deploy", "runner/dask"}),
         ("vicinal/mechanisms/trading/mechanism.py", {"mechanisms/trading", "mechanisms/test_vectorised.py"}),
     ],
 )

@@ -172,7 +172,7 @@ def test_ctrl_c_prints_no_traceback_if_the_loops_wakeup_socket_is_full(demo_user
 
 @on_windows
 def test_a_function_waits_in_another_thread_inside_an_event_loop(user):
-    code = "import asyncio; from vicinal.runner._threads.blocking import run_blocking\n"
+    code = "import asyncio; from vicinal._caller.threads.blocking import run_blocking\n"
     code += "async def cell(): print(run_blocking(asyncio.sleep(0, 'done')))\nasyncio.run(cell())"
     assert user.run("python", "-c", code).out == "done\n"
 

@@ -11,7 +11,7 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._authoring.schema import build_schema
 

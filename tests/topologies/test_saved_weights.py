@@ -11,7 +11,7 @@ from tests.topologies.test_graph_attributes import as_networkx_has_it, run
 from tests.topologies.test_graph_sources import report_async
 from tests.topologies.test_parallel_edges import read_weights
 from vicinal import Simulation
-from vicinal.broker._system.memory import MEMORY_LIMIT_VARIABLE
+from vicinal._base.system.memory import MEMORY_LIMIT_VARIABLE
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api import edge_sources
 

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.broker.topics import LEVEL
 from vicinal.topologies._files.graph_data import DIRECTED_ADVICE, has_all_reverse_edges
 

@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Iterable
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.topologies._files.attributes import parse_cell
 from vicinal.topologies._files.graph_data import FileEdge, GraphData, TrafficDemand, UnreadableFile
 

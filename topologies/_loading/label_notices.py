@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Hashable, Mapping
 
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 from vicinal.topologies._loading.node_names import walk_data
 
 _NUMBER = re.compile(r"[-+]?[0-9]+(\.[0-9]*)?([eE][-+][0-9]+)?")

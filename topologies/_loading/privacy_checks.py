@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface._masking import MaskingSupport, is_masked, masking_conflict
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import format_got, invalid

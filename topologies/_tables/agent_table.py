@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks

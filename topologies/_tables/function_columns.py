@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection
 from inspect import Parameter
 from typing import Any
 
+from vicinal._base.notice import Notice
 from vicinal.interface.errors import format_name_list, invalid
-from vicinal.node._notice import Notice
 
 
 def match_columns_to_signature(

@@ -9,8 +9,8 @@ import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from types import CodeType, FunctionType, ModuleType
 
+from vicinal._base.notice import Notice
 from vicinal.interface.errors import invalid
-from vicinal.node._notice import Notice
 from vicinal.node._user_code.nested_code import list_nested_code
 from vicinal.node.protocol.imports import import_object
 

@@ -16,7 +16,7 @@ from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from types import FunctionType, ModuleType
 
-from vicinal.broker._system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
+from vicinal._base.system.import_time import FILE_CLOCK_LAG_NS, IMPORTED_AT_NS
 from vicinal.interface import plugins
 from vicinal.interface.errors import format_name_list
 from vicinal.node._user_code.given_code import (

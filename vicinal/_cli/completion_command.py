@@ -11,8 +11,8 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from vicinal.broker._system.installation import install_command
-from vicinal.runner.errors import UserError
+from vicinal._base.system.installation import install_command
+from vicinal.errors import UserError
 
 SHELLS = ("bash", "zsh")
 DESCRIPTION = """\

@@ -9,9 +9,9 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.user_errors import report_unwritable
+from vicinal.errors import UserError
 from vicinal.runner._launch.faults import link_cuts
-from vicinal.runner._user_errors import report_unwritable
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
@@ -92,8 +92,8 @@ def _require_neighbours(folder: Path, agents: list[str], neighbours: Mapping[str
 
 
 def _find_live_run(path: Path) -> Path:
-    from vicinal.runner._record.run_files.run_folder import resolve_newest_run
-    from vicinal.runner._show.page.scene import read_live_info
+    from vicinal._results.record.run_files.run_folder import resolve_newest_run
+    from vicinal._show.page.scene import read_live_info
 
     run = resolve_newest_run(path)
     if not (run / "meta.json").exists():
@@ -107,7 +107,7 @@ def _find_live_run(path: Path) -> Path:
 
 def _read_neighbours(folder: Path, is_project: bool) -> dict[str, set[str]]:
     """Return each agent's neighbours, ignoring edge direction."""
-    from vicinal.runner._deploy.compose import setup_settings
+    from vicinal._deploy.compose import setup_settings
     from vicinal.topologies import load_scenario
 
     if is_project and (folder / setup_settings.SETUP_FILE).exists():
@@ -120,7 +120,7 @@ def _read_neighbours(folder: Path, is_project: bool) -> dict[str, set[str]]:
 
 def _write_cuts_to_containers(project: Path, agents: set[str], links: link_cuts.Links) -> None:
     """Write the list of cut links into the containers of these agents."""
-    from vicinal.runner._deploy.compose.services import CUTS_FILE
+    from vicinal._deploy.compose.services import CUTS_FILE
 
     command = ["docker", "compose", "--project-directory", str(project), "exec", "-T"]
     for service in sorted({_service_of_agent(project, agent) for agent in agents}):
@@ -140,7 +140,7 @@ def _write_cuts_to_containers(project: Path, agents: set[str], links: link_cuts.
 
 def _service_of_agent(project: Path, agent: str) -> str:
     """Return the name of the Compose service that runs an agent."""
-    from vicinal.runner._deploy.compose import setup_settings
+    from vicinal._deploy.compose import setup_settings
 
     if (project / setup_settings.SETUP_FILE).exists():
         _, plan = setup_settings.SetupSettings.read(project).load_scenario_and_plan(project)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._cli import run_command
 from vicinal._cli.scenario_arguments import add_set_argument, print_notes
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
@@ -152,9 +152,9 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
     Raises:
         UserError: if a file or option is invalid.
     """
+    from vicinal._base.notice import with_name
     from vicinal.interface import plugins
     from vicinal.interface.errors import ScenarioError
-    from vicinal.node._notice import with_name
     from vicinal.topologies._sections.overrides import apply_overrides
     from vicinal.topologies.scenario import as_scenario_errors, resolve_scenario
 

@@ -8,15 +8,15 @@ import sys
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_count
+from vicinal._caller.request.load_scenario import load_user_scenario, parse_seed_range
 from vicinal._cli.compose_command import add_deployment_arguments, print_warning, warn_of_unused_url
-from vicinal.broker._spelling import format_count
-from vicinal.runner._request.load_scenario import load_user_scenario, parse_seed_range
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
 
-    from vicinal.runner._deploy.machines.project import MachinesDeployment
+    from vicinal._deploy.machines.project import MachinesDeployment
     from vicinal.topologies import LoadedScenario
 
 DESCRIPTION = """\
@@ -86,7 +86,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     """Write the Kubernetes manifests and print how to start the deployment."""
-    from vicinal.runner._deploy.kubernetes.project import DeployOptions, write_deployment
+    from vicinal._deploy.kubernetes.project import DeployOptions, write_deployment
 
     deployment = write_deployment(
         loaded,
@@ -135,7 +135,7 @@ def refuse_options_of_other_engine(arguments: argparse.Namespace) -> None:
 
 def write_machine_folders(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     """Write a folder for each machine, and print how to start them."""
-    from vicinal.runner._deploy.machines.project import MachinesOptions, write_folders
+    from vicinal._deploy.machines.project import MachinesOptions, write_folders
 
     keep_secrets = arguments.keep_secrets
     options = MachinesOptions(arguments.out, arguments.at, arguments.hosts, arguments.days, keep_secrets)

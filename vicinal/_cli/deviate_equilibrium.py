@@ -8,27 +8,27 @@ from typing import TYPE_CHECKING
 from rich.console import Console
 from rich.text import Text
 
+from vicinal._base.spelling import format_count
 from vicinal._cli import standard_streams
-from vicinal.broker._spelling import format_count
-from vicinal.interface._input_changes import format_value
-from vicinal.interface.direct import DirectMechanism
-from vicinal.runner._deviate.equilibria import (
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import warn_unless_matplotlib
+from vicinal._show.progress_counter import ProgressCounter
+from vicinal._show.result_table import create_titled_table
+from vicinal._show.terminal_text import print_lines, print_styled_table
+from vicinal._studies.deviate.equilibria import (
     DEFAULT_ITERATIONS,
     EquilibriumOptions,
     describe_all_profiles,
     describe_unsettled_plays,
     search_equilibria,
 )
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
-from vicinal.runner._show.progress_counter import ProgressCounter
-from vicinal.runner._show.result_table import create_titled_table
-from vicinal.runner._show.terminal_text import print_lines, print_styled_table
+from vicinal.interface._input_changes import format_value
+from vicinal.interface.direct import DirectMechanism
 
 if TYPE_CHECKING:
     import argparse
 
-    from vicinal.runner._deviate.equilibria import Equilibria, Equilibrium
+    from vicinal._studies.deviate.equilibria import Equilibria, Equilibrium
     from vicinal.topologies import LoadedScenario
 
 

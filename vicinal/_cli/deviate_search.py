@@ -5,15 +5,15 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_count
 from vicinal._cli import standard_streams
-from vicinal.broker._spelling import format_count
+from vicinal.errors import UserError
 from vicinal.interface._input_changes import format_values
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
 
-    from vicinal.runner._deviate.input_search import FalseInput
+    from vicinal._studies.deviate.input_search import FalseInput
     from vicinal.topologies import LoadedScenario
 
 
@@ -21,16 +21,16 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
     """Search and print the findings. Return 1 if a false input pays although payments are "vcg"."""
     from rich.console import Console
 
-    from vicinal.interface.direct import DirectMechanism
-    from vicinal.node._user_code.source_files import is_bundled
-    from vicinal.runner._deviate.input_search import (
+    from vicinal._results.record.run_files import directory
+    from vicinal._show.progress_counter import ProgressCounter
+    from vicinal._studies.deviate.input_search import (
         DEFAULT_AGENTS,
         DEFAULT_RUNS,
         report_evidence,
         search_scenario,
     )
-    from vicinal.runner._record.run_files import directory
-    from vicinal.runner._show.progress_counter import ProgressCounter
+    from vicinal.interface.direct import DirectMechanism
+    from vicinal.node._user_code.source_files import is_bundled
 
     runs: int | None = arguments.runs
     if runs is not None and runs < 1:
@@ -66,7 +66,7 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
 
 def format_findings(findings: list[FalseInput], loaded: LoadedScenario) -> list[str]:
     """Return the lines that describe the search's findings, the best first."""
-    from vicinal.runner._deviate.input_search import describe_foreign_sign
+    from vicinal._studies.deviate.input_search import describe_foreign_sign
 
     described = [_describe_finding(finding, loaded) for finding in findings]
     usable = sum(finding.usable_runs for finding in findings)

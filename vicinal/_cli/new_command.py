@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner._record.run_files.files import write_file_atomically
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import UserError
+from vicinal._base.user_errors import as_user_error
+from vicinal._results.record.run_files.files import write_file_atomically
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     import argparse

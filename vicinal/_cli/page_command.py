@@ -11,10 +11,10 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._record.run_files.run_folder import resolve_newest_run
-from vicinal.runner._request import load_scenario as given
-from vicinal.runner._show.page.address import DEFAULT_PAGE_PORT, draw_token
-from vicinal.runner.errors import Interrupted, RunFailed, UserError
+from vicinal._caller.request import load_scenario as given
+from vicinal._results.record.run_files.run_folder import resolve_newest_run
+from vicinal._show.page.address import DEFAULT_PAGE_PORT, draw_token
+from vicinal.errors import Interrupted, RunFailed, UserError
 
 if TYPE_CHECKING:
     import argparse
@@ -100,7 +100,7 @@ def serve_page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
             return _save_page(resolve_newest_run(Path(target)), arguments.save)
     elif arguments.save is not None:
         raise UserError("--save: expected the directory of a run that has ended, and not --live")
-    from vicinal.runner._show.page.server import open_listening_socket
+    from vicinal._show.page.server import open_listening_socket
 
     with contextlib.closing(open_listening_socket(arguments.bind, arguments.port)) as sock:
         try:
@@ -158,8 +158,8 @@ def _has_ledgers(path: Path, arguments: argparse.Namespace) -> bool:
 
 
 async def _serve_ledgers(folder: Path, sock: socket.socket) -> None:
+    from vicinal._show.page.server import serve_until_cancelled
     from vicinal._standing.service.ledger_view import LedgerView
-    from vicinal.runner._show.page.server import serve_until_cancelled
 
     await serve_until_cancelled(
         LedgerView(folder),
@@ -175,7 +175,7 @@ def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
     Raises:
         UserError: if the path is neither a run nor a folder of runs.
     """
-    from vicinal.runner._record.run_files.directory import read_meta
+    from vicinal._results.record.run_files.directory import read_meta
 
     has_runs = path.is_dir() and not (path / "meta.json").exists() and resolve_newest_run(path) != path
     if not has_runs or not listed:
@@ -184,7 +184,7 @@ def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
 
 
 def _save_page(run_dir: Path, file: Path) -> int:
-    from vicinal.runner._show.saved_page import save_run_page
+    from vicinal._show.saved_page import save_run_page
 
     save_run_page(run_dir, file)
     sys.stdout.write(f"{file}\n")
@@ -192,8 +192,8 @@ def _save_page(run_dir: Path, file: Path) -> int:
 
 
 async def _serve_run_list(folder: Path, sock: socket.socket) -> None:
-    from vicinal.runner._show.page.gallery import RunGallery
-    from vicinal.runner._show.page.server import serve_until_cancelled
+    from vicinal._show.page.gallery import RunGallery
+    from vicinal._show.page.server import serve_until_cancelled
 
     await serve_until_cancelled(
         RunGallery(folder),
@@ -210,11 +210,11 @@ def _print_notice(text: str) -> None:
 async def _serve_run(
     target: str, options: list[str] | None, sock: socket.socket, arguments: argparse.Namespace
 ) -> None:
-    from vicinal.broker._tasks import cancel_and_wait
-    from vicinal.runner._show.page import scene
-    from vicinal.runner._show.page.event_stream import UpdateBroadcaster
-    from vicinal.runner._show.page.run_follower import RunFollower
-    from vicinal.runner._show.page.server import serve_until_cancelled
+    from vicinal._base.tasks import cancel_and_wait
+    from vicinal._show.page import scene
+    from vicinal._show.page.event_stream import UpdateBroadcaster
+    from vicinal._show.page.run_follower import RunFollower
+    from vicinal._show.page.server import serve_until_cancelled
 
     async with contextlib.AsyncExitStack() as stack:
         if options is not None:
@@ -257,8 +257,8 @@ def run_with_page(
     Returns:
         The exit code of the run.
     """
-    from vicinal.runner._record.run_files.directory import new_run_id
-    from vicinal.runner._show.page.page_process import PageProcess
+    from vicinal._results.record.run_files.directory import new_run_id
+    from vicinal._show.page.page_process import PageProcess
 
     _check_port(arguments.port)
     if arguments.out is None:
@@ -285,8 +285,8 @@ async def _start_run_subprocess(
     stack: contextlib.AsyncExitStack, scenario: str, options: list[str], *, quiet: bool
 ) -> Path:
     """Start the scenario in a subprocess and return its run directory once that is ready to read."""
-    from vicinal.runner._record.run_files.directory import new_run_id
-    from vicinal.runner._show.page import scene
+    from vicinal._results.record.run_files.directory import new_run_id
+    from vicinal._show.page import scene
 
     name = str(given.load_user_scenario(scenario).spec.name)
     if any(option.partition("=")[0] == "--out" for option in options):

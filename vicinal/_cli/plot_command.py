@@ -9,13 +9,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner._user_errors import as_user_error, report_unwritable
-from vicinal.runner.errors import UserError
+from vicinal._base.user_errors import as_user_error, report_unwritable
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
 
-    from vicinal.runner._show.figures.canvas import FigureStyle
+    from vicinal._show.figures.canvas import FigureStyle
 
 FORMATS = ("png", "svg", "pdf")
 DESCRIPTION = """Plot recorded runs. A single run gets one line per agent, or quantile bands if it has more
@@ -106,7 +106,7 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if a run is unreadable, a quantity is unknown, the file cannot be written or matplotlib is
             missing.
     """
-    from vicinal.runner._show.figures.canvas import PlotUnavailable, make_figure_style
+    from vicinal._show.figures.canvas import PlotUnavailable, make_figure_style
 
     file_format, runs = select_output_format(arguments), arguments.runs
     stored = _find_deviate_output(runs)
@@ -135,11 +135,11 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
-    from vicinal.runner._record.run_files.machines import read_meta_entry
-    from vicinal.runner._record.run_files.series import read_series
-    from vicinal.runner._show.figures import figure, graph
-    from vicinal.runner._show.figures.plotted_run import open_runs
-    from vicinal.runner._show.figures.series import apply_combination
+    from vicinal._results.record.run_files.machines import read_meta_entry
+    from vicinal._results.record.run_files.series import read_series
+    from vicinal._show.figures import figure, graph
+    from vicinal._show.figures.plotted_run import open_runs
+    from vicinal._show.figures.series import apply_combination
 
     panel_names, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
     runs = apply_combination(open_runs(arguments.runs), arguments.combine, "--")
@@ -175,10 +175,10 @@ def _find_deviate_output(folders: list[Path]) -> Path | None:
 
 
 def _plot_deviation(path: Path, arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
-    from vicinal.runner._deviate.experiment import DeviationReport
-    from vicinal.runner._deviate.figure import plot_deviation_gains
-    from vicinal.runner._deviate.play_figure import plot_plays
-    from vicinal.runner._record.run_files.directory import read_json_object
+    from vicinal._results.record.run_files.directory import read_json_object
+    from vicinal._studies.deviate.experiment import DeviationReport
+    from vicinal._studies.deviate.figure import plot_deviation_gains
+    from vicinal._studies.deviate.play_figure import plot_plays
 
     if arguments.what or arguments.agents:
         raise UserError(f"{path.parent}: vicinal deviate has one figure; leave out --what and --agents")
@@ -220,7 +220,7 @@ def read_axes_option(arguments: argparse.Namespace) -> tuple[str, ...]:
     Raises:
         UserError: if one is unknown.
     """
-    from vicinal.runner._show.figures.horizontal_axis import parse_axes
+    from vicinal._show.figures.horizontal_axis import parse_axes
 
     return parse_axes(split_comma_options(arguments.x), "--")
 

@@ -87,8 +87,8 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from rich.console import Console
 
-    from vicinal.runner._deploy.observe import ObserveOptions, RecorderAccess, record_external_run
-    from vicinal.runner._show.progress import LINE_EVERY, RunProgressDisplay
+    from vicinal._deploy.observe import ObserveOptions, RecorderAccess, record_external_run
+    from vicinal._show.progress import LINE_EVERY, RunProgressDisplay
 
     loaded = scenario_from_arguments(arguments)
     access = RecorderAccess.read(arguments.access)

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, EXIT_USER, print_error
-from vicinal.runner.errors import RunFailed, UserError
+from vicinal.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.result import Result
+    from vicinal._results.judge.result import Result
 
 EXIT_CODE_LABELS = {0: "passed", 1: "failed", 2: "was refused"}
 
@@ -57,7 +57,7 @@ def _run_one(options: Mapping[str, object], run: Callable[[argparse.Namespace], 
     except RunFailed as error:
         code = print_error(error, EXIT_FAILED)
     if code == EXIT_OK and results:
-        from vicinal.runner._judge.verdict_summary import summarise_verdict
+        from vicinal._results.judge.verdict_summary import summarise_verdict
 
         return code, summarise_verdict(results[0]).headline
     return code, EXIT_CODE_LABELS[code]

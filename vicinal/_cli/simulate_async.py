@@ -10,30 +10,30 @@ from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
 
+from vicinal._base.spelling import format_count
+from vicinal._caller.request.load_scenario import load_user_scenario
+from vicinal._caller.request.notices import skip_ignored
 from vicinal._cli import standard_streams
 from vicinal._cli.run_command import make_warning_printer
+from vicinal._explore.searching.search_options import DEFAULT_STEPS
+from vicinal._explore.searching.seed_search import is_undecided
 from vicinal._functions.result_keys import EXPECTED_CHECK
-from vicinal.broker._spelling import format_count
+from vicinal._show.progress_counter import ProgressCounter
+from vicinal._studies.simulate.scenario_verdict import passes_on_virtual_network
+from vicinal.errors import RunFailed, UserError
 from vicinal.runner._async_runs.scenario_search import (
     ExploreRequest,
     explore_scenario,
     failure_to_dict,
     search_scenario,
 )
-from vicinal.runner._explore.searching.search_options import DEFAULT_STEPS
-from vicinal.runner._explore.searching.seed_search import is_undecided
 from vicinal.runner._modes.unrecorded_run import run_unrecorded
-from vicinal.runner._request.load_scenario import load_user_scenario
-from vicinal.runner._request.notices import skip_ignored
-from vicinal.runner._show.progress_counter import ProgressCounter
-from vicinal.runner._simulate.scenario_verdict import passes_on_virtual_network
-from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies._authoring.toml_format import format_entry, format_key, format_value
 
 if TYPE_CHECKING:
     import argparse
 
-    from vicinal.runner._explore.errors import Failure
+    from vicinal._explore.errors import Failure
     from vicinal.topologies import LoadedScenario
 
 

@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING
 import networkx as nx
 from rich.console import Console
 
+from vicinal._base.spelling import format_count
+from vicinal._caller.request import load_scenario as given
+from vicinal._caller.request.load_scenario import parse_seed_range
+from vicinal._caller.request.notices import skip_ignored
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
-from vicinal.broker._spelling import format_count
-from vicinal.runner._request import load_scenario as given
-from vicinal.runner._request.load_scenario import parse_seed_range
-from vicinal.runner._request.notices import skip_ignored
-from vicinal.runner._show.progress_counter import ProgressCounter
-from vicinal.runner._simulate.run_cases import SeedResult, SeedTally, simulate_seeds
-from vicinal.runner.errors import UserError
+from vicinal._show.progress_counter import ProgressCounter
+from vicinal._studies.simulate.run_cases import SeedResult, SeedTally, simulate_seeds
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     import argparse

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import TextIO, cast
 
-from vicinal.broker._system.terminal import StreamWrapper
+from vicinal._base.system.terminal import StreamWrapper
 
 # Standard output, while it is reserved for the command's result.
 _reserved_output: ContextVar[TextIO | None] = ContextVar("reserved_output", default=None)

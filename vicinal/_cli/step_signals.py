@@ -9,8 +9,8 @@ from collections.abc import Callable
 from types import CodeType, FrameType
 from typing import Self
 
-from vicinal.runner._threads.deadline import GRACE_SECONDS, STEP_DEADLINE, StepDeadline
-from vicinal.runner._threads.stacks import find_step_below
+from vicinal._caller.threads.deadline import GRACE_SECONDS, STEP_DEADLINE, StepDeadline
+from vicinal._caller.threads.stacks import find_step_below
 
 
 class StepSignals:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 
 if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario

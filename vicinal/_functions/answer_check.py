@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.spelling import format_count
 from vicinal._functions.agent_sample import AGENT_SAMPLE, count_sample, note_sample
 from vicinal._functions.answer_forms import Mismatch, measure_difference
 from vicinal._functions.coarse_entries import describe_coarse_entries
@@ -24,7 +25,6 @@ from vicinal._functions.measurements import ESTIMATE
 from vicinal._functions.record_endings import count_own_rounds, describe_not_finite_endings
 from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal._functions.start_check import START_DIFFERENCE, describe_passing_start, measure_passing_start
-from vicinal.broker._spelling import format_count
 from vicinal.interface._coarse_answers import as_numbers
 from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list

@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal._results.judge.recorded_run import RecordedRun
 
     # Given the number of steps and their name, it provides a function to call with each number of new steps.
     ReplayTracker = Callable[[int, str], contextlib.AbstractContextManager[Callable[[int], None]]]

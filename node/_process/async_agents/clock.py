@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.broker._system.atomic_files import replace_atomically
+from vicinal._base.system.atomic_files import replace_atomically
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:

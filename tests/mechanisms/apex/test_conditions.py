@@ -13,12 +13,12 @@ import numpy as np
 import pytest
 
 import vicinal
+from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal.mechanisms.apex._protocol import market, regularised
 from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
 from vicinal.mechanisms.apex._protocol.schema import count_all_scores
 from vicinal.mechanisms.apex._scenario.environment import Alternatives, Items
-from vicinal.runner._judge.run_loading import load_recorded_run
 
 SCORES = {0: [3, 1, 0], 1: [4, 3, 0], 2: [5, 1, 2]}
 PARTNERS = {"side": [0], "scores": {0: [4, 5], 1: [1], 2: [2]}, "alone": {0: 0, 1: 0, 2: 0}}

@@ -8,9 +8,9 @@ import pytest
 from tests.mechanisms.apex.test_forms import PARSER
 from vicinal._cli import decide_command
 from vicinal._cli.entry_point import main
+from vicinal.errors import UserError
 from vicinal.mechanisms.apex._scenario.preferences import read_preferences
 from vicinal.runner import api
-from vicinal.runner.errors import UserError
 
 NUMBERS = "\nAda,3,1,2\nBo,2,3,4\nCy,1,4,3\nDi,4,3,1\n"
 NUMBERED = {"Ada": "3>1>2", "Bo": "2>3>4", "Cy": "1>4>3", "Di": "4>3>1"}

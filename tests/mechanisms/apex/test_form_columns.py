@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.mechanisms.apex.test_form_ambiguity import folder, load, rankings, read  # noqa: F401
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 A, B, C = "01.02.2027", "08.02.2027", "15.02.2027"
 STAMPS = ["12.01.2027 10:00", "12.01.2027 10:05", "12.01.2027 10:09"]

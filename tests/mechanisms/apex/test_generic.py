@@ -14,10 +14,10 @@ from tests.docs.blocks import DOCS
 from tests.mechanisms.apex.problems import Faulty, Items, Voting
 from tests.runner.show.figures.inspection import read_ticks
 from vicinal._cli.entry_point import main
+from vicinal._show.outcome_text import format_outcome
 from vicinal.interface.direct import instantiate_mechanism
 from vicinal.mechanisms import STRATEGIES, ApexObjective
 from vicinal.mechanisms.apex.generic._optimiser_menu import OptimiserMenu
-from vicinal.runner._show.outcome_text import format_outcome
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -9,8 +9,8 @@ import pytest
 import vicinal
 from tests.mechanisms.apex.problems import Anchored, Items, Voting
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner._record.run_files.final_reports import read_final_reports
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal._results.record.run_files.final_reports import read_final_reports
 from vicinal.topologies import ScenarioError
 
 SCORES = {"a": [1.0, 0.0, 0.0], "b": [1.0, 0.625, 0.0], "c": [0.0, 1.0, 0.0]}

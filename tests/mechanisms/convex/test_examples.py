@@ -13,7 +13,7 @@ import vicinal
 from tests.docs.blocks import DOCS
 from tests.mechanisms.convex.reference import model_device, solve_centrally
 from tests.mechanisms.convex.test_bills import follow
-from vicinal.runner._show.result_table import print_result
+from vicinal._show.result_table import print_result
 
 DAY = [f"26.07.2016 {k // 4:02}:{k % 4 * 15:02}" for k in range(96)]
 # A synthetic power grid in the format of the SimBench data set. A transformer feeds bus 1, and a line

@@ -6,7 +6,7 @@ import vicinal
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.test_clearing import STREET, both_rules, run
 from vicinal._cli.entry_point import main
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 
 @pytest.mark.extended("draws figures")

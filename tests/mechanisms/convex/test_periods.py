@@ -7,8 +7,8 @@ from scipy.optimize import linprog
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal._show.plain_checks import list_plain_checks
 from vicinal.mechanisms.convex._standing.horizon import Horizon
-from vicinal.runner._show.plain_checks import list_plain_checks
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -15,10 +15,10 @@ from tests.mechanisms.convex.reference import solve_centrally
 from tests.mechanisms.convex.test_bills import BATTERY, follow, totals
 from tests.mechanisms.convex.test_clearing import STREET, both_rules, run
 from vicinal._cli.entry_point import main
+from vicinal._show.result_table import print_result
+from vicinal.errors import UserError
 from vicinal.mechanisms.convex._evaluation.planner import least_cost_of_use
 from vicinal.mechanisms.convex._protocol.device_programs import build_device_program
-from vicinal.runner._show.result_table import print_result
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 CAR = {"device": "vehicle", "energy": 15.0, "power": 11.0, "min_power": 4.14}

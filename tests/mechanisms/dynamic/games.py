@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import numpy as np
 
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
 from vicinal.mechanisms.dynamic._protocol.policy import SolverSettings
 from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 
 

@@ -10,6 +10,7 @@ import pytest
 import vicinal
 from tests.mechanisms.dynamic.games import play_and_judge
 from tests.mechanisms.dynamic.oracle import largest_endless_gain, largest_gain, policy_of
+from vicinal.errors import UserError
 from vicinal.mechanisms.dynamic import mechanism
 from vicinal.mechanisms.dynamic._protocol import reachable_beliefs, solver
 from vicinal.mechanisms.dynamic._protocol.automata import deviation_gain
@@ -18,7 +19,6 @@ from vicinal.mechanisms.dynamic._protocol.automata.automaton_policy import (
     tabulate_automaton,
 )
 from vicinal.mechanisms.dynamic._protocol.requirements import why_not_equilibrium
-from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 from vicinal.topologies._authoring.template import build_template
 

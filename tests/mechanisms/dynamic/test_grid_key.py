@@ -5,10 +5,10 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal.errors import UserError
 from vicinal.mechanisms.dynamic._protocol import solver
 from vicinal.mechanisms.dynamic._protocol.histories import path_following
 from vicinal.mechanisms.dynamic._protocol.policy_broadcast import _policy_message_validator
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.topologies import load_scenario
 

@@ -13,6 +13,7 @@ import pytest
 from tests.mechanisms.dynamic.games import play_and_judge, rules
 from vicinal import run
 from vicinal._cli.entry_point import main
+from vicinal.errors import RunFailed, UserError
 from vicinal.interface.game import Game
 from vicinal.mechanisms.dynamic._evaluation.judge import guarantee_checks
 from vicinal.mechanisms.dynamic._evaluation.payoffs import discounted_rewards
@@ -26,7 +27,6 @@ from vicinal.node.consensus.sealed import derive_secret
 from vicinal.node.protocol import Heard, lockstep
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.errors import ComponentTooSmall
-from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 # Agent w is not a player. It only relays messages between the players a and b.

@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 
 import vicinal
+from vicinal.errors import UserError
 from vicinal.mechanisms.dynamic._protocol.histories import path_following
 from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

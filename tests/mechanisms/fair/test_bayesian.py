@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from vicinal import run
+from vicinal.errors import UserError
 from vicinal.mechanisms.fair._evaluation.inequality import (
     coefficient_of_variation,
     gini_index,
@@ -44,7 +45,6 @@ from vicinal.mechanisms.fair._protocol.tax_program import (
     tabulate_type_profiles,
 )
 from vicinal.node.protocol import lockstep
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 LAWS = settings(deadline=None, max_examples=25, derandomize=True)

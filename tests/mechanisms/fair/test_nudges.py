@@ -11,6 +11,7 @@ import pytest
 
 from tests.mechanisms.fair.equilibria import find_pure_equilibria
 from vicinal import run
+from vicinal.errors import UserError
 from vicinal.mechanisms.fair._protocol.agent import sharing
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem
 from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior
@@ -22,7 +23,6 @@ from vicinal.mechanisms.fair._protocol.nudges import (
 )
 from vicinal.mechanisms.fair._protocol.reports import BrokenTypeCommitment
 from vicinal.node.protocol import lockstep
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 EVEN = CommonPrior((1.0,), ((0.5, 0.5),))

@@ -11,13 +11,13 @@ import pytest
 
 from tests.harness.network import Network
 from vicinal import run
+from vicinal._studies.simulate import instances
+from vicinal.errors import UserError
 from vicinal.interface import plugins
 from vicinal.mechanisms.fair._protocol.agent import sharing
 from vicinal.mechanisms.fair._protocol.reports import BrokenTypeCommitment
 from vicinal.mechanisms.fair._protocol.strategies import reported_type_index
 from vicinal.node.protocol import Heard, lockstep
-from vicinal.runner._simulate import instances
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 SMALL = """

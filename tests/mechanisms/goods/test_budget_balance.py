@@ -7,10 +7,10 @@ from dataclasses import replace
 import numpy as np
 
 from tests.runner.results import result_of
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
 from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.protocol import lockstep
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._modes import lockstep as stepped
 from vicinal.topologies import load_scenario
 

@@ -11,11 +11,11 @@ import pytest
 
 from tests.mechanisms.goods import bounded_trees
 from vicinal import run
+from vicinal.errors import UserError
 from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner, error_bounds
 from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
 from vicinal.node.utilities import build
-from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 AGENTS = ("a0", "a1", "a2", "a3")

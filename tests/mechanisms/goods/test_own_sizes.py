@@ -11,12 +11,12 @@ from scipy.optimize import brentq
 
 import vicinal
 from tests.mechanisms.coarse import list_coarse_answers
+from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal.mechanisms.goods import mechanism as goods
 from vicinal.mechanisms.goods._protocol.scales import without_own_scales
 from vicinal.mechanisms.goods._scenario import scalar_ranges
 from vicinal.mechanisms.summary import mechanism as summary
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._judge.run_loading import load_recorded_run
 
 PUBLIC = {"kind": "public-goods"}
 SMALL_BENEFIT = [lambda x: 2000 * log(x) - 1e5 * x, lambda x: 5 * (1 - exp(-100 * x)) - 1e5 * x]

@@ -14,6 +14,8 @@ from tests.mechanisms.goods.test_norms import Joint
 from tests.node.instances import GRAPHS, Forms, forms, routes, thesis
 from vicinal._cli import entry_point
 from vicinal._cli.show_command import format_scenario
+from vicinal._results.judge import precheck
+from vicinal.errors import UserError
 from vicinal.mechanisms.goods._evaluation.precheck import (
     MAX_JACOBIAN_SIZE,
     estimate_contraction,
@@ -23,8 +25,6 @@ from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.consensus._analysis import robustness
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import LogCosh, build
-from vicinal.runner._judge import precheck
-from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 VOID = 'mechanism={parameters="explicit", xi=0.99, delta=30.0}'

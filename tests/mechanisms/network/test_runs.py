@@ -11,7 +11,7 @@ import pytest
 from rich.console import Console
 
 from vicinal import run
-from vicinal.runner._show.result_table import print_result
+from vicinal._show.result_table import print_result
 
 
 def played(tmp_path, name, *overrides, **options):

@@ -13,10 +13,10 @@ from rich.console import Console
 
 from vicinal import run
 from vicinal._cli.show_command import format_scenario
+from vicinal._results.judge import precheck as guarantee
+from vicinal._show.result_table import print_result
+from vicinal.errors import UserError
 from vicinal.mechanisms.network._evaluation import precheck
-from vicinal.runner._judge import precheck as guarantee
-from vicinal.runner._show.result_table import print_result
-from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 ABILENE = "network-abilene-18"

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import numpy as np
 
+from vicinal._results.record.measurements.batch import TelemetryBatch
+from vicinal._results.record.measurements.parquet import ChunkWriter, read_record
 from vicinal.mechanisms.network._evaluation.iteration_metrics import final_iteration_index, truncate_record
-from vicinal.runner._record.measurements.batch import TelemetryBatch
-from vicinal.runner._record.measurements.parquet import ChunkWriter, read_record
 
 
 def recorded(tmp_path, *rows):

@@ -179,7 +179,7 @@ def test_a_mistake_is_named_by_its_key(changes, said):
 
 
 def test_a_claim_that_is_not_proved_is_refused():
-    from vicinal.runner.errors import UserError
+    from vicinal.errors import UserError
 
     steep = ["mechanism.guarantee=true", 'environment.costs=[{form="linear", slope=0.2}]']
     with pytest.raises(UserError, match="the cost of supplier s0 has the positive slope"):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import vicinal
+from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal.node.protocol._utility_tables import FIRST_RANGE
-from vicinal.runner._judge.run_loading import load_recorded_run
 
 HUB = {"topology": {"links": "hub"}}
 TAKERS = {"name": "proportional", "answers": "price-taking"}

@@ -148,7 +148,7 @@ def test_a_violation_in_the_last_fault_schedule(loaded, monkeypatch):
     def run_seed(seed, scenarios):
         return SimpleNamespace(violations=["another result"] if seed == 2 else [])
 
-    monkeypatch.setattr("vicinal.runner._simulate.run_cases.run_seed", run_seed)
+    monkeypatch.setattr("vicinal._studies.simulate.run_cases.run_seed", run_seed)
     assert not scenario_checks._check_same_result_under_faults(loaded, 2).broken
     assert scenario_checks._check_same_result_under_faults(loaded, 3).broken
 

@@ -9,9 +9,9 @@ import pytest
 
 from tests.runner.deviate.test_declared_domain import load
 from tests.runner.judge.altered_runs import build_scenario
+from vicinal.errors import Interrupted
 from vicinal.mechanisms import Allocation, DirectMechanism, Say
 from vicinal.mechanisms.testing._misreports import check_no_lie_pays
-from vicinal.runner.errors import Interrupted
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
@@ -149,6 +149,6 @@ def test_an_environment_that_varies_inputs_in_its_own_way_is_searched(monkeypatc
 
 def test_an_error_in_a_deviation_model_is_not_taken_for_a_refused_lie(monkeypatch):
     measure = mock.Mock(side_effect=[ZeroDivisionError])
-    monkeypatch.setattr("vicinal.runner._deviate.experiment.measure_deviation_gains", measure)
+    monkeypatch.setattr("vicinal._studies.deviate.experiment.measure_deviation_gains", measure)
     with pytest.raises(ZeroDivisionError):
         check_no_lie_pays(scenario_from_arguments(build_scenario("clarke")))

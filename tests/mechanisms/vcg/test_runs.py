@@ -11,10 +11,10 @@ import vicinal
 from tests.mechanisms.vcg import problems
 from tests.runner.launch.live import Live, Spy
 from vicinal._cli.entry_point import main
+from vicinal._show.page.result_summary import summarise_result
+from vicinal._show.plain_checks import list_plain_checks
 from vicinal.interface.legend import Legend
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._show.page.result_summary import summarise_result
-from vicinal.runner._show.plain_checks import list_plain_checks
 
 SCENARIOS = {
     "goods": problems.three_agents(name="summary", solver="auto"),

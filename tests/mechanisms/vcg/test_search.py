@@ -8,9 +8,9 @@ import pytest
 
 from tests.mechanisms.vcg import problems
 from vicinal._cli.entry_point import main
+from vicinal._studies.deviate.input_search import search_false_inputs
 from vicinal.mechanisms.goods._protocol import vcg
 from vicinal.mechanisms.vcg import _report
-from vicinal.runner._deviate.input_search import search_false_inputs
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 

@@ -10,11 +10,11 @@ import pytest
 from benchmarks.lossy import Lossy
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal import run
+from vicinal._studies.simulate.run_cases import run_seed
 from vicinal.mechanisms.testing import undetected_alterations
 from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES, SCALAR_AVERAGES
 from vicinal.node.consensus._runs.asynchronous_run import run_asynchronous_consensus
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._simulate.run_cases import run_seed
 from vicinal.topologies import load_scenario
 
 RATES = [1.3, 2.7, 9.1, 4.4]

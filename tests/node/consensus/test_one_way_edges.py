@@ -6,8 +6,8 @@ import networkx as nx
 import pytest
 
 import vicinal
+from vicinal.errors import RunFailed
 from vicinal.node.consensus.spanning_tree import convergecast, tree_sum
-from vicinal.runner.errors import RunFailed
 
 PATH = [(0, 1), (1, 0), (1, 2), (2, 1)]
 

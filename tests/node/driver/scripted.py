@@ -4,12 +4,12 @@ from dataclasses import replace
 
 from tests.harness.network import parts_of
 from tests.node.driver.wire import PATH
+from vicinal._results.record.measurements.batch import decode_batch
 from vicinal.broker import codec, topics
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node._driver.status import AgentStatus, decode_status
 from vicinal.node._process.dispatcher import Dispatcher
 from vicinal.node.protocol import Say
-from vicinal.runner._record.measurements.batch import decode_batch
 
 CONFIG = replace(parts_of(PATH, directed=True)["b"], record_every=1, grace=4.0)
 CONTINUING = replace(CONFIG, on_down="continue")

@@ -6,10 +6,10 @@ import math
 
 import pytest
 
+from vicinal._results.record.measurements.batch import decode_batch
 from vicinal.broker.codec import Malformed, pack
 from vicinal.node._driver import telemetry as module
 from vicinal.node._driver.telemetry import TelemetryBuffer
-from vicinal.runner._record.measurements.batch import decode_batch
 
 
 def batches(telemetry, now=0.0, **how):

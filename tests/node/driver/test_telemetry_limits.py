@@ -5,11 +5,11 @@ import math
 import numpy as np
 import pytest
 
+from vicinal._results.record.measurements.batch import decode_batch
 from vicinal.broker import codec
 from vicinal.node._driver import telemetry
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node.protocol._long_estimate import LongEstimate
-from vicinal.runner._record.measurements.batch import decode_batch
 
 
 @pytest.fixture

@@ -6,11 +6,11 @@ import numpy as np
 import pytest
 
 from tests.harness.network import Network, parts_of
+from vicinal._results.record.measurements.batch import decode_batch
+from vicinal._results.record.measurements.estimate_targets import EstimateTargets
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node.protocol import Say
 from vicinal.node.protocol._long_estimate import LongEstimate
-from vicinal.runner._record.measurements.batch import decode_batch
-from vicinal.runner._record.measurements.estimate_targets import EstimateTargets
 
 
 def measure(buffer, rounds):

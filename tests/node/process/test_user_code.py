@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from tests.node.process.memory_broker import configs_of
-from vicinal.node._build import build_id, describe_build_mismatch
+from vicinal._base.build import build_id, describe_build_mismatch
 from vicinal.node._driver.store import StoredState
 from vicinal.node._process.stores import open_store
 from vicinal.node._process.user_code import prepare_user_code

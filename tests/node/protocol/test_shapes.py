@@ -7,13 +7,13 @@ from functools import partial
 
 import pytest
 
+from vicinal._results.record.measurements.batch import decode_batch
 from vicinal.broker import codec
 from vicinal.mechanisms.testing.validator_fuzzing import REPLACEMENT_VALUES, mutate_message
 from vicinal.node._driver import status
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node._process import report_format
 from vicinal.node.protocol import shapes
-from vicinal.runner._record.measurements.batch import decode_batch
 
 
 @pytest.mark.parametrize(

@@ -12,12 +12,12 @@ import vicinal
 from tests.runner.arrays.problems import assert_answer, pair_problem, write_scenario
 from tests.runner.deploy.deployment import Deployment
 from vicinal._cli.entry_point import main
+from vicinal._deploy.compose import project
+from vicinal._deploy.compose.memory_limits import compute_memory_limits
 from vicinal.node._arrays.array_file import ArrayFile, ArrayFileError
 from vicinal.node._arrays.references import list_files
 from vicinal.node._arrays.returned import attach_arrays, detach_arrays
 from vicinal.node._process import report_format
-from vicinal.runner._deploy.compose import project
-from vicinal.runner._deploy.compose.memory_limits import compute_memory_limits
 from vicinal.topologies import load_scenario
 
 

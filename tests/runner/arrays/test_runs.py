@@ -13,7 +13,7 @@ import pytest
 
 import vicinal
 from tests.runner.arrays.problems import PAIR, assert_answer, import_agents, pair_problem, write_scenario
-from vicinal.runner.errors import RunFailed, UserError
+from vicinal.errors import RunFailed, UserError
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies import ScenarioError, load_scenario
 

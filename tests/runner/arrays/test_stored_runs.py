@@ -8,8 +8,8 @@ import pytest
 import vicinal
 from tests.runner.arrays.problems import assert_answer, pair_problem, write_scenario
 from vicinal._cli.entry_point import main
+from vicinal.errors import UserError
 from vicinal.node._arrays.array_file import ArrayFile
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._user_code import bundle
 

@@ -11,9 +11,9 @@ from tests.runner.arrays.agents import answer_for_a_pair
 from tests.runner.arrays.problems import PAIR, assert_answer, import_agents, pair_problem, write_scenario
 from tests.runner.dask.conftest import cluster, url  # noqa: F401
 from vicinal._cli.entry_point import main
-from vicinal.runner._deploy.dask.array_uploads import ArrayUploads
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner.errors import UserError
+from vicinal._deploy.dask.array_uploads import ArrayUploads
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal.errors import UserError
 from vicinal.topologies._files import array_files
 
 

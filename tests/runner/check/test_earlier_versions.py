@@ -11,13 +11,13 @@ import pytest
 import vicinal
 from tests.runner.check import tampering
 from vicinal._cli.entry_point import main
+from vicinal._results.judge.stored_verdict import NEW_FINDING
+from vicinal._show.page.gallery import _summarise_run
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
 from vicinal.interface import plugins
 from vicinal.interface.checks import EFFICIENCY, measured
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._judge.stored_verdict import NEW_FINDING
-from vicinal.runner._show.page.gallery import _summarise_run
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
 
 # Version 0.1 stored this run of a user's mechanism. It has no view.json, and its code imports former names.
 POOL = Path(__file__).parent / "stored" / "pool"

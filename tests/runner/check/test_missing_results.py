@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from vicinal import run
+from vicinal._results.judge.split_runs import find_agents_without_result
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._judge.split_runs import find_agents_without_result
 from vicinal.topologies import load_scenario
 
 

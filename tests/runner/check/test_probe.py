@@ -12,9 +12,9 @@ import pytest
 from vicinal.broker import access, topics
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address, BrokerError
+from vicinal.errors import UserError
 from vicinal.runner._check import permission_probe
 from vicinal.runner._launch.hosts.start_message import build_start_message
-from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 pytestmark = pytest.mark.broker

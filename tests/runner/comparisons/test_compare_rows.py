@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from tests.runner.deviate.textbook import EqualShares, FirstPrice, SecondPrice
-from vicinal.runner._comparisons import compare as _compare
+from vicinal._studies.compare import compare as _compare
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 STAR = [("a", "b"), ("a", "c")]

@@ -9,7 +9,7 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.runner.testing import assert_same_in_all_modes
 
 PAIR = [("a", "b")]

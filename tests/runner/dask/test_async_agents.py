@@ -13,7 +13,7 @@ from tests.runner.explore import group_examples as agents
 from tests.runner.explore.test_groups import EDGE, MODES, draw_graph
 from vicinal import Simulation, open_run
 from vicinal._cli.entry_point import main
-from vicinal.runner._deploy.dask.hosts import WorkerHosts
+from vicinal._deploy.dask.hosts import WorkerHosts
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")]
 

@@ -9,8 +9,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._deploy.dask import worker_tasks
-from vicinal.runner._deploy.dask.scheduler import DaskScheduler
+from vicinal._deploy.dask import worker_tasks
+from vicinal._deploy.dask.scheduler import DaskScheduler
 
 distributed = pytest.importorskip("distributed")
 pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")]

@@ -18,9 +18,9 @@ from tests.runner import node_protocols
 from tests.runner.launch import held
 from tests.runner.record import noting_agents
 from vicinal._cli.entry_point import main
+from vicinal._deploy.dask import run as placing
+from vicinal._deploy.dask import worker_tasks
 from vicinal.runner import api
-from vicinal.runner._deploy.dask import run as placing
-from vicinal.runner._deploy.dask import worker_tasks
 from vicinal.topologies import load_scenario
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
@@ -143,7 +143,7 @@ def refused(capsys, *arguments):
 
 
 def test_no_scheduler_at_the_address(capsys, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._deploy.dask.scheduler.REPLY_TIMEOUT", 0.3)
+    monkeypatch.setattr("vicinal._deploy.dask.scheduler.REPLY_TIMEOUT", 0.3)
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))  # reserve the port without listening on it
         line = refused(capsys, "--workers", f"dask://127.0.0.1:{free.getsockname()[1]}")
@@ -156,13 +156,13 @@ def test_a_worker_with_another_build_is_named(url, capsys, monkeypatch):
         return "ours" if threading.current_thread().name == here else "theirs"
 
     here = threading.current_thread().name  # the workers run in another thread
-    monkeypatch.setattr("vicinal.runner._deploy.dask.scheduler.build_id", build_id)
+    monkeypatch.setattr("vicinal._deploy.dask.scheduler.build_id", build_id)
     line = refused(capsys, "--workers", url)
     assert f"has build theirs of vicinal {version('vicinal')}; expected build ours" in line
 
 
 def test_a_worker_with_another_version_is_named(url, capsys, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._deploy.dask.scheduler.version", lambda name: "9.9")
+    monkeypatch.setattr("vicinal._deploy.dask.scheduler.version", lambda name: "9.9")
     assert f"has vicinal {version('vicinal')}; expected 9.9" in refused(capsys, "--workers", url)
 
 

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from vicinal.runner._sweep.planning.grid import SweepCell
-from vicinal.runner._sweep.running.cell import SweepPlan
-from vicinal.runner._sweep.workers import dispatcher
+from vicinal._studies.sweep.planning.grid import SweepCell
+from vicinal._studies.sweep.running.cell import SweepPlan
+from vicinal._studies.sweep.workers import dispatcher
 
 
 @pytest.mark.parametrize("closes_in_order", [True, False])

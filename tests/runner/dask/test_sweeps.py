@@ -12,12 +12,12 @@ import pytest
 
 import vicinal
 from vicinal import averages
+from vicinal._caller.scripts import pickler
 from vicinal._cli.entry_point import main
+from vicinal._studies.sweep.storing.finished_cells import FinishedCells
+from vicinal._studies.sweep.workers import connection, dispatcher, tasks
+from vicinal.errors import RunFailed, UserError
 from vicinal.mechanisms import Say
-from vicinal.runner._scripts import pickler
-from vicinal.runner._sweep.storing.finished_cells import FinishedCells
-from vicinal.runner._sweep.workers import connection, dispatcher, tasks
-from vicinal.runner.errors import RunFailed, UserError
 
 pytestmark = pytest.mark.processes
 
@@ -169,7 +169,7 @@ def test_an_interrupted_sweep_stops_its_runs_and_resumes(url, scenario, monkeypa
         sweep(scenario, {"mechanism.rules.fault": ["none", "wait"]}, workers=url, out="sweep")
     Path("gate").touch()
     options = ["--grid", "mechanism.rules.fault=none,wait", "--seeds", "0", "--out", "sweep"]
-    monkeypatch.setattr("vicinal.runner._sweep.plotting.figure.save_sweep_figure", lambda *arguments: None)
+    monkeypatch.setattr("vicinal._studies.sweep.plotting.figure.save_sweep_figure", lambda *arguments: None)
     assert main(["sweep", scenario, *options, "--workers", url]) == 0
     assert "1 of 2 runs are already done" in capsys.readouterr().err
 
@@ -177,7 +177,7 @@ def test_an_interrupted_sweep_stops_its_runs_and_resumes(url, scenario, monkeypa
 def test_a_worker_with_another_build_is_refused_before_anything_is_written(
     url, scenario, monkeypatch, capsys
 ):
-    monkeypatch.setattr("vicinal.runner._deploy.dask.scheduler.version", lambda name: "9.9")
+    monkeypatch.setattr("vicinal._deploy.dask.scheduler.version", lambda name: "9.9")
     assert main(["sweep", scenario, "--workers", url, "--out", "sweep"]) == 2
     assert "expected 9.9, the local version" in capsys.readouterr().err
     assert not Path("sweep").exists()
@@ -225,7 +225,7 @@ def test_the_runs_of_a_lost_worker_start_again_on_another(url, cluster, scenario
             Path("gate").touch()
 
     # The workers get their first runs in the order of their addresses, so the third one waits at the gate.
-    monkeypatch.setattr("vicinal.runner._sweep.python_api.log_notice", open_gate)
+    monkeypatch.setattr("vicinal._studies.sweep.python_api.log_notice", open_gate)
     call_after_first_row(monkeypatch, lambda: cluster.scale(2))
     grid = {"mechanism.rules.fault": ["none", "neither", "wait"]}
     remote = sweep(scenario, grid, workers=url, out="remote")

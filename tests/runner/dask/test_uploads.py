@@ -7,13 +7,13 @@ import threading
 import pytest
 from rich.console import Console
 
-from vicinal.runner._deploy import observe
-from vicinal.runner._deploy.dask import hosts
-from vicinal.runner._deploy.dask.run import run_on_workers
-from vicinal.runner._deploy.dask.scheduler import DaskScheduler
-from vicinal.runner._show.progress import RunProgressDisplay
+from vicinal._deploy import observe
+from vicinal._deploy.dask import hosts
+from vicinal._deploy.dask.run import run_on_workers
+from vicinal._deploy.dask.scheduler import DaskScheduler
+from vicinal._show.progress import RunProgressDisplay
+from vicinal.errors import RunFailed
 from vicinal.runner.api import Options
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies import load_scenario
 
 MAY_ARRIVE = threading.Event()  # the workers are threads of this process

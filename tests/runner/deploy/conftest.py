@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.runner.deploy.deployment import WAIT, Deployment
+from vicinal._deploy.compose.project import ComposeOptions, ComposeProject, write_project
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
-from vicinal.runner._deploy.compose.project import ComposeOptions, ComposeProject, write_project
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:

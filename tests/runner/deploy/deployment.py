@@ -23,7 +23,7 @@ from tests.ports import choose_free_port
 from vicinal.broker.embedded import find_server
 
 if TYPE_CHECKING:
-    from vicinal.runner._deploy.compose.project import ComposeProject
+    from vicinal._deploy.compose.project import ComposeProject
 
 # Seconds to wait for a service. This is ten times as long as it takes on a busy machine.
 WAIT = 60.0

@@ -10,8 +10,8 @@ import pytest
 
 from tests.runner.deploy.deployment import WAIT, Deployment
 from tests.runner.deploy.test_docker import until
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
-from vicinal.runner._record.journal.events import read_events
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._results.record.journal.events import read_events
 from vicinal.topologies import load_scenario
 
 pytestmark = [pytest.mark.processes, pytest.mark.extended("waits for a real silence")]

@@ -11,7 +11,7 @@ from tests.runner.deploy.test_docker import engine as engine
 from tests.runner.explore import group_examples as agents
 from tests.runner.explore.test_groups import EDGE, draw_graph
 from vicinal import Simulation
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 pytestmark = [

@@ -7,11 +7,11 @@ import pytest
 
 from tests.runner.deploy.test_watch import PROGRESS, RUN
 from vicinal import RunFailed
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.kubernetes.project import DeployOptions, write_deployment
 from vicinal.broker import topics
 from vicinal.node._driver.status import UP, AgentStatus
 from vicinal.node._process import report_format
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
-from vicinal.runner._deploy.kubernetes.project import DeployOptions, write_deployment
 from vicinal.runner._launch.report_collector import ReportCollector
 from vicinal.topologies import load_scenario
 

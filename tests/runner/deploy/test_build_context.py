@@ -11,15 +11,15 @@ import pytest
 import yaml
 
 from tests.runner.deploy.conftest import TREE
-from vicinal.node._build import build_id, hash_sources
-from vicinal.runner._deploy.compose import build_context
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
-from vicinal.runner._deploy.compose.requirements import read_requirements
-from vicinal.runner.errors import UserError
+from vicinal._base.build import build_id, hash_sources
+from vicinal._deploy.compose import build_context
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.requirements import read_requirements
+from vicinal.errors import UserError
 from vicinal.topologies import load_scenario
 
 ROOT = Path(__file__).parents[3]
-DOCKERFILE = ROOT / "vicinal/runner/_deploy/compose/image/Dockerfile"
+DOCKERFILE = ROOT / "vicinal/_deploy/compose/image/Dockerfile"
 pack_once = cache(build_context.pack_installed_vicinal)
 
 
@@ -47,8 +47,8 @@ def test_the_context_holds_this_build_and_nothing_of_the_project(generate, tmp_p
     assert hash_sources(tmp_path / "unpacked/vicinal") == build_id()
     metadata = {name.split("/")[1] for name in names if ".dist-info/" in name}
     assert metadata == {"METADATA", "RECORD", "WHEEL", "entry_points.txt", "licenses"}
-    for folder in ("broker", "mechanisms", "node", "runner", "topologies"):
-        paths = (ROOT / "vicinal" / folder).rglob("*")
+    for package in ROOT.glob("vicinal/*/__init__.py"):
+        paths = package.parent.rglob("*")
         sources = [path for path in paths if path.is_file() and path.suffix not in (".pyc", ".md")]
         assert sources
         assert {path.relative_to(ROOT).as_posix() for path in sources} <= names

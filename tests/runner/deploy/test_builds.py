@@ -2,9 +2,9 @@
 
 import pytest
 
-from vicinal.node._build import build_id, hash_sources
-from vicinal.runner._deploy.observe import RecorderAccess
-from vicinal.runner.errors import UserError
+from vicinal._base.build import build_id, hash_sources
+from vicinal._deploy.observe import RecorderAccess
+from vicinal.errors import UserError
 
 
 def test_the_build_id_depends_on_code_but_not_on_line_endings_or_hidden_files(tmp_path):
@@ -26,6 +26,6 @@ def test_a_new_subpackage_changes_the_build_id(tmp_path):
 
 
 def test_the_recorder_names_both_builds(compose, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._deploy.compose.plan.build_id", lambda: "other")
+    monkeypatch.setattr("vicinal._deploy.compose.plan.build_id", lambda: "other")
     with pytest.raises(UserError, match=f"build {build_id()} of vicinal, but build other"):
         RecorderAccess.read(compose().out / "secrets/recorder.json")

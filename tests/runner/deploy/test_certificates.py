@@ -7,9 +7,9 @@ import ssl
 
 import pytest
 
+from vicinal._deploy.compose.certificates import CertificateAuthority
 from vicinal.broker import tls
 from vicinal.broker.transport import Address, BadCertificate, parse_url
-from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 
 NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)

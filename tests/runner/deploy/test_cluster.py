@@ -22,7 +22,7 @@ from tests.runner.deploy.test_docker import IN_PLAY, WAIT, RunningProject, until
 from tests.runner.launch import held, late_crash
 from vicinal import run
 from vicinal._cli import entry_point
-from vicinal.runner._deploy.kubernetes.project import DeployOptions, write_deployment
+from vicinal._deploy.kubernetes.project import DeployOptions, write_deployment
 from vicinal.topologies import load_scenario
 
 pytestmark = [

@@ -15,9 +15,9 @@ from tests.runner.deploy.deployment import WAIT
 from tests.runner.deploy.someone import RecordingClient, address_of
 from tests.runner.show.page.conftest import locate
 from vicinal import run
+from vicinal._results.record.measurements import parquet as record
 from vicinal.broker import topics
 from vicinal.broker.transport import BrokerError, BrokerRefused
-from vicinal.runner._record.measurements import parquet as record
 
 pytestmark = [pytest.mark.mosquitto, pytest.mark.broker, pytest.mark.processes]
 

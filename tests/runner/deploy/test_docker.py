@@ -25,8 +25,8 @@ from benchmarks.jobs import events
 from tests.runner.deploy.conftest import TREE
 from tests.runner.launch import held
 from vicinal import run
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
-from vicinal.runner._record.journal import events as journal
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._results.record.journal import events as journal
 from vicinal.topologies import load_scenario
 
 # Seconds to wait for a Docker command or a run. This is ten times as long as it takes on a busy machine.

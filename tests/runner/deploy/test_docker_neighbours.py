@@ -11,7 +11,7 @@ import yaml
 
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.test_docker import MOUNTS, WAIT, docker, engine, mount_read_only, override  # noqa: F401
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(2 * WAIT), pytest.mark.usefixtures("engine")]

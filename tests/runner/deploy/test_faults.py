@@ -10,7 +10,7 @@ from benchmarks.jobs import events
 from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.deployment import Deployment
 from vicinal import run
-from vicinal.runner._record.journal import events as journal
+from vicinal._results.record.journal import events as journal
 
 SMALL = "topology.agents=3"
 DURABLE = (SMALL, "recovery.restart=true", "recovery.durable=snapshot", "record.plot=false")

@@ -17,9 +17,9 @@ from tests.runner.deploy.conftest import TREE
 from tests.runner.deploy.deployment import WAIT, Deployment
 from tests.runner.deploy.someone import RecordingClient, address_of, guest_address
 from vicinal._cli import entry_point
+from vicinal._deploy.compose.certificates import CertificateAuthority
 from vicinal.broker import topics
 from vicinal.broker.transport import BrokerRefused
-from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 
 pytestmark = [pytest.mark.mosquitto, pytest.mark.broker, pytest.mark.processes]
 

@@ -6,11 +6,11 @@ import sys
 
 import pytest
 
-from vicinal.runner._deploy import hash_seed
+from vicinal._deploy import hash_seed
 
 PROGRAM = """
 import sys
-from vicinal.runner._deploy.hash_seed import restart_with_hash_seed
+from vicinal._deploy.hash_seed import restart_with_hash_seed
 restart_with_hash_seed()
 print(hash("key"), sys.flags.optimize, sys.flags.no_user_site, *sys.argv[1:])
 """

@@ -14,10 +14,10 @@ import yaml
 
 from tests.runner.deploy.conftest import TREE
 from vicinal._cli import entry_point
-from vicinal.runner._deploy.kubernetes import project
-from vicinal.runner._deploy.kubernetes.project import DeployOptions
-from vicinal.runner._deploy.kubernetes.project import write_deployment as write
-from vicinal.runner.errors import UserError
+from vicinal._deploy.kubernetes import project
+from vicinal._deploy.kubernetes.project import DeployOptions
+from vicinal._deploy.kubernetes.project import write_deployment as write
+from vicinal.errors import UserError
 from vicinal.topologies import load_scenario
 
 KINDS = {

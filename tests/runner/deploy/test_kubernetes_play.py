@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from vicinal.runner._deploy.kubernetes import project
+from vicinal._deploy.kubernetes import project
 
 # It reports a run that has passed. $FAILS is a part of the one call that fails. Once the deployment has been
 # created, somebody selects the context $LATER, whose cluster knows nothing of the run.

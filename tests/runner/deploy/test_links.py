@@ -7,7 +7,7 @@ import pytest
 import vicinal
 from tests.interface import link_agents
 from tests.runner.deploy.deployment import Deployment
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 SCENARIO = """

@@ -15,9 +15,9 @@ from tests.runner.deploy.lab import Loopback, read_retained_topics
 from tests.runner.launch.written import assert_whole, write_scenario
 from vicinal import run
 from vicinal._cli.entry_point import main
+from vicinal._deploy.machines.broker_site import parse_host_and_port
+from vicinal._deploy.machines.folders import occupy_folder
 from vicinal.broker.embedded import find_server
-from vicinal.runner._deploy.machines.broker_site import parse_host_and_port
-from vicinal.runner._deploy.machines.folders import occupy_folder
 
 MODULE = """\
 import asyncio

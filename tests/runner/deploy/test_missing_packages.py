@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from vicinal.broker._spelling import spell_options_as_flags
+from vicinal._base.spelling import spell_options_as_flags
+from vicinal._deploy.compose import build_context
+from vicinal._deploy.compose.missing_packages import warn_of_missing_packages
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.project_writer import read_variable
 from vicinal.node.protocol.imports import import_object
-from vicinal.runner._deploy.compose import build_context
-from vicinal.runner._deploy.compose.missing_packages import warn_of_missing_packages
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
-from vicinal.runner._deploy.project_writer import read_variable
 from vicinal.topologies import load_scenario
 
 SCENARIO = """

@@ -12,7 +12,7 @@ from tests.runner.deploy import test_docker
 from tests.runner.deploy.deployment import Deployment
 from tests.runner.deploy.test_docker import engine as engine
 from vicinal._cli.entry_point import main
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 MODULE = """
@@ -119,7 +119,7 @@ def test_a_docker_engine_has_them_too(engine, tmp_path, function):
 
 @pytest.mark.mosquitto
 def test_the_result_names_an_agent_that_came_after_the_wait(mosquitto, tmp_path, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._deploy.compose.plan.START_WAIT_SECONDS", 0.0)
+    monkeypatch.setattr("vicinal._deploy.compose.plan.START_WAIT_SECONDS", 0.0)
     scenario = write_scenario(tmp_path, "flood", topology={"edges": [(0, 1)]})
     notices = run_without_docker(generate(scenario, LATE_SECONDS)).notices
     assert [notice.split()[:3] for notice in notices if notice.name == "faults"] == [
@@ -153,7 +153,7 @@ def test_a_fault_at_second_0_stops_its_agent_and_no_other(mosquitto, tmp_path, f
     ],
 )
 def test_a_container_that_never_comes_is_named(mosquitto, tmp_path, monkeypatch, sections, notice):
-    monkeypatch.setattr("vicinal.runner._deploy.compose.plan.START_WAIT_SECONDS", 0.0)
+    monkeypatch.setattr("vicinal._deploy.compose.plan.START_WAIT_SECONDS", 0.0)
     project = generate(write_scenario(tmp_path, "greet", topology={"edges": [(0, 1)]}, **sections))
     with Deployment(project) as deployment:
         services = deployment.document["services"]

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from vicinal.runner._deploy.compose import missing_packages
-from vicinal.runner._deploy.compose.pins import describe_pins, describe_replaced_forks, pin_packages
-from vicinal.runner.errors import UserError
+from vicinal._deploy.compose import missing_packages
+from vicinal._deploy.compose.pins import describe_pins, describe_replaced_forks, pin_packages
+from vicinal.errors import UserError
 
 GIT = {"url": "https://anna:s3cret@git.example.org/lab.git", "vcs_info": {"vcs": "git", "commit_id": "0a1b"}}
 

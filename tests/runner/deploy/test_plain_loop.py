@@ -15,7 +15,7 @@ from tests.runner.deploy.deployment import Deployment
 from tests.runner.deploy.test_docker import engine as engine
 from tests.runner.deploy.test_machines import deploy, lab, out, starts_processes  # noqa: F401
 from tests.runner.node_protocols import ROUNDS, mix_in_a_loop, spell_out
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 GRAPH = nx.DiGraph([(10, 9), (9, "Bus 2"), ("Bus 2", 10), (10, "Bus 2")])

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from vicinal.runner._deploy.compose import project
+from vicinal._deploy.compose import project
 
 # A mock docker command with configurable replies to the version queries.
 DOCKER = """#!/bin/sh

@@ -17,11 +17,11 @@ import yaml
 
 from tests.runner.deploy.conftest import DEMOS, TREE
 from vicinal._cli import entry_point
-from vicinal.runner._deploy.compose.plan import MAX_CONTAINERS
-from vicinal.runner._deploy.compose.project import NON_ROOT_UID, ComposeOptions, write_project
-from vicinal.runner._deploy.compose.services import MOSQUITTO_IMAGE
-from vicinal.runner._deploy.compose.yaml_writer import AnchoredMapping, dump_yaml
-from vicinal.runner.errors import UserError
+from vicinal._deploy.compose.plan import MAX_CONTAINERS
+from vicinal._deploy.compose.project import NON_ROOT_UID, ComposeOptions, write_project
+from vicinal._deploy.compose.services import MOSQUITTO_IMAGE
+from vicinal._deploy.compose.yaml_writer import AnchoredMapping, dump_yaml
+from vicinal.errors import UserError
 from vicinal.topologies import load_scenario
 
 RESTARTING = ("recovery.restart=true", "recovery.durable=snapshot")
@@ -123,7 +123,7 @@ def test_docker_compose_asks_for_the_secrets_where_there_are_none(compose, docke
 def test_yaml_reads_back_as_the_document_that_was_meant(compose, monkeypatch, overrides, wishes):
     dumped = []
     monkeypatch.setattr(
-        "vicinal.runner._deploy.compose.project.dump_yaml",
+        "vicinal._deploy.compose.project.dump_yaml",
         lambda document, comment: dumped.append(document) or dump_yaml(document, comment),
     )
     project = compose(*overrides, **wishes)
@@ -370,7 +370,7 @@ def test_impossible_number_of_hosts(refused, tmp_path, hosts):
 
 def test_more_containers_than_a_network_holds(compose, refused, monkeypatch):
     assert MAX_CONTAINERS == 2**10 - 1
-    monkeypatch.setattr("vicinal.runner._deploy.compose.project.MAX_CONTAINERS", 9)
+    monkeypatch.setattr("vicinal._deploy.compose.project.MAX_CONTAINERS", 9)
     assert compose(out="full").plan.containers == 9
     said = refused("--page")
     assert "10 containers, 7 of them for agents: a Docker network holds 9; use --hosts H" in said

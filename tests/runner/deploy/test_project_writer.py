@@ -5,7 +5,7 @@ import codecs
 import pytest
 
 from vicinal._cli.entry_point import main
-from vicinal.runner._deploy.secrets_folder import INDEX_FILE
+from vicinal._deploy.secrets_folder import INDEX_FILE
 
 COMPOSE = "compose"
 DEPLOY = "deploy kubernetes"

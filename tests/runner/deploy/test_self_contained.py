@@ -11,8 +11,8 @@ import yaml
 
 from tests.runner.deploy.conftest import DEMOS, TREE
 from vicinal._cli import entry_point
-from vicinal.runner._deploy.compose.entrypoints import prepare_new_run
-from vicinal.runner.errors import UserError
+from vicinal._deploy.compose.entrypoints import prepare_new_run
+from vicinal.errors import UserError
 
 USER = os.getuid(), os.getgid()
 

@@ -17,7 +17,7 @@ from benchmarks.machines import BIN, Machines, address, missing
 from tests.runner.deploy.lab import RECORDER_IS_READY, Program
 from vicinal import run
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.measurements.parquet import read_record
+from vicinal._results.record.measurements.parquet import read_record
 
 pytestmark = [pytest.mark.machines, pytest.mark.broker, pytest.mark.processes, pytest.mark.mosquitto]
 

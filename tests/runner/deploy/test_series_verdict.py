@@ -8,8 +8,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal._results.record.run_files.directory import write_failure
 from vicinal.mechanisms import Say
-from vicinal.runner._record.run_files.directory import write_failure
 
 
 @pytest.fixture(autouse=True)

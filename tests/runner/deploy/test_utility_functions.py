@@ -6,7 +6,7 @@ import vicinal
 from tests.mechanisms.test_utility_functions import assert_amounts
 from tests.mechanisms.test_utility_functions import scenario as scenario
 from tests.runner.deploy.deployment import Deployment
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 

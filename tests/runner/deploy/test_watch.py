@@ -253,7 +253,7 @@ def test_what_is_read_can_be_shown(what, data):
     if what == "progress":
         from rich.console import Console
 
-        from vicinal.runner._show.progress import RunProgressDisplay
+        from vicinal._show.progress import RunProgressDisplay
 
         progress = RunProgressDisplay(Console(quiet=True), AGENTS)
         progress.update(LEAF, content)

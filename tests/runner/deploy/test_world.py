@@ -12,8 +12,8 @@ from tests.runner.deploy.deployment import Deployment
 from tests.runner.deploy.test_docker import engine as engine
 from tests.runner.deploy.test_machines import deploy, lab, out, scenario, starts_processes  # noqa: F401
 from tests.runner.world.test_volt_var import SCENARIO, SHORT, SHORT_SETTINGS, control_in_a_loop, crashes
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
-from vicinal.runner._record.journal.events import read_events
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._results.record.journal.events import read_events
 from vicinal.topologies import load_scenario
 
 ROUGH_LINKS = {"mechanism.links": {"loss": 0.3, "delay": [0, 2], "up": 0.8}}

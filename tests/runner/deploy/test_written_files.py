@@ -6,7 +6,7 @@ from tests.runner.deploy import test_docker
 from tests.runner.deploy.deployment import WAIT, Deployment
 from tests.runner.deploy.test_docker import engine as engine
 from tests.runner.launch.written import assert_whole, write_scenario
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 

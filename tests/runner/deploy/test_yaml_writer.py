@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
+from vicinal._deploy.compose.yaml_writer import dump_yaml
 
 
 @pytest.mark.parametrize(

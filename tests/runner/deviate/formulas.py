@@ -10,12 +10,12 @@ from pydantic import Field, TypeAdapter
 
 import vicinal
 from vicinal._functions.input_types import backport_typed_dicts
+from vicinal._studies.deviate import equilibria, input_search
+from vicinal._studies.deviate.climb import Climb
+from vicinal._studies.deviate.declared_domain import DeclaredDomain
+from vicinal._studies.deviate.input_schema import InputSchema
+from vicinal._studies.deviate.input_trials import InputTrials
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism
-from vicinal.runner._deviate import equilibria, input_search
-from vicinal.runner._deviate.climb import Climb
-from vicinal.runner._deviate.declared_domain import DeclaredDomain
-from vicinal.runner._deviate.input_schema import InputSchema
-from vicinal.runner._deviate.input_trials import InputTrials
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 TOLERANCE = 1e-6

@@ -6,7 +6,7 @@ import math
 import pytest
 
 from tests.runner.deviate.formulas import StatedLies, finish, limited, solitaire
-from vicinal.runner._deviate.cpu_limit import CutOff
+from vicinal._studies.deviate.cpu_limit import CutOff
 
 
 def test_without_a_gain_the_steps_shrink_from_a_factor_of_two_to_a_thousandth():

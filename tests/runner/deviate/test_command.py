@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from vicinal._cli import entry_point
-from vicinal.runner._deviate.experiment import DeviateOptions, measure_deviation_gains
-from vicinal.runner._deviate.trial import ExperimentSetup
+from vicinal._studies.deviate.experiment import DeviateOptions, measure_deviation_gains
+from vicinal._studies.deviate.trial import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 CORN = ["deviate", "network-corn-5", "--agent", "a3", "--quiet"]

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from vicinal.runner._deviate import cpu_limit
-from vicinal.runner._deviate.cpu_limit import CpuLimit, CutOff
+from vicinal._studies.deviate import cpu_limit
+from vicinal._studies.deviate.cpu_limit import CpuLimit, CutOff
 
 
 def test_an_interrupt_while_the_watchdog_starts_leaves_no_deadline(monkeypatch):

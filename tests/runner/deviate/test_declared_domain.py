@@ -9,11 +9,11 @@ import vicinal
 from benchmarks import random_game_rules as rules
 from benchmarks import random_games
 from tests.runner.deviate import declared
+from vicinal._caller.request import limits as _limits
 from vicinal._cli.deviate_search import format_findings
+from vicinal._studies.deviate.declared_domain import DeclaredDomain
+from vicinal.errors import UserError
 from vicinal.mechanisms.testing import check_scenario
-from vicinal.runner._deviate.declared_domain import DeclaredDomain
-from vicinal.runner._request import limits as _limits
-from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 ROUTES = ["up", "down"]

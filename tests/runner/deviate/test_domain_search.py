@@ -10,8 +10,8 @@ import numpy as np
 import pytest
 
 from tests.runner.deviate.formulas import finish, limited, solitaire
-from vicinal.runner._deviate.cpu_limit import CutOff
-from vicinal.runner._deviate.domain_search import DomainSearch, list_pairs
+from vicinal._studies.deviate.cpu_limit import CutOff
+from vicinal._studies.deviate.domain_search import DomainSearch, list_pairs
 
 both_signs = pytest.mark.parametrize("sign", [1, -1])
 

@@ -6,11 +6,11 @@ import pytest
 
 import vicinal
 from tests.runner.deviate import shop
+from vicinal._studies.deviate import experiment
+from vicinal._studies.deviate.trial import ExperimentSetup, run_trial
 from vicinal.interface.outcome import AgentResult, OutcomeSpec
 from vicinal.mechanisms import Allocation, Say
 from vicinal.node.protocol.errors import Diverged
-from vicinal.runner._deviate import experiment
-from vicinal.runner._deviate.trial import ExperimentSetup, run_trial
 
 
 @pytest.fixture(scope="module")

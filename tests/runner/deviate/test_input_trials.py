@@ -12,11 +12,11 @@ import vicinal
 from tests.mechanisms.vcg import problems
 from tests.runner.deviate import shop
 from tests.runner.deviate.formulas import Prize, load
+from vicinal._studies.deviate import input_trials
+from vicinal._studies.deviate.input_trials import InputTrials
+from vicinal.errors import Interrupted
 from vicinal.interface.direct import MisreportDeviations
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
-from vicinal.runner._deviate import input_trials
-from vicinal.runner._deviate.input_trials import InputTrials
-from vicinal.runner.errors import Interrupted
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 

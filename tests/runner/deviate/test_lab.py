@@ -12,15 +12,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from vicinal._studies.deviate import experiment as lab
+from vicinal._studies.deviate.experiment import DeviateOptions, measure_deviation_gains
+from vicinal._studies.deviate.trial import ExperimentSetup
 from vicinal.interface.strategies import STRATEGIES, Strategy, build, strategy_class
 from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods as Contract
 from vicinal.mechanisms.network._evaluation.judge import build_game_contracts
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
 from vicinal.node.utilities import Quadratic
-from vicinal.runner._deviate import experiment as lab
-from vicinal.runner._deviate.experiment import DeviateOptions, measure_deviation_gains
-from vicinal.runner._deviate.trial import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 SMALL = ["topology.agents=7"]

@@ -7,8 +7,8 @@ import pytest
 
 from tests.runner.deviate.declared import Order
 from tests.runner.deviate.formulas import FormulaGame, StatedLies, finish, limited, solitaire
-from vicinal.runner._deviate import coverage
-from vicinal.runner._deviate.domain_search import DomainSearch
+from vicinal._studies.deviate import coverage
+from vicinal._studies.deviate.domain_search import DomainSearch
 
 
 def assert_names(sentences, subject):

@@ -9,8 +9,8 @@ from annotated_types import Predicate
 
 import vicinal
 from tests.runner.deviate.formulas import TOLERANCE, FormulaGame, StatedLies, limited, solitaire
-from vicinal.runner._deviate import equilibria
-from vicinal.runner._deviate.cpu_limit import CutOff
+from vicinal._studies.deviate import equilibria
+from vicinal._studies.deviate.cpu_limit import CutOff
 
 Move = Literal["x", "y", "z"]
 PENNIES = {"xx": (1, 3), "xy": (3, 1), "yx": (3, 1), "yy": (1, 3)}

@@ -11,10 +11,10 @@ from numpy.testing import assert_equal
 from tests.runner.deviate.formulas import solitaire
 from tests.runner.deviate.test_search_numbers import Menu
 from tests.runner.show.figures.inspection import read_headline, read_legend, read_notes, read_ticks
+from vicinal._show.figures import canvas
+from vicinal._studies.deviate import experiment, figure, trial
+from vicinal._studies.deviate.play_figure import plot_plays
 from vicinal.interface.errors import format_name_list
-from vicinal.runner._deviate import experiment, figure, trial
-from vicinal.runner._deviate.play_figure import plot_plays
-from vicinal.runner._show.figures import canvas
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 CONVERGED = trial.TrialResult(True, "", 5, {}, {}, {}, 0.0, 0.0)

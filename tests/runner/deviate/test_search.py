@@ -10,9 +10,9 @@ import pytest
 import vicinal
 from tests.runner.deviate.first_price import FirstPrice
 from vicinal._cli.entry_point import main
+from vicinal._studies.deviate.input_search import search_false_inputs
 from vicinal.interface._input_changes import list_changes, vary_numbers
 from vicinal.mechanisms.convex._evaluation.false_inputs import value_of_vehicle_allowance
-from vicinal.runner._deviate.input_search import search_false_inputs
 from vicinal.topologies import load_scenario
 
 SIGMAS = {"ann": 15.0, "ben": 12.0, "cem": 13.0}

@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from tests.runner.deviate.formulas import FormulaGame, Prize, StatedLies, limited, load, solitaire
-from vicinal.runner._deviate.input_search import search_scenario
+from vicinal._studies.deviate.input_search import search_scenario
 
 
 def count_runs(findings):

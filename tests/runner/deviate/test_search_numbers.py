@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 
 from tests.runner.deviate.formulas import finish, load, solitaire
+from vicinal._studies.deviate import best_replies, equilibria, input_search
+from vicinal._studies.deviate.climb import Climb
+from vicinal._studies.deviate.coverage import find_rough_spot
+from vicinal._studies.deviate.domain_search import DomainSearch
+from vicinal._studies.deviate.input_trials import InputTrials
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
-from vicinal.runner._deviate import best_replies, equilibria, input_search
-from vicinal.runner._deviate.climb import Climb
-from vicinal.runner._deviate.coverage import find_rough_spot
-from vicinal.runner._deviate.domain_search import DomainSearch
-from vicinal.runner._deviate.input_trials import InputTrials
 
 TOLERANCE = 1e-3
 VALUES = {"a": 2.0, "b": 5.0, "c": 3.0}

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from vicinal._base.system.installation import install_command
 from vicinal._cli import doctor_command
+from vicinal._cli.doctor import machine_checks, software_checks
 from vicinal._cli.entry_point import main
-from vicinal.broker._system.installation import install_command
-from vicinal.runner._doctor import machine_checks, software_checks
+from vicinal.errors import UserError
 from vicinal.runner._launch.launchers import open_files
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -3,9 +3,9 @@
 from importlib import metadata
 from pathlib import Path
 
-from vicinal.broker._system.installation import install_command
-from vicinal.runner._doctor.diagnosis import Diagnosis
-from vicinal.runner._doctor.software_checks import check_packages
+from vicinal._base.system.installation import install_command
+from vicinal._cli.doctor.diagnosis import Diagnosis
+from vicinal._cli.doctor.software_checks import check_packages
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -8,10 +8,10 @@ from importlib import metadata
 import pytest
 
 import vicinal
+from vicinal._cli.doctor.machine_checks import check_embedded_broker
+from vicinal._cli.doctor.software_checks import check_packages
+from vicinal._results.record.run_files import directory
 from vicinal.broker.embedded import find_server
-from vicinal.runner._doctor.machine_checks import check_embedded_broker
-from vicinal.runner._doctor.software_checks import check_packages
-from vicinal.runner._record.run_files import directory
 
 
 def test_nothing_requires_the_wheel(monkeypatch):

@@ -4,10 +4,10 @@ import asyncio
 import contextlib
 from typing import NamedTuple
 
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.setup import parse_faults
+from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.agents import mqtt_broker
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.setup import parse_faults
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK, DISCONNECT = 2, 3, 4, 5, 6, 7, 9, 11, 14
 PINGRESP = 13

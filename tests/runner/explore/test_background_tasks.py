@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from vicinal import Failure, Simulation
-from vicinal.runner._explore.scheduling import loop
+from vicinal._explore.scheduling import loop
 
 ALONE = {"a": []}
 

@@ -10,8 +10,8 @@ import time
 import pytest
 
 from vicinal import Failure, Simulation, search
+from vicinal._explore.scheduling import loop as loop_module
 from vicinal.agents import Nondeterministic
-from vicinal.runner._explore.scheduling import loop as loop_module
 
 needs_poll = pytest.mark.skipif(
     sys.platform != "linux", reason="other systems lack poll, or answer otherwise"

@@ -8,9 +8,9 @@ import pytest
 
 from tests.runner.explore.test_strikes import PAIR, pinger
 from vicinal import Failure, Simulation, search
-from vicinal.runner._explore.interception import collector as collector_module
-from vicinal.runner._explore.interception.collector import SeededCollector
-from vicinal.runner._explore.scheduling.clock import VirtualClock
+from vicinal._explore.interception import collector as collector_module
+from vicinal._explore.interception.collector import SeededCollector
+from vicinal._explore.scheduling.clock import VirtualClock
 
 
 class FakeGc:
@@ -122,7 +122,7 @@ def test_shrinking_needs_no_full_collections(gc, monkeypatch):
             assert node.store["starts"] < 3
             await asyncio.sleep(9)
 
-    monkeypatch.setattr("vicinal.runner._explore.searching.shrinking._MIN_BUDGET", 3000)
+    monkeypatch.setattr("vicinal._explore.searching.shrinking._MIN_BUDGET", 3000)
     crashes = [{"kind": "crash", "at": at, "agents": ["a"]} for at in (1, 3)]
     with pytest.raises(Failure):
         search({"a": []}, agent, intercept=True, faults={"event": crashes})

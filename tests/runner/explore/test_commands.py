@@ -16,10 +16,10 @@ from tests.runner.explore import hosted_examples
 from vicinal import run
 from vicinal._cli.cut_command import cut_link
 from vicinal._cli.entry_point import main
+from vicinal._deploy.compose.project import ComposeOptions, write_project
+from vicinal._results.record.run_files.message_diagram import read_diagram
 from vicinal.broker import topics
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
 from vicinal.runner._launch.broker_users import create_agent_grant
-from vicinal.runner._record.run_files.message_diagram import read_diagram
 from vicinal.topologies import load_scenario
 
 ROOT = Path(__file__).parents[3]

@@ -12,10 +12,10 @@ import networkx as nx
 import pytest
 
 import vicinal
+from vicinal._explore import trace_page
+from vicinal._explore.reporting import trace as trace_module
+from vicinal._explore.reporting.trace import Trace
 from vicinal.agents import KeyValue, Operation, check_linearizable, linearizable
-from vicinal.runner._explore import trace_page
-from vicinal.runner._explore.reporting import trace as trace_module
-from vicinal.runner._explore.reporting.trace import Trace
 
 ROW = re.compile(r"  (?:Note over ([^:]+)|(\w+)(->>|-x|--\))(\w+)): ([\d.]+) (.*)")
 HISTORY = {"eventually": [linearizable(KeyValue())]}

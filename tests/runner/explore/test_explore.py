@@ -13,16 +13,16 @@ import vicinal
 from benchmarks.planted_bugs import PROTOCOLS
 from tests.runner.user_module import user_module as user_module
 from vicinal import Failure, Simulation, explore, search
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching.plans import FAULT_CLASSES, Planner
+from vicinal._explore.searching.seed_search import find_failing_run
+from vicinal._explore.searching.shrinking import _Shrinker
+from vicinal._explore.searching.step_kinds import StepClassifier
+from vicinal._explore.searching.strikes import StruckRun
+from vicinal._explore.setup import parse_faults
+from vicinal._explore.simulating.seeded_run import SeededRun
+from vicinal._show import progress_counter
 from vicinal.agents import Nondeterministic, Register, linearizable
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
-from vicinal.runner._explore.searching.seed_search import find_failing_run
-from vicinal.runner._explore.searching.shrinking import _Shrinker
-from vicinal.runner._explore.searching.step_kinds import StepClassifier
-from vicinal.runner._explore.searching.strikes import StruckRun
-from vicinal.runner._explore.setup import parse_faults
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
-from vicinal.runner._show import progress_counter
 
 PAIR = [("a", "b")]
 

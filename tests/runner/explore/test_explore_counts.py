@@ -11,13 +11,13 @@ import pytest
 from tests.runner.explore.test_shrinking import crash
 from tests.runner.explore.test_strikes import PAIR, pinger, rule
 from vicinal import Failure, explore
+from vicinal._explore import exploration
+from vicinal._explore.exploration_summary import add_explorations
+from vicinal._explore.search_defaults import SEARCH_DEFAULTS
+from vicinal._explore.searching import explorer, seed_pool
+from vicinal._explore.searching.plans import Plan, Planner
+from vicinal._show import progress_counter
 from vicinal.agents import Exploration, Nondeterministic, Register, Undecided, linearizable
-from vicinal.runner._explore import exploration
-from vicinal.runner._explore.exploration_summary import add_explorations
-from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
-from vicinal.runner._explore.searching import explorer, seed_pool
-from vicinal.runner._explore.searching.plans import Plan, Planner
-from vicinal.runner._show import progress_counter
 from vicinal.topologies.faults import FaultsSection
 
 ALONE = {"a": []}

@@ -11,12 +11,12 @@ import pytest
 
 from tests.runner.explore.test_explore import PAIR, list_messages, metronome, witness
 from vicinal import Failure, Simulation, explore
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching.plans import FAULT_CLASSES, Planner
+from vicinal._explore.searching.step_kinds import StepClassifier
+from vicinal._explore.searching.strikes import StruckRun
+from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.agents import Undecided
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
-from vicinal.runner._explore.searching.step_kinds import StepClassifier
-from vicinal.runner._explore.searching.strikes import StruckRun
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
 
 TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 

@@ -11,9 +11,9 @@ import pytest
 import vicinal
 from tests.runner.explore import group_examples as agents
 from vicinal import Simulation
-from vicinal.runner._deploy.compose.plan import generate_secret_files, plan_deployment
+from vicinal._deploy.compose.plan import generate_secret_files, plan_deployment
+from vicinal._results.record.run_files.final_reports import REPORTS_FILE
 from vicinal.runner._launch.hosts.host_groups import uses_local_delivery, warn_of_fallback
-from vicinal.runner._record.run_files.final_reports import REPORTS_FILE
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 EDGE = [("a", "b")]

@@ -10,6 +10,7 @@ import pytest
 
 from tests.harness.network import parts_of
 from tests.runner.explore import hosted_examples
+from vicinal._results.record.measurements.batch import decode_batch
 from vicinal.broker import codec, topics
 from vicinal.node._async import limits
 from vicinal.node._driver.states import GONE, JOINING, PLAYING
@@ -20,7 +21,6 @@ from vicinal.node._process.async_agents.hosted_agent import HostedAsyncAgent
 from vicinal.node._process.ticker import tick_agents_forever
 from vicinal.node._user_code.nodes import tell_nodes
 from vicinal.node.protocol.errors import AgentError
-from vicinal.runner._record.measurements.batch import decode_batch
 
 pytestmark = pytest.mark.asyncio
 

@@ -7,7 +7,7 @@ import networkx as nx
 import pytest
 
 import vicinal
-from vicinal.runner._record.run_files.message_diagram import read_diagram
+from vicinal._results.record.run_files.message_diagram import read_diagram
 
 OPTIONS = {"duration": 1, "faults": {"latency": 0.3}}
 

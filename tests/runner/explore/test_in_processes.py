@@ -5,7 +5,7 @@ import pytest
 
 from tests.runner.explore import hosted_examples as agents
 from vicinal import Failure, ScenarioError, Simulation, UserError, run
-from vicinal.runner.errors import RunFailed
+from vicinal.errors import RunFailed
 
 pytestmark = pytest.mark.processes
 EDGE = [("a", "b")]

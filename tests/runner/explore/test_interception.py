@@ -21,9 +21,9 @@ import vicinal
 from tests.runner.explore import udp_library
 from vicinal import Failure, Simulation, explore
 from vicinal._cli.entry_point import main
+from vicinal._explore.interception import stand_ins
+from vicinal._explore.interception.stand_ins import EPOCH
 from vicinal.agents import Nondeterministic
-from vicinal.runner._explore.interception import stand_ins
-from vicinal.runner._explore.interception.stand_ins import EPOCH
 
 PAIR = [("client", "server")]
 

@@ -6,9 +6,9 @@ import itertools
 import pytest
 
 from vicinal import Failure, explore
-from vicinal.runner._explore.searching import shrinking
-from vicinal.runner._explore.searching.explorer import Explorer
-from vicinal.runner._explore.searching.tactics import LateAfterRestart
+from vicinal._explore.searching import shrinking
+from vicinal._explore.searching.explorer import Explorer
+from vicinal._explore.searching.tactics import LateAfterRestart
 from vicinal.topologies.faults import event_end_time
 
 

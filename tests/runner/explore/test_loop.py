@@ -24,9 +24,9 @@ import pytest
 
 from tests.runner.explore.examples import STORM, counter, election, swim
 from vicinal import Failure, Simulation, search
+from vicinal._explore import incarnation
+from vicinal._explore.scheduling import loop, watchdog
 from vicinal.agents import Nondeterministic
-from vicinal.runner._explore import incarnation
-from vicinal.runner._explore.scheduling import loop, watchdog
 
 ROOT = Path(__file__).parents[3]
 PAIR = [("a", "b")]
@@ -126,7 +126,7 @@ def test_asyncio_behaves_as_on_a_real_loop():
 
 def test_only_one_module_uses_private_names_of_asyncio():
     private = re.compile(r"\basyncio(\.\w+)*\._[a-z]|\._log_traceback")
-    files = [path for folder in ("node", "vicinal/runner") for path in (ROOT / folder).rglob("*.py")]
+    files = [path for folder in ("node", "vicinal") for path in (ROOT / folder).rglob("*.py")]
     assert [path.name for path in files if private.search(path.read_text("utf-8"))] == [
         "asyncio_internals.py"
     ]

@@ -23,10 +23,10 @@ from tests.runner.explore.raw_mqtt import (
     text,
 )
 from vicinal import Failure, Simulation
+from vicinal._explore.mqtt.packets import parse_packet
+from vicinal._explore.mqtt.topic_filters import matches
+from vicinal._explore.mqtt.wire import Malformed
 from vicinal.agents import mqtt_broker
-from vicinal.runner._explore.mqtt.packets import parse_packet
-from vicinal.runner._explore.mqtt.topic_filters import matches
-from vicinal.runner._explore.mqtt.wire import Malformed
 
 WILL = Delivery("will", b"gone")
 CRASH_AT_5 = {"event": [{"kind": "crash", "at": 5, "agents": ["broker"], "down": 1}]}

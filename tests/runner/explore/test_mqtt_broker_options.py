@@ -69,7 +69,7 @@ def test_publish_sends_each_message_once_even_if_the_broker_is_down_at_its_time(
 )
 def test_a_wrong_entry_of_publish_is_named(publish, monkeypatch):
     if publish[0] == (1, "t", "x" * 100):  # the real limit is 256 MiB
-        monkeypatch.setattr("vicinal.runner._explore.interception.mqtt_server.MAX_BODY_BYTES", 100)
+        monkeypatch.setattr("vicinal._explore.interception.mqtt_server.MAX_BODY_BYTES", 100)
     with pytest.raises(Failure, match="publish: got"):
         simulate(lambda: asyncio.sleep(1), publish=publish)
 

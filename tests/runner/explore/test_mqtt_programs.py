@@ -11,8 +11,8 @@ from benchmarks import mqtt_programs
 from benchmarks.mqtt_programs import MISTAKES, PROGRAMS, explore_program
 from tests.docs.blocks import DOCS, blocks
 from vicinal import Failure, Simulation, explore
+from vicinal._explore.mqtt import narration
 from vicinal.agents import mqtt_broker
-from vicinal.runner._explore.mqtt import narration
 
 
 def simulate(program, *, host="broker", port=1883, duration=30, **options):

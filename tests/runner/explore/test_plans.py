@@ -7,18 +7,18 @@ import random
 
 import pytest
 
-from vicinal.broker._faults.virtual_links import REORDER_DELAY
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching.fault_tables import TableDrawer
-from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Planner
-from vicinal.runner._explore.searching.step_kinds import StepKind
-from vicinal.runner._explore.searching.tactics import (
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching.fault_tables import TableDrawer
+from vicinal._explore.searching.plans import FAULT_CLASSES, Planner
+from vicinal._explore.searching.step_kinds import StepKind
+from vicinal._explore.searching.tactics import (
     Ambush,
     LateAfterRestart,
     PermanentCrashes,
     SlowPhase,
     Stragglers,
 )
+from vicinal.broker._faults.virtual_links import REORDER_DELAY
 
 ALL = tuple(FAULT_CLASSES)
 COMPLETE = {"a": list("bcde"), "b": list("cde"), "c": list("de"), "d": ["e"]}

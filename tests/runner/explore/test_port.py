@@ -8,13 +8,13 @@ from types import MappingProxyType, SimpleNamespace
 import numpy as np
 import pytest
 
+from vicinal._explore.arguments import build_setup
 from vicinal.agents import Node
 from vicinal.broker import codec
 from vicinal.node._async import port as port_module
 from vicinal.node._async.port import Port, describe_flood
 from vicinal.node._async.store import MAX_STORE_BYTES
 from vicinal.node._user_code.nodes import unpack_keys
-from vicinal.runner._explore.arguments import build_setup
 
 
 async def agent(node):

@@ -11,10 +11,10 @@ import networkx as nx
 import pytest
 
 import vicinal
+from vicinal._explore.scheduling.clock import VirtualClock
 from vicinal.node._shared_state.changes import ChangeWatch
 from vicinal.node._shared_state.watch import SharedStateWatch
 from vicinal.runner._async_runs.recording import Recording
-from vicinal.runner._explore.scheduling.clock import VirtualClock
 
 YEAR = 365 * 86_400
 WAITING = []

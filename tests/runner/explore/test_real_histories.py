@@ -11,10 +11,10 @@ from tests.runner.explore import cached_register
 from tests.runner.explore.cached_register import consistent, register
 from vicinal import Failure
 from vicinal._cli.entry_point import main
+from vicinal._results.record.run_files.history_file import read_history, write_history
 from vicinal.agents import Snapshot
 from vicinal.node._async.history import CompleteHistory
 from vicinal.node._process.async_agents.history_log import HistoryLog, read_history_logs
-from vicinal.runner._record.run_files.history_file import read_history, write_history
 
 PAIR = [("client", "server")]
 SCENARIO = """

@@ -7,15 +7,15 @@ import numpy as np
 import pytest
 
 import vicinal
+from vicinal._base.notice import name_of
+from vicinal._explore.simulating.seeded_run import SeededRun
+from vicinal._results.judge.components import MembershipLog
+from vicinal._results.record.measurements.batch import decode_batch
+from vicinal._results.record.measurements.parquet import read_record
 from vicinal.node._driver.telemetry import TelemetryBuffer
-from vicinal.node._notice import name_of
 from vicinal.node._process.async_agents.reports import sample_number
 from vicinal.runner._async_runs import recording
 from vicinal.runner._async_runs.virtual_run import build_scenario_setup, run_async_agents_virtually
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
-from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._record.measurements.batch import decode_batch
-from vicinal.runner._record.measurements.parquet import read_record
 from vicinal.topologies import load_scenario
 
 TICK = 0.25  # so that many waits end exactly at a sample

@@ -6,10 +6,10 @@ import logging
 import pytest
 
 from vicinal import explore
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching import search_task, seed_pool
+from vicinal._explore.searching.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
 from vicinal.node._shared_state.comparison import VariableDigests
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching import search_task, seed_pool
-from vicinal.runner._explore.searching.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
 
 ANSWER = 1
 EXPECTED = 1

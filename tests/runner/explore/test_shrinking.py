@@ -7,11 +7,11 @@ import pytest
 
 from tests.runner.explore.test_search import find_failure
 from vicinal import Failure, Simulation
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching import shrinking
-from vicinal.runner._explore.searching.disturbances import list_disturbances
-from vicinal.runner._explore.setup import parse_faults
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching import shrinking
+from vicinal._explore.searching.disturbances import list_disturbances
+from vicinal._explore.setup import parse_faults
+from vicinal._explore.simulating.seeded_run import SeededRun
 
 PAIR = [("a", "b")]
 ALONE = {"a": []}

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from vicinal._explore.interception.segments import SEGMENT, Segment
+from vicinal._explore.searching.step_kinds import StepClassifier, StepKind
+from vicinal._explore.simulating.holds import list_words
 from vicinal.broker import codec
-from vicinal.runner._explore.interception.segments import SEGMENT, Segment
-from vicinal.runner._explore.searching.step_kinds import StepClassifier, StepKind
-from vicinal.runner._explore.simulating.holds import list_words
 
 Role = enum.Enum("Role", "FOLLOWER LEADER")
 

@@ -7,13 +7,13 @@ import random
 import pytest
 
 from tests.runner.explore.test_step_kinds import encode
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching.plans import Plan, Rule
+from vicinal._explore.searching.step_kinds import StepClassifier, StepKind
+from vicinal._explore.searching.strikes import StruckRun
+from vicinal._explore.simulating.links import INSTANT, LONGEST_DELAY
+from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.agents import Register, linearizable
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching.plans import Plan, Rule
-from vicinal.runner._explore.searching.step_kinds import StepClassifier, StepKind
-from vicinal.runner._explore.searching.strikes import StruckRun
-from vicinal.runner._explore.simulating.links import INSTANT, LONGEST_DELAY
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
 from vicinal.topologies.faults import FaultsSection, HoldEvent, event_end_time
 
 STAR = {"a": ["b", "c", "d"]}

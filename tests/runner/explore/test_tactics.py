@@ -6,7 +6,7 @@ import random
 import pytest
 
 from tests.runner.explore.test_plans import ALL, KINDS, create_planner
-from vicinal.runner._explore.searching.tactics import (
+from vicinal._explore.searching.tactics import (
     Ambush,
     LateAfterRestart,
     Outgoing,
@@ -15,7 +15,7 @@ from vicinal.runner._explore.searching.tactics import (
     Step,
     Stragglers,
 )
-from vicinal.runner._explore.simulating.links import LONGEST_DELAY
+from vicinal._explore.simulating.links import LONGEST_DELAY
 from vicinal.topologies.faults import PartitionEvent, PauseEvent, event_end_time
 
 UNTIL = 10

@@ -10,8 +10,8 @@ import socket
 import pytest
 
 from vicinal import Failure, Simulation, explore
-from vicinal.runner._explore.interception import collector
-from vicinal.runner._explore.searching.disturbances import list_disturbances
+from vicinal._explore.interception import collector
+from vicinal._explore.searching.disturbances import list_disturbances
 
 PAIR = [("client", "server")]
 

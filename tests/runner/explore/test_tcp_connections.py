@@ -5,9 +5,9 @@ import errno
 import pytest
 
 from tests.runner.explore.test_strikes import LATENCY, create_world, rule
-from vicinal.runner._explore.interception.segments import Segment
-from vicinal.runner._explore.interception.tcp_state import WINDOW_BYTES, TcpState
-from vicinal.runner._explore.simulating.seeded_run import SeededRun
+from vicinal._explore.interception.segments import Segment
+from vicinal._explore.interception.tcp_state import WINDOW_BYTES, TcpState
+from vicinal._explore.simulating.seeded_run import SeededRun
 
 HANDSHAKE = ["connect", "accept", "connected"]
 
@@ -246,7 +246,7 @@ def test_a_segment_that_overtakes_a_lost_one_is_marked(connect):
 
 
 def test_all_bytes_pass_a_lossy_link_as_long_as_it_makes_progress(connect, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._explore.interception.tcp._SEND_TIMEOUT", 5)
+    monkeypatch.setattr("vicinal._explore.interception.tcp._SEND_TIMEOUT", 5)
     link = connect(loss=0.5, wait=20)
     for number in range(60):
         link.write(bytes([number]))

@@ -8,11 +8,11 @@ import random
 import pytest
 
 from vicinal import Failure, Simulation, explore
+from vicinal._explore.arguments import build_setup
+from vicinal._explore.searching.plans import FAULT_CLASSES, Plan, Planner
+from vicinal._explore.searching.step_kinds import StepClassifier
+from vicinal._explore.searching.strikes import StruckRun
 from vicinal.agents import Nondeterministic
-from vicinal.runner._explore.arguments import build_setup
-from vicinal.runner._explore.searching.plans import FAULT_CLASSES, Plan, Planner
-from vicinal.runner._explore.searching.step_kinds import StepClassifier
-from vicinal.runner._explore.searching.strikes import StruckRun
 from vicinal.topologies.faults import FaultsSection
 
 GRAPH = {"tester": ["s0", "s1", "s2"], "s0": ["s1", "s2"]}

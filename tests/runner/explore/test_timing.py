@@ -8,9 +8,9 @@ import pytest
 
 from tests.runner.explore.test_strikes import PAIR, pinger
 from vicinal import Failure, Simulation
+from vicinal._explore import incarnation
+from vicinal._explore.scheduling.clock import VirtualClock
 from vicinal.node._async import port
-from vicinal.runner._explore import incarnation
-from vicinal.runner._explore.scheduling.clock import VirtualClock
 
 ALONE = {"a": []}
 HOLD = {"kind": "hold", "links": [["a", "b"]]}

@@ -9,8 +9,8 @@ import ssl
 import pytest
 
 from vicinal import Failure, Simulation, search
+from vicinal._explore.interception.tcp_state import WINDOW_BYTES, TcpState
 from vicinal.agents import Nondeterministic
-from vicinal.runner._explore.interception.tcp_state import WINDOW_BYTES, TcpState
 
 from .certificates import create_contexts
 

@@ -3,12 +3,12 @@
 import pytest
 
 from tests.runner.explore.test_step_kinds import encode
-from vicinal.runner._explore.reporting import folding
-from vicinal.runner._explore.reporting import trace as trace_module
-from vicinal.runner._explore.reporting.cause import Cause
-from vicinal.runner._explore.reporting.diagram import draw_diagram
-from vicinal.runner._explore.reporting.events import DELIVERED, LOST, TraceEvent, shorten
-from vicinal.runner._explore.reporting.trace import Trace
+from vicinal._explore.reporting import folding
+from vicinal._explore.reporting import trace as trace_module
+from vicinal._explore.reporting.cause import Cause
+from vicinal._explore.reporting.diagram import draw_diagram
+from vicinal._explore.reporting.events import DELIVERED, LOST, TraceEvent, shorten
+from vicinal._explore.reporting.trace import Trace
 
 NOTES = ("crash", "restart", "return", "drift")
 

@@ -8,8 +8,8 @@ import pytest
 
 from tests.runner.record.noting_agents import Vote
 from vicinal import Failure, Simulation, explore, search
-from vicinal.runner._explore import trace_page
-from vicinal.runner.errors import UserError
+from vicinal._explore import trace_page
+from vicinal.errors import UserError
 
 PAIR = [(0, 1)]
 Role = enum.Enum("Role", "LEADER")

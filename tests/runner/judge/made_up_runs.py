@@ -4,9 +4,9 @@ from functools import cache
 from typing import ClassVar
 
 from tests.runner.judge.altered_runs import PlayedRun
+from vicinal._results.judge.components import MembershipLog
 from vicinal.interface.checks import Check
 from vicinal.interface.mechanism import Mechanism
-from vicinal.runner._judge.components import MembershipLog
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 

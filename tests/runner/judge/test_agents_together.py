@@ -9,8 +9,8 @@ import pytest
 import vicinal
 from tests.runner.show.figures.inspection import read_title
 from vicinal._cli.entry_point import main
+from vicinal.errors import UserError
 from vicinal.mechanisms import Say
-from vicinal.runner.errors import UserError
 
 RING = nx.cycle_graph(4)
 LOCAL = {"lockstep": True}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
+from vicinal.errors import RunFailed
 from vicinal.runner._virtual.virtual_time import run_virtual
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies import load_scenario
 
 SMALL = ("topology.agents=5", "record.every=0")

@@ -4,7 +4,7 @@ import pytest
 
 import vicinal
 from tests.runner.small_problems import PAIR, Outbid, count_to_six
-from vicinal.runner._judge.attribute_hints import explain_attribute
+from vicinal._results.judge.attribute_hints import explain_attribute
 
 
 @pytest.mark.extended("runs a market")

@@ -15,10 +15,10 @@ import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
+from vicinal._results.judge.result import evaluate_with_mechanism
+from vicinal._show.outcome_text import format_outcome
 from vicinal.interface import plugins
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.runner._judge.result import evaluate_with_mechanism
-from vicinal.runner._show.outcome_text import format_outcome
 
 # These are yardsticks of the checks and the text of other values, which nobody takes for an answer.
 NO_ANSWER = re.compile("scale|tolerance|resolution|outcome_summary")
@@ -151,7 +151,7 @@ def build_problem(case, k):
 def solve(case, k):
     """Return the result, and the mechanism and the run that were judged."""
     graph, settings, _ = CASES[case]
-    module = "vicinal.runner._judge.result"
+    module = "vicinal._results.judge.result"
     with mock.patch(f"{module}.evaluate_with_mechanism", wraps=evaluate_with_mechanism) as evaluate:
         mechanism = {"name": case.split()[0], **settings}
         result = vicinal.run(graph, mechanism, **build_problem(case, k), lockstep=True, out=False)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from vicinal import run
-from vicinal.runner._judge.components import (
+from vicinal._results.judge.components import (
     components_from_reports,
     describe_report_conflict,
     describe_whole_network,
     valid_reports,
 )
-from vicinal.runner.errors import RunFailed
+from vicinal.errors import RunFailed
 
 RING = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")]
 

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal._base.notice import Notice
+from vicinal._results.judge.run_loading import load_recorded_run
+from vicinal._results.record.measurements.parquet import ChunkWriter, RecordError
+from vicinal._results.record.recording import lockstep_recorder
+from vicinal._results.record.run_files.stored_notices import read_stored_notice
 from vicinal.interface._record import select_rows
-from vicinal.node._notice import Notice
 from vicinal.runner._check.run_checks import check_stop_round, verify_run_directory
-from vicinal.runner._judge.run_loading import load_recorded_run
-from vicinal.runner._record.measurements.parquet import ChunkWriter, RecordError
-from vicinal.runner._record.recording import lockstep_recorder
-from vicinal.runner._record.run_files.stored_notices import read_stored_notice
 
 COUNTS = ("rounds_to_tolerance", "bytes_to_tolerance", "seconds_to_tolerance")
 QUIET = {"plot": False, "out": False, "warn": lambda notice: None}

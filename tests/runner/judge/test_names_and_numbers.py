@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal._results.judge.result_help import list_attribute_entries
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case
-from vicinal.runner._judge.result_help import list_attribute_entries
 
 # Amounts and money are in these units, so that a number which is divided by a price or a capacity differs.
 AMOUNT, MONEY = 3.0, 7.0

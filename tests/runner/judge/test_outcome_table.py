@@ -7,9 +7,7 @@ import pytest
 
 from tests.runner.judge.altered_runs import build_scenario, play_whole
 from tests.runner.judge.made_up_runs import Echo, make_up_run
-from vicinal.interface.legend import Quantity
-from vicinal.interface.outcome import Column, ColumnLayout, OutcomeSpec
-from vicinal.runner._judge.outcome_table import (
+from vicinal._results.judge.outcome_table import (
     UNMATCHED,
     build_outcome_table,
     compute_utilities,
@@ -17,8 +15,10 @@ from vicinal.runner._judge.outcome_table import (
     index_by_node,
     tabulate_quantities,
 )
-from vicinal.runner._judge.result import get_units
-from vicinal.runner._judge.units import Units, add_unit
+from vicinal._results.judge.result import get_units
+from vicinal._results.judge.units import Units, add_unit
+from vicinal.interface.legend import Quantity
+from vicinal.interface.outcome import Column, ColumnLayout, OutcomeSpec
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 MARKET = OutcomeSpec(payment=Column("tax"), extra=(Column("price"), Column("bid")))

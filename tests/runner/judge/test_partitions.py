@@ -4,9 +4,9 @@ import pytest
 
 import vicinal
 from tests.harness.network import Network
+from vicinal._results.record.run_files import final_reports
 from vicinal.interface.registry import protocol_of
 from vicinal.runner._check.run_checks import verify_run_directory as check
-from vicinal.runner._record.run_files import final_reports
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -1,8 +1,8 @@
 """Test the notices that a run gets before it starts."""
 
 from tests.runner.judge.made_up_runs import Echo, load
+from vicinal._results.judge.precheck import require_solvable
 from vicinal.interface.game import Precheck
-from vicinal.runner._judge.precheck import require_solvable
 
 
 class Remarking(Echo):

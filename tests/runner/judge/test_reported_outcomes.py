@@ -11,10 +11,10 @@ from pydantic import create_model
 
 import vicinal
 from tests.runner.judge.altered_runs import build_scenario, play, play_whole
+from vicinal._results.judge.components import MembershipLog
+from vicinal._results.judge.result import result_from_json
 from vicinal.interface import plugins
 from vicinal.mechanisms.goods._evaluation.checking import rebuilt_contracts
-from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._judge.result import result_from_json
 
 DISCOUNT = {"rounds": "tests.runner.judge.discounting:charge_less"}
 

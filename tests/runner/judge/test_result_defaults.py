@@ -6,8 +6,8 @@ import networkx as nx
 import pytest
 
 from tests.runner.judge.made_up_runs import report
-from vicinal.runner._judge.result_defaults import fill_report_defaults, fill_result_defaults
-from vicinal.runner.errors import UserError
+from vicinal._results.judge.result_defaults import fill_report_defaults, fill_result_defaults
+from vicinal.errors import UserError
 
 RING = nx.cycle_graph("abcde").to_directed()
 STATED = {"satisfied": False, "agents": 7, "diameter": 6, "play_rounds": 0}

@@ -6,7 +6,7 @@ import networkx as nx
 import pytest
 
 import vicinal
-from vicinal.runner._judge.verdict_summary import summarise_stored_verdict
+from vicinal._results.judge.verdict_summary import summarise_stored_verdict
 
 HUB = {"topology": {"links": "hub"}}
 PLAYERS = {

@@ -8,13 +8,13 @@ import pytest
 from tests.runner.judge.altered_runs import build_scenario
 from tests.runner.judge.made_up_runs import load, make_up_run, report
 from tests.runner.judge.verdict_subjects import Auction
+from vicinal._results.judge.components import MembershipLog
+from vicinal._results.judge.run_statistics import RunReports, compute_run_statistics
+from vicinal._results.judge.simulated_run import find_result_errors, find_tax_sum_errors, graph_diameter
+from vicinal.errors import RunFailed
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Allocation
 from vicinal.node.protocol import AgentConfig, lockstep
-from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._judge.run_statistics import RunReports, compute_run_statistics
-from vicinal.runner._judge.simulated_run import find_result_errors, find_tax_sum_errors, graph_diameter
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 # The hub x has left. That leaves a triangle, a path, and the agent g, which has no result.

@@ -8,16 +8,16 @@ import pytest
 from tests.runner.judge.altered_runs import build_scenario
 from tests.runner.judge.made_up_runs import Echo, load, make_up_run, report
 from tests.runner.records import build_record
-from vicinal.interface.checks import Check
-from vicinal.runner._judge.components import group_members, valid_reports
-from vicinal.runner._judge.shared_capacity import check_shared_capacity, measure_shared_capacity
-from vicinal.runner._judge.split_runs import (
+from vicinal._results.judge.components import group_members, valid_reports
+from vicinal._results.judge.shared_capacity import check_shared_capacity, measure_shared_capacity
+from vicinal._results.judge.split_runs import (
     add_checks_of_whole_network,
     check_each_component,
     find_agents_without_result,
     restrict_run_to_agents,
     restrict_scenario_to_agents,
 )
+from vicinal.interface.checks import Check
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 PATH = "ab bc cd"

@@ -3,10 +3,10 @@
 import json
 
 import vicinal
-from vicinal.runner._judge.result import evaluate_reports, result_from_json
-from vicinal.runner._judge.run_statistics import RunReports
-from vicinal.runner._record.run_files import final_reports
-from vicinal.runner._show.result_table import result_sections
+from vicinal._results.judge.result import evaluate_reports, result_from_json
+from vicinal._results.judge.run_statistics import RunReports
+from vicinal._results.record.run_files import final_reports
+from vicinal._show.result_table import result_sections
 from vicinal.topologies import load_scenario
 
 

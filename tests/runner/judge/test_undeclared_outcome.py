@@ -1,7 +1,7 @@
 """Test the evaluation of a mechanism that declares no outcome."""
 
+from vicinal._results.judge.result import evaluate_with_mechanism
 from vicinal.interface.mechanism import Mechanism
-from vicinal.runner._judge.result import evaluate_with_mechanism
 
 
 class Undeclared(Mechanism):

@@ -17,9 +17,9 @@ from tests.runner.judge import verdict_subjects as subjects
 from tests.runner.judge.verdict_subjects import all_ok, all_return_42, answer, greet, store
 from vicinal import Simulation, agents, explore, search
 from vicinal._cli import entry_point
+from vicinal._show.page.gallery import _summarise_run
 from vicinal.agents import Operation, Register, linearizable
 from vicinal.mechanisms import testing as kit
-from vicinal.runner._show.page.gallery import _summarise_run
 
 pytestmark = pytest.mark.vicinal_unchecked
 

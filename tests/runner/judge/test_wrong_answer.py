@@ -7,11 +7,11 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._judge.verdict_summary import summarise_stored_verdict, summarise_verdict
-from vicinal.runner._show.outcome_summary import summarise_amounts
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner._show.result_table import result_sections
+from vicinal._results.judge.verdict_summary import summarise_stored_verdict, summarise_verdict
+from vicinal._show.outcome_summary import summarise_amounts
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
+from vicinal._show.result_table import result_sections
 
 
 def echo(config):

@@ -48,7 +48,7 @@ class Process:
         module = self.command[self.command.index("-m") + 1] if "-m" in self.command else ""
         return {
             "vicinal.node": "node",
-            "vicinal.runner._record.recording.recorder": "recorder",
+            "vicinal._results.record.recording.recorder": "recorder",
             "vicinal": "runner",
         }.get(module, "other")
 

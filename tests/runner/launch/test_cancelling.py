@@ -48,7 +48,7 @@ MOMENTS = {
 # Timeouts after which the runner kills the processes that it is waiting for.
 LIMITS = (
     "vicinal.runner._launch.hosts.host_processes.LEAVE_TIMEOUT",
-    "vicinal.runner._record.recording.recorder_process.STOP_TIMEOUT",
+    "vicinal._results.record.recording.recorder_process.STOP_TIMEOUT",
     "vicinal.runner._launch.broker_run.EXIT_TIMEOUT",
 )
 

@@ -10,9 +10,9 @@ import pytest
 from tests.runner.launch.live import Live, outcome
 from vicinal import run_async
 from vicinal._cli import entry_point
+from vicinal._results.record.journal.events import RunEventLog
 from vicinal.node._process import standalone
 from vicinal.runner._launch.faults import link_cuts
-from vicinal.runner._record.journal.events import RunEventLog
 
 
 @pytest.mark.extended("starts real processes")

@@ -18,11 +18,11 @@ from tests.runner.launch.commands import ENDLESS, NO_PLOT
 from tests.runner.launch.live import Live, outcome
 from vicinal import RunFailed, run_async
 from vicinal._cli import entry_point
+from vicinal._results.record.measurements import parquet as record
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.runner._launch import broker_run
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
-from vicinal.runner._record.measurements import parquet as record
 from vicinal.topologies import load_scenario
 
 EVERYBODY = {"fork_server": 1, "host": 9, "guard": 1, "broker": 1, "recorder": 1}

@@ -42,4 +42,5 @@ def test_agent_imports_only_what_it_needs():
         modules & {"networkx", "pydantic", "pyarrow", "rich", "matplotlib", "scipy", "aiomqtt", "paho"}
         == set()
     )
-    assert modules & {"topologies", "runner"} == set()
+    central = {"topologies", "_caller", "_results", "_show", "_explore", "runner", "_deploy", "_studies"}
+    assert modules & central == set()

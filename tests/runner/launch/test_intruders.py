@@ -12,6 +12,9 @@ import pytest
 
 from tests.runner.launch.live import Live, outcome
 from tests.runner.launch.table import WAIT
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
+from vicinal._results.record.measurements import parquet as record
 from vicinal.broker import codec, topics
 from vicinal.broker.access import Grant
 from vicinal.broker.embedded import EmbeddedBroker
@@ -24,10 +27,7 @@ from vicinal.node._driver.states import GONE
 from vicinal.node._process.dispatcher import Dispatcher
 from vicinal.node._process.host import TIMER_INTERVAL
 from vicinal.node.protocol.errors import DuplicateAgent
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._launch.hosts.host_processes import HostProcesses
-from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
 

@@ -13,8 +13,8 @@ from tests.runner.deploy.conftest import mosquitto  # noqa: F401  # a fixture
 from tests.runner.deploy.deployment import Deployment
 from tests.runner.launch import late_crash
 from vicinal._cli.entry_point import main
-from vicinal.runner._deploy import observe
-from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal._deploy import observe
+from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.runner._launch import broker_run
 from vicinal.runner._launch.stall_timer import StallTimer
 from vicinal.topologies import load_scenario

@@ -11,8 +11,8 @@ import pytest
 from tests.runner.launch.live import Live, Spy
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from vicinal import run
+from vicinal.errors import UserError
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
-from vicinal.runner.errors import UserError
 
 RING = 'topology={nodes=["a","b","c","d","e","f"], edges=[["a","b"],["b","c"],["c","d"],["d","e"],["e","f"],["f","a"]]}'  # noqa: E501
 SIX = (RING, "environment.capacities=[6.0]", 'recovery={on_down="continue", grace=1.5}')

@@ -10,13 +10,13 @@ import pytest
 from tests.runner.launch.commands import NO_PLOT
 from tests.runner.launch.live import Live, outcome
 from vicinal import run, run_async
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
+from vicinal._results.record.measurements import parquet as record
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.protocol import lockstep
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
-from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
 

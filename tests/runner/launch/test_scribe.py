@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.runner.launch import table
+from vicinal._base.notice import name_of
+from vicinal._results.record.recording.failed_record import has_failed_record
+from vicinal._results.record.recording.recorder_process import RecorderProcess
+from vicinal._results.record.run_files.stored_notices import restore_cases
 from vicinal.broker.access import recorder_grant
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address
-from vicinal.node._notice import name_of
-from vicinal.runner._record.recording.failed_record import has_failed_record
-from vicinal.runner._record.recording.recorder_process import RecorderProcess
-from vicinal.runner._record.run_files.stored_notices import restore_cases
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -92,7 +92,7 @@ async def test_recorder_whose_end_is_not_waited_for_is_ended(silent, tmp_path):
 
 
 async def test_recorder_that_never_gets_ready_is_reported_late_and_then_empty(silent, tmp_path, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._record.recording.recorder_process.READY_TIMEOUT", 0.1)
+    monkeypatch.setattr("vicinal._results.record.recording.recorder_process.READY_TIMEOUT", 0.1)
     warnings: list[str] = []
     mine = scribe(silent, tmp_path, warnings)
     async with asyncio.timeout(table.WAIT):
@@ -104,7 +104,7 @@ async def test_recorder_that_never_gets_ready_is_reported_late_and_then_empty(si
 
 @pytest.mark.extended("starts real processes")
 async def test_agents_resend_what_a_late_recorder_missed(tmp_path, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._record.recording.recorder_process.READY_TIMEOUT", 0.0)
+    monkeypatch.setattr("vicinal._results.record.recording.recorder_process.READY_TIMEOUT", 0.0)
     grant = recorder_grant("r")
     warnings: list[str] = []
     listens = asyncio.Event()

@@ -12,8 +12,8 @@ import pytest
 from tests.runner.launch.commands import NO_PLOT
 from tests.runner.user_run import write
 from vicinal import RunFailed, run_async
-from vicinal.runner._record.measurements import parquet as record
-from vicinal.runner._record.recording.recorder_process import RecorderProcess
+from vicinal._results.record.measurements import parquet as record
+from vicinal._results.record.recording.recorder_process import RecorderProcess
 
 
 @pytest.mark.extended("starts real processes")

@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from vicinal._results.record.measurements.parquet import read_record
 from vicinal.runner._modes.engines import RunObservers, run_in_this_process
-from vicinal.runner._record.measurements.parquet import read_record
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 ROUNDS = {"name": "protocol", "agent": "tests.runner.sweep.training:descend", "rules": {"factor": 0.5}}

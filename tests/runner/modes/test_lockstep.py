@@ -9,11 +9,11 @@ import json
 import pytest
 
 from vicinal import run
+from vicinal._results.record.measurements import parquet as record
+from vicinal.errors import RunFailed, UserError
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
-from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.runner.api import LOCKSTEP_FROM, Options, _uses_lockstep
-from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("summary-tree-31", "erdos-renyi-31", "consensus-flow-tree-31", "directed-8", "public-er-31")

@@ -2,9 +2,9 @@
 
 import pytest
 
+from vicinal._caller.request.load_scenario import load_user_scenario
+from vicinal.errors import UserError
 from vicinal.runner import api
-from vicinal.runner._request.load_scenario import load_user_scenario
-from vicinal.runner.errors import UserError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 ROUNDS = {"name": "protocol", "agent": "tests.interface.gossiping:halve"}

@@ -4,9 +4,9 @@ import pytest
 
 from tests.runner.pytest_plugin.detector import RULES, detector
 from vicinal import run
+from vicinal._studies.simulate.run_cases import run_seed
 from vicinal.interface.errors import ScenarioError
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._simulate.run_cases import run_seed
 from vicinal.topologies import load_scenario
 
 PATH = [("a", "b"), ("b", "c")]

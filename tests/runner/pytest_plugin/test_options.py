@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
+from vicinal._explore.search_defaults import SEARCH_DEFAULTS
 from vicinal.runner import pytest_plugin
-from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
 
 NOTICES = """
 import logging, pytest
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 from vicinal.node.protocol._evidence import log_unchecked
 
 say = logging.getLogger("vicinal").warning
@@ -33,7 +33,7 @@ def test_unexpected(doubtful): pass
 def test_intended(doubtful): pass
 """
 DEFAULTS = """
-from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
+from vicinal._explore.search_defaults import SEARCH_DEFAULTS
 
 def test_defaults(): print("defaults:", SEARCH_DEFAULTS.seed, SEARCH_DEFAULTS.seconds)
 """
@@ -111,7 +111,7 @@ def test_the_marker_is_registered(run_pytest):
 
 OTHER_NOTICES = """
 import logging, pytest
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 
 say = logging.getLogger("vicinal").warning
 

@@ -10,12 +10,12 @@ import pytest
 from tests.harness.network import parts_of
 from vicinal.broker import codec, topics
 from vicinal.broker.virtual import Stalled
+from vicinal.errors import RunFailed
 from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.in_rounds import in_rounds
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.runner._virtual.virtual_time import run_virtual
-from vicinal.runner.errors import RunFailed
 
 PATH = [("a", "b"), ("b", "c")]
 CASES = [

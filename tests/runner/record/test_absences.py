@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from vicinal.runner._record.journal.absences import POLL_SECONDS, AbsenceLog
-from vicinal.runner._record.journal.events import read_events
+from vicinal._results.record.journal.absences import POLL_SECONDS, AbsenceLog
+from vicinal._results.record.journal.events import read_events
 
 
 @pytest.fixture

@@ -11,8 +11,8 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from vicinal.runner._record.measurements.batch import TelemetryBatch
-from vicinal.runner._record.recording.acknowledgements import MAX_STREAMS, AcknowledgedRows
+from vicinal._results.record.measurements.batch import TelemetryBatch
+from vicinal._results.record.recording.acknowledgements import MAX_STREAMS, AcknowledgedRows
 
 
 def batch(first, count, last=False, **other):

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.runner.record.payloads import payload
+from vicinal._results.record.measurements.batch import decode_batch
+from vicinal._results.record.measurements.estimate_targets import EstimateTargets
 from vicinal.broker.codec import Malformed, pack
-from vicinal.runner._record.measurements.batch import decode_batch
-from vicinal.runner._record.measurements.estimate_targets import EstimateTargets
 
 
 def test_batch_round_trips_through_the_codec():

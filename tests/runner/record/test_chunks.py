@@ -9,10 +9,10 @@ import numpy as np
 import pyarrow.parquet as pq
 import pytest
 
-from vicinal.runner._record.measurements import arrow, chunks, parquet
-from vicinal.runner._record.measurements.batch import TelemetryBatch
-from vicinal.runner._record.measurements.chunks import Chunk, ChunkJoiner
-from vicinal.runner._record.measurements.parquet import ChunkWriter, merge_chunks, read_record
+from vicinal._results.record.measurements import arrow, chunks, parquet
+from vicinal._results.record.measurements.batch import TelemetryBatch
+from vicinal._results.record.measurements.chunks import Chunk, ChunkJoiner
+from vicinal._results.record.measurements.parquet import ChunkWriter, merge_chunks, read_record
 
 
 class Killed(BaseException):
@@ -64,7 +64,7 @@ def test_joined_files_hold_each_row_once_in_its_order(tmp_path, early_joins):
 
 
 @pytest.mark.parametrize(
-    "step", ["os.fsync", "vicinal.runner._record.measurements.chunks.remove_replaced_chunks"]
+    "step", ["os.fsync", "vicinal._results.record.measurements.chunks.remove_replaced_chunks"]
 )
 def test_a_kill_during_a_join_loses_and_doubles_nothing(tmp_path, early_joins, monkeypatch, step):
     def kill(*_):

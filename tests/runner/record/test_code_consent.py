@@ -6,8 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from vicinal.runner._record.run_files.code_consent import confirm_stored_code, stored_code_policy
-from vicinal.runner.errors import UserError
+from vicinal._results.record.run_files.code_consent import confirm_stored_code, stored_code_policy
+from vicinal.errors import UserError
 
 
 def test_the_files_with_code_are_named_once(tmp_path, capsys):

@@ -5,8 +5,8 @@ import pyarrow.parquet as pq
 import pytest
 
 from tests.costs import read_costs
-from vicinal.runner._record.measurements.costs import read_total_costs, write_costs_by_agent
-from vicinal.runner.errors import UserError
+from vicinal._results.record.measurements.costs import read_total_costs, write_costs_by_agent
+from vicinal.errors import UserError
 
 ROWS = {"b": [(1, 2, 30), (0, 2, 20)], "a": [0, 1, 5, 3, 1, 7], "silent": []}
 
@@ -61,7 +61,7 @@ def test_a_data_file_of_the_user_with_the_same_name_is_neither_read_nor_replaced
 
 
 def test_costs_are_written_and_summed_in_pieces(tmp_path, monkeypatch):
-    monkeypatch.setattr("vicinal.runner._record.measurements.costs._PIECE_ROWS", 2)
+    monkeypatch.setattr("vicinal._results.record.measurements.costs._PIECE_ROWS", 2)
     rows = {"a": [[0, 1, 9]], "b": [[0, 2, 18], [1, 2, 4]], "c": [], "d": [[1, 1, 5], [2, 1, 7]]}
     write_costs_by_agent(tmp_path, ((agent, np.array(own)) for agent, own in rows.items()))
     whole = read_costs(tmp_path)

@@ -10,12 +10,12 @@ import pytest
 
 import vicinal
 from tests.costs import read_costs
+from vicinal._results.record.measurements import costs
+from vicinal._results.record.recording.send_logs import save_logged_costs, take_reported_logs
+from vicinal._results.record.recording.temporary_record import TemporaryRecord
 from vicinal.node._process.agent_reports import add_send_log
 from vicinal.node.protocol import AgentConfig, _cost_spans
 from vicinal.node.protocol._send_log import SendLog
-from vicinal.runner._record.measurements import costs
-from vicinal.runner._record.recording.send_logs import save_logged_costs, take_reported_logs
-from vicinal.runner._record.recording.temporary_record import TemporaryRecord
 
 PIECE_ROWS = 2000
 CONFIG = replace(AgentConfig("a", "run", (), (), {}, {}), _is_user_protocol=True)

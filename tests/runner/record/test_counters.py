@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from vicinal import run
-from vicinal.runner._record.recording.counters import IncarnationCounters
+from vicinal._results.record.recording.counters import IncarnationCounters
 
 
 def account(life, *, sent=0, rejected=None, first=None, heard=None, **other):

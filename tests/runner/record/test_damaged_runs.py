@@ -9,8 +9,8 @@ import pytest
 import vicinal
 from tests.runner import notice_sources
 from vicinal._cli.entry_point import main
+from vicinal._results.record.measurements.costs import read_total_costs
 from vicinal.runner._check.run_checks import verify_run_directory
-from vicinal.runner._record.measurements.costs import read_total_costs
 
 PROBLEM = {
     "source": [("a", "b")],

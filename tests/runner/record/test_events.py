@@ -2,16 +2,16 @@
 
 import pytest
 
-from vicinal.runner._record.journal import events
-from vicinal.runner._record.journal.events import RunEventLog, read_events
-from vicinal.runner._record.run_files.message_diagram import (
+from vicinal._results.record.journal import events
+from vicinal._results.record.journal.events import RunEventLog, read_events
+from vicinal._results.record.run_files.message_diagram import (
     SHOWN_EVENTS,
     AsyncRunFailed,
     merge_deliveries,
     read_diagram,
     write_diagram,
 )
-from vicinal.runner._record.run_files.timeline import write_virtual_start
+from vicinal._results.record.run_files.timeline import write_virtual_start
 from vicinal.topologies.faults import CrashEvent, LeaveEvent, LinkCutEvent
 
 

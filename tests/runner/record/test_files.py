@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.broker._system.atomic_files import replace_atomically
-from vicinal.runner._record.run_files.files import read_json
-from vicinal.runner.errors import UserError
+from vicinal._base.system.atomic_files import replace_atomically
+from vicinal._results.record.run_files.files import read_json
+from vicinal.errors import UserError
 
 
 def test_file_replaces_the_target_only_when_complete(tmp_path):

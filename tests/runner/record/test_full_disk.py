@@ -7,12 +7,12 @@ import sys
 import numpy as np
 import pytest
 
-from vicinal.runner._record.run_files.directory import write_json
+from vicinal._results.record.run_files.directory import write_json
 
 PROGRAM = """
 import resource, sys, vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 sys.dont_write_bytecode = True  # the limit would truncate Python's own cache files
 usual = resource.getrlimit(resource.RLIMIT_FSIZE)

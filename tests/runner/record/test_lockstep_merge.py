@@ -14,10 +14,10 @@ import pytest
 
 import vicinal
 from tests.runner.records import build_record, rows_of
+from vicinal._results.record.measurements import arrow, chunks, downsampling, parquet
+from vicinal._results.record.recording import lockstep_recorder
 from vicinal.mechanisms.consensus._protocol import vectorised
 from vicinal.mechanisms.consensus.mechanism import Consensus
-from vicinal.runner._record.measurements import arrow, chunks, downsampling, parquet
-from vicinal.runner._record.recording import lockstep_recorder
 
 ACCELERATED = {"name": "consensus", "primitive": "metropolis", "accelerate": True}
 RATIO = {"name": "consensus", "primitive": "ratio"}

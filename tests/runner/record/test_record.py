@@ -17,22 +17,22 @@ import pyarrow.parquet as pq
 import pytest
 
 from tests.runner.record.payloads import payload
-from vicinal.broker import topics
-from vicinal.broker.access import agent_grant, recorder_grant
-from vicinal.broker.embedded import EmbeddedBroker
-from vicinal.broker.mqtt import make_transport
-from vicinal.broker.transport import Address, BrokerUnreachable, Transport
-from vicinal.runner._record.measurements import parquet as module
-from vicinal.runner._record.measurements.batch import TelemetryBatch
-from vicinal.runner._record.measurements.parquet import (
+from vicinal._results.record.measurements import parquet as module
+from vicinal._results.record.measurements.batch import TelemetryBatch
+from vicinal._results.record.measurements.parquet import (
     SCHEMA,
     ChunkWriter,
     RecordError,
     merge_chunks,
     read_record,
 )
-from vicinal.runner._record.recording import recorder as recorder_module
-from vicinal.runner._record.recording.recorder import RecorderConfig, TelemetryRecorder, record_telemetry
+from vicinal._results.record.recording import recorder as recorder_module
+from vicinal._results.record.recording.recorder import RecorderConfig, TelemetryRecorder, record_telemetry
+from vicinal.broker import topics
+from vicinal.broker.access import agent_grant, recorder_grant
+from vicinal.broker.embedded import EmbeddedBroker
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.transport import Address, BrokerUnreachable, Transport
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -493,7 +493,7 @@ async def test_the_process_refuses_a_configuration_it_cannot_read():
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",
-        "vicinal.runner._record.recording.recorder",
+        "vicinal._results.record.recording.recorder",
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
     )
@@ -521,7 +521,7 @@ async def recording(directory: Path) -> AsyncIterator[tuple[asyncio.subprocess.P
         )
         process = await asyncio.create_subprocess_exec(
             sys.executable,
-            *("-m", "vicinal.runner._record.recording.recorder"),
+            *("-m", "vicinal._results.record.recording.recorder"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             start_new_session=True,

@@ -7,13 +7,13 @@ from types import SimpleNamespace
 import pytest
 
 from tests.costs import read_costs
+from vicinal._results.record.recording.send_logs import take_reported_logs
+from vicinal._results.record.run_files.final_reports import read_final_reports, write_final_reports
+from vicinal._results.record.run_files.history_file import read_history, read_history_if_kept, write_history
 from vicinal.broker import codec
+from vicinal.errors import UserError
 from vicinal.node.protocol import AgentConfig
 from vicinal.node.protocol._send_log import SendLog
-from vicinal.runner._record.recording.send_logs import take_reported_logs
-from vicinal.runner._record.run_files.final_reports import read_final_reports, write_final_reports
-from vicinal.runner._record.run_files.history_file import read_history, read_history_if_kept, write_history
-from vicinal.runner.errors import UserError
 
 
 def report(agent, **other):

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from vicinal.runner._record.run_files.run_folder import is_run_directory, resolve_newest_run
+from vicinal._results.record.run_files.run_folder import is_run_directory, resolve_newest_run
 
 
 def make_run(folder, seconds):

@@ -5,10 +5,10 @@ import pickle
 import pytest
 
 import vicinal
-from vicinal.node._notice import case_of, reword, with_name
+from vicinal._base.notice import case_of, reword, with_name
+from vicinal._results.judge.verdict_summary import VerdictSummary
+from vicinal._results.record.run_files.stored_notices import read_stored_notice
 from vicinal.node.protocol._evidence import describe_gap
-from vicinal.runner._judge.verdict_summary import VerdictSummary
-from vicinal.runner._record.run_files.stored_notices import read_stored_notice
 
 
 def be_silent(config):

@@ -10,12 +10,12 @@ import pytest
 import vicinal
 from tests.runner.record.noting_agents import GRAPH, list_rows, note_rounds
 from vicinal._cli.entry_point import main
+from vicinal._results.record.journal.run_trace import RunTrace
+from vicinal._results.record.journal.trace_file import append_trace
+from vicinal._results.record.run_files.stored_code import load_for_display
+from vicinal.errors import UserError
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._async.async_tracer import AsyncTracer
-from vicinal.runner._record.journal.run_trace import RunTrace
-from vicinal.runner._record.journal.trace_file import append_trace
-from vicinal.runner._record.run_files.stored_code import load_for_display
-from vicinal.runner.errors import UserError
 
 PROBLEM = {"agent": note_rounds, "rules": {"rounds": 8}}
 COLUMNS = ("round", "sender", "receiver", "kind", "body", "epoch")

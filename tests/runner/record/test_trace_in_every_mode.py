@@ -17,8 +17,8 @@ from tests.runner.record.noting_agents import (
     note_until_settled,
 )
 from vicinal import Simulation
-from vicinal.runner._record.journal.run_trace import RunTrace
-from vicinal.runner._record.run_files.stored_code import load_for_display
+from vicinal._results.record.journal.run_trace import RunTrace
+from vicinal._results.record.run_files.stored_code import load_for_display
 
 IN_PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts processes")]
 LOSSY = {"loss": 0.2, "duplicate": 0.2}

@@ -9,8 +9,8 @@ import numpy as np
 import pytest
 
 import vicinal
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
 
 MODES = [
     pytest.param({"lockstep": True}, id="lockstep"),

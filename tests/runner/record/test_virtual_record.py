@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.harness.network import parts_of
+from vicinal._results.record.measurements import parquet as record
 from vicinal.node.consensus.ratio import ratio
-from vicinal.runner._record.measurements import parquet as record
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies.faults import FaultsSection
 

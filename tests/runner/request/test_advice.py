@@ -13,10 +13,10 @@ import pandas as pd
 import pytest
 
 import vicinal
+from vicinal._base.spelling import choose_spelling, inherit_spelling, spell_options_as_flags
+from vicinal._caller.request.advised_keys import explain_advised_key
 from vicinal._cli.entry_point import main
-from vicinal.broker._spelling import choose_spelling, inherit_spelling, spell_options_as_flags
-from vicinal.runner._request.advised_keys import explain_advised_key
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError
 
 PAIR = [(0, 1)]

@@ -10,8 +10,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal.errors import RunFailed
 from vicinal.mechanisms.testing import check_scenario
-from vicinal.runner.errors import RunFailed
 
 PAIR = [(0, 1)]
 PATH = [(0, 1), (1, 2)]

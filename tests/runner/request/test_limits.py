@@ -8,14 +8,14 @@ import pytest
 
 import vicinal
 from benchmarks import wide
+from vicinal._base.system import memory
+from vicinal._caller.request import limits as _limits
 from vicinal._cli.entry_point import main
-from vicinal.broker._system import memory
+from vicinal._deploy.compose.memory_limits import MemoryLimits, compute_memory_limits
+from vicinal.errors import RunFailed, UserError
 from vicinal.mechanisms import Footprint
 from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
 from vicinal.runner import api
-from vicinal.runner._deploy.compose.memory_limits import MemoryLimits, compute_memory_limits
-from vicinal.runner._request import limits as _limits
-from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario, scenario
 from vicinal.topologies._files import graph_tables
 from vicinal.topologies._files.graph_data import UnreadableFile

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from vicinal.broker._system.memory import MemoryLimit
+from vicinal._base.system.memory import MemoryLimit
+from vicinal._caller.request import limits as _limits
+from vicinal._caller.request.limits import ExecutionMode
 from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
-from vicinal.runner._request import limits as _limits
-from vicinal.runner._request.limits import ExecutionMode
 from vicinal.runner.api import Options
 from vicinal.topologies import load_scenario
 from vicinal.topologies._loading import sizes

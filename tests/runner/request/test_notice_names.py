@@ -15,11 +15,11 @@ import scipy.io
 
 import vicinal
 from tests.package import list_source_files
+from vicinal._base.notice import NOTICE_NAMES, Notice
+from vicinal._caller.request.notices import log_notice
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
-from vicinal.node._notice import NOTICE_NAMES, Notice
 from vicinal.runner._modes import unrecorded_run as _unrecorded_run
-from vicinal.runner._request.notices import log_notice
 from vicinal.topologies import ScenarioError, load_scenario
 
 ISLANDS = [("a", "b"), ("c", "d")]

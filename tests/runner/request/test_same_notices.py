@@ -4,10 +4,10 @@ import pytest
 
 import vicinal
 from tests.runner import notice_sources
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner._sweep.running.cell import NOTICES_KEY
-from vicinal.runner._sweep.storing.row_notices import repeat_run_notices
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
+from vicinal._studies.sweep.running.cell import NOTICES_KEY
+from vicinal._studies.sweep.storing.row_notices import repeat_run_notices
 
 PATH = [("a", "b"), ("b", "c")]
 PRIVATE = {"a": 1.0, "b": 2.0, "c": 3.0}

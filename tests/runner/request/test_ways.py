@@ -8,11 +8,11 @@ import networkx as nx
 import pytest
 
 import vicinal
+from vicinal._caller.request import keywords
+from vicinal._caller.request.ways import explain_keyword, list_named_parameters
+from vicinal._deploy.compose.hand_out import ComposeKeywords
+from vicinal._studies.sweep.keywords import SweepKeywords
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
-from vicinal.runner._deploy.compose.hand_out import ComposeKeywords
-from vicinal.runner._request import keywords
-from vicinal.runner._request.ways import explain_keyword, list_named_parameters
-from vicinal.runner._sweep.keywords import SweepKeywords
 
 PAIR = [(0, 1)]
 BIDS = {0: 3.0, 1: 2.0}

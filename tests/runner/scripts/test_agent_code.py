@@ -6,18 +6,18 @@ from pathlib import Path
 import pytest
 
 from tests.runner.user_module import user_module as user_module
-from vicinal.interface import plugins
-from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._sweep.planning.grid_functions import NamedGrid
-from vicinal.runner._sweep.running.worker_code import DIFFERENCES_KEY, WorkerCode
-from vicinal.runner._user_code.edited_files import list_module_digests, warn_of_edits
-from vicinal.runner._user_code.user_state import (
+from vicinal._caller.scripts.copying import copy_script_code
+from vicinal._caller.user_code.edited_files import list_module_digests, warn_of_edits
+from vicinal._caller.user_code.user_state import (
     copy_agent_code,
     digest_agent_variables,
     list_scenario_agent_code,
     watch_shared_state,
 )
-from vicinal.runner.errors import UserError
+from vicinal._studies.sweep.planning.grid_functions import NamedGrid
+from vicinal._studies.sweep.running.worker_code import DIFFERENCES_KEY, WorkerCode
+from vicinal.errors import UserError
+from vicinal.interface import plugins
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -139,7 +139,7 @@ def test_an_edit_during_a_run_matters_only_for_files_that_may_still_be_read(user
     ],
 )
 def test_only_the_variable_that_cannot_be_copied_is_named(script, monkeypatch, top, reason):
-    monkeypatch.setattr("vicinal.runner._scripts.pickler.MAX_COPY_BYTES", 200_000)
+    monkeypatch.setattr("vicinal._caller.scripts.pickler.MAX_COPY_BYTES", 200_000)
     main = script(f"BIDS = [1]\nfine = [2]\n{top}\ndef g(): return thing\ndef f(): return g(), fine")
     with pytest.raises(UserError, match=f"^thing cannot be copied.*{reason}"):
         copy_script_code(["__main__:f"], input_tables=[main.BIDS])

@@ -14,8 +14,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal._deploy.compose import hand_out
 from vicinal.node._user_code.classes import FOREIGN
-from vicinal.runner._deploy.compose import hand_out
 
 CALL = "import networkx as nx\nnumbers = {0: 3, 1: 1, 2: 8}\n"
 # It returns what a case's function `f` makes of its own and its neighbours' inputs.

@@ -10,7 +10,7 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
-from vicinal.runner._scripts.copying import copy_script_code
+from vicinal._caller.scripts.copying import copy_script_code
 
 IMPORTS = """
 import abc, collections, contextlib, copyreg, enum, operator, re

@@ -13,10 +13,10 @@ import pytest
 
 import vicinal
 from vicinal import Simulation
+from vicinal._caller.scripts.copying import copy_script_code
+from vicinal._caller.scripts.main_guard import hide_unguarded_script, is_script_unguarded
+from vicinal._explore.interception.stand_ins import EPOCH
 from vicinal.node._user_code.script_objects import script_objects
-from vicinal.runner._explore.interception.stand_ins import EPOCH
-from vicinal.runner._scripts.copying import copy_script_code
-from vicinal.runner._scripts.main_guard import hide_unguarded_script, is_script_unguarded
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -20,10 +20,10 @@ import pydantic_core
 import pytest
 
 import vicinal
+from vicinal._caller.scripts.code_digest import digest_value
+from vicinal._caller.user_code import user_state
 from vicinal.node._user_code import classes
 from vicinal.node.protocol.imports import _refreshing_lock
-from vicinal.runner._scripts.code_digest import digest_value
-from vicinal.runner._user_code import user_state
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import _ScenarioBuilder
 

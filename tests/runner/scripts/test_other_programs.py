@@ -7,7 +7,7 @@ import sys
 import pytest
 
 import vicinal
-from vicinal.runner._explore.scheduling.audit import can_audit
+from vicinal._explore.scheduling.audit import can_audit
 
 PAIR = [(0, 1)]
 # The lock of the README, whose server forgets its owners in a crash.

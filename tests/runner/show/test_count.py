@@ -6,7 +6,7 @@ import io
 
 from rich.console import Console
 
-from vicinal.runner._show.progress_counter import LINE_EVERY, ProgressCounter
+from vicinal._show.progress_counter import LINE_EVERY, ProgressCounter
 
 
 def work(*, terminal: bool, quiet: bool = False) -> str:

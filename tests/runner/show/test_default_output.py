@@ -12,8 +12,8 @@ import pytest
 import vicinal
 from tests.runner.show.figures.inspection import read_title
 from vicinal._cli.entry_point import main
+from vicinal._show.page.result_summary import summarise_result
 from vicinal.interface.legend import Legend
-from vicinal.runner._show.page.result_summary import summarise_result
 from vicinal.topologies import ScenarioError, load_scenario
 
 ROOT = Path(__file__).parents[3]

@@ -10,10 +10,10 @@ import pytest
 import vicinal
 from tests.runner.records import build_record
 from tests.runner.results import column, quantity, result_of, result_showing
+from vicinal._results.record.measurements.arrow import write_pieces
+from vicinal._show.data_frame import arrow_to_frame, choose_frame_library
+from vicinal.errors import UserError
 from vicinal.interface.checks import measured
-from vicinal.runner._record.measurements.arrow import write_pieces
-from vicinal.runner._show.data_frame import arrow_to_frame, choose_frame_library
-from vicinal.runner.errors import UserError
 
 
 def frame(result, of="agent"):

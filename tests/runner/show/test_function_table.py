@@ -6,8 +6,8 @@ import pytest
 from rich.console import Console
 
 import vicinal
+from vicinal._show.result_table import print_result, result_sections
 from vicinal.mechanisms import Say
-from vicinal.runner._show.result_table import print_result, result_sections
 
 
 def halve(config):

@@ -13,9 +13,9 @@ from rich.text import Text
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.outcome_text import OutcomeText
-from vicinal.runner._show.result_table import create_titled_table, print_result
-from vicinal.runner._show.terminal_text import lay_out_table, print_styled_table
+from vicinal._show.outcome_text import OutcomeText
+from vicinal._show.result_table import create_titled_table, print_result
+from vicinal._show.terminal_text import lay_out_table, print_styled_table
 
 NUMBER = re.compile(r"-?\d[\d,]*(?:\.\d+)?(?:e[-+]\d+)?")
 WIDE = 1000  # no line wraps here

@@ -11,9 +11,9 @@ import vicinal
 from tests.runner.show.figures.inspection import read_notes
 from vicinal import Failure, Simulation
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.outcome_text import _format_vector
-from vicinal.runner._show.page.gallery import _summarise_run
-from vicinal.runner._show.page.scene import read_scene
+from vicinal._show.outcome_text import _format_vector
+from vicinal._show.page.gallery import _summarise_run
+from vicinal._show.page.scene import read_scene
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._graphs.agent_names import name_agents_in
 

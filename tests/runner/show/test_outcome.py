@@ -11,10 +11,10 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.data_frame import final_value_columns
-from vicinal.runner._show.figures.plotted_run import open_runs
-from vicinal.runner._show.outcome_text import format_outcome
-from vicinal.runner.errors import UserError
+from vicinal._show.data_frame import final_value_columns
+from vicinal._show.figures.plotted_run import open_runs
+from vicinal._show.outcome_text import format_outcome
+from vicinal.errors import UserError
 
 
 @pytest.fixture

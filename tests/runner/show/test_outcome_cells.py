@@ -4,13 +4,13 @@ import pytest
 
 from tests.runner.results import column, quantity, result_showing
 from tests.runner.show.built_runs import build_result
-from vicinal.interface.legend import Quantity
-from vicinal.runner._show.outcome_text import (
+from vicinal._show.outcome_text import (
     estimate_rounding_error,
     format_declared_table,
     format_outcome,
     get_outcome_table,
 )
+from vicinal.interface.legend import Quantity
 
 EUROS = {"units": {"amount": "kW", "money": "EUR"}}
 LIMIT = 10  # Any limit on the rows also abbreviates the cells.

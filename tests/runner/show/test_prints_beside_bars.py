@@ -12,10 +12,10 @@ import weakref
 import pytest
 from rich.console import Console
 
+from vicinal._base.system.terminal import ERASE_PROGRESS, announce_progress, make_erasing
 from vicinal._cli.standard_streams import guard_standard_streams
-from vicinal.broker._system.terminal import ERASE_PROGRESS, announce_progress, make_erasing
-from vicinal.runner._show.progress import RunProgressDisplay
-from vicinal.runner._show.progress_counter import ProgressCounter
+from vicinal._show.progress import RunProgressDisplay
+from vicinal._show.progress_counter import ProgressCounter
 
 STUDY = """
 import vicinal
@@ -270,8 +270,8 @@ def test_the_end_of_a_display_flushes_all_bytes(monkeypatch):
 def test_on_windows_rich_places_only_the_terminals_prints_and_reads_no_markup(monkeypatch, kind):
     file = io.StringIO()
     with open_terminal(monkeypatch, stdout=file) as lines, monkeypatch.context() as patch:
-        patch.setattr("vicinal.runner._show.progress_panel.sys", WindowsSys())
-        patch.setattr("vicinal.broker._system.terminal.sys", WindowsSys())
+        patch.setattr("vicinal._show.progress_panel.sys", WindowsSys())
+        patch.setattr("vicinal._base.system.terminal.sys", WindowsSys())
         with create_display(kind):
             print("to the file")
             print("[/data/a.csv]", end="", flush=True, file=sys.stderr)

@@ -12,8 +12,8 @@ from unittest.mock import Mock
 import pytest
 from rich.console import Console
 
+from vicinal._show.progress import RunProgressDisplay
 from vicinal.runner._launch.launch_state import RestartStormDetector
-from vicinal.runner._show.progress import RunProgressDisplay
 
 FACTS = {"xi": 0.9927, "delta": 15.96, "contraction_bound": 0.992717}
 
@@ -237,7 +237,7 @@ def test_agents_of_one_process_are_shown_as_they_stand_after_a_whole_turn():
 
 
 def test_a_long_final_check_shows_its_time(monkeypatch):
-    monkeypatch.setattr("vicinal.runner._show.progress._CHECK_UPDATE_SECONDS", 0.001)
+    monkeypatch.setattr("vicinal._show.progress._CHECK_UPDATE_SECONDS", 0.001)
     (screen, file), clock, written = console(), Clock(), threading.Event()
     monkeypatch.setattr(file, "flush", written.set)
     with RunProgressDisplay(screen, ["a"], every=5, clock=clock) as shown, shown.show_final_check():
@@ -318,7 +318,7 @@ def test_a_terminal_has_a_panel_from_the_start_and_no_lines():
 
 
 def test_the_final_check_replaces_the_panel_on_a_terminal(monkeypatch):
-    monkeypatch.setattr("vicinal.runner._show.progress._CHECK_UPDATE_SECONDS", 0.001)
+    monkeypatch.setattr("vicinal._show.progress._CHECK_UPDATE_SECONDS", 0.001)
     screen, file = console(terminal=True)
     written = threading.Event()
     with RunProgressDisplay(screen, "a", clock=lambda: 100.0) as shown:
@@ -330,7 +330,7 @@ def test_the_final_check_replaces_the_panel_on_a_terminal(monkeypatch):
 
 @pytest.mark.parametrize(("every", "expected"), [(None, []), (5, ["6", "12"])])
 def test_the_final_check_prints_lines_only_at_the_given_interval(monkeypatch, every, expected):
-    monkeypatch.setattr("vicinal.runner._show.progress._CHECK_UPDATE_SECONDS", 0.001)
+    monkeypatch.setattr("vicinal._show.progress._CHECK_UPDATE_SECONDS", 0.001)
     screen, file = console()
     clock = Mock(return_value=100.0)
     shown = RunProgressDisplay(screen, "a", every=every, clock=clock)

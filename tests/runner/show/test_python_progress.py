@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from vicinal.runner._show.python_progress import show_finished_runs, show_run_progress
+from vicinal._show.python_progress import show_finished_runs, show_run_progress
 
 
 @pytest.fixture

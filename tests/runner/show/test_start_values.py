@@ -9,11 +9,11 @@ import pytest
 import vicinal
 from tests.runner.show.figures.inspection import read_headline, read_ticks, read_title
 from vicinal import averages
-from vicinal.runner._record.measurements import parquet
-from vicinal.runner._record.measurements.start_rows import START_FILE, read_start_rows
-from vicinal.runner._show.page.gallery import convergence_curve
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
+from vicinal._results.record.measurements import parquet
+from vicinal._results.record.measurements.start_rows import START_FILE, read_start_rows
+from vicinal._show.page.gallery import convergence_curve
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
 
 pytest.importorskip("matplotlib")
 
@@ -88,7 +88,7 @@ def test_a_long_estimate_begins_at_its_first_error():
 
 def test_a_record_that_is_read_in_pieces_has_its_start(monkeypatch):
     monkeypatch.setattr(parquet, "_SAMPLE_ABOVE", 100)
-    monkeypatch.setattr("vicinal.runner._record.measurements.downsampling.FULL_VALUES", 100)
+    monkeypatch.setattr("vicinal._results.record.measurements.downsampling.FULL_VALUES", 100)
     result = run(lockstep=True, rules={"rounds": 600}, overrides={"record.thin": False})
     assert list_drawn_starts(result.plot("convergence")) == [1.25]
     assert list_drawn_starts(result.plot("estimate")) == [0, 3, 9]

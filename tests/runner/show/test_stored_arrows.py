@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import vicinal
-from vicinal.runner._show.page.scene import read_scene
+from vicinal._show.page.scene import read_scene
 
 pytest.importorskip("matplotlib")
 

@@ -7,11 +7,11 @@ import pytest
 
 import vicinal
 from tests.runner.results import column, quantity, result_showing
+from vicinal._show.outcome_summary import summarise_amounts, value_range_lines
+from vicinal._show.plain_checks import list_plain_checks
 from vicinal.interface.checks import inapplicable, measured, shown, unchecked
 from vicinal.interface.legend import Legend
 from vicinal.interface.mechanism import PRIVATE_INPUTS
-from vicinal.runner._show.outcome_summary import summarise_amounts, value_range_lines
-from vicinal.runner._show.plain_checks import list_plain_checks
 
 
 def facts(lines):

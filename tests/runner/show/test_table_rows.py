@@ -9,11 +9,11 @@ from rich.console import Console
 
 from tests.runner.results import column, quantity, result_of, result_showing
 from vicinal._functions.answer_check import ROUNDS_TO_TOLERANCE
+from vicinal._show.outcome_text import format_outcome
+from vicinal._show.result_table import print_result, result_sections
 from vicinal.interface._component import Component
 from vicinal.interface.checks import measured, shown, unchecked
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
-from vicinal.runner._show.outcome_text import format_outcome
-from vicinal.runner._show.result_table import print_result, result_sections
 
 PASS = measured("fair", 0, 1, "")
 

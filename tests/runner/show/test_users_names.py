@@ -7,8 +7,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal._show.outcome_text import format_outcome
 from vicinal.mechanisms import Say
-from vicinal.runner._show.outcome_text import format_outcome
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from vicinal.runner._simulate import instances
+from vicinal._studies.simulate import instances
 
 DRAWN = {"consensus", "linear", "multicast", "private-goods", "public-goods", "summary", "unicast"}
 

@@ -6,8 +6,8 @@ import contextlib
 import random
 from unittest import mock
 
-from vicinal.runner._simulate.cases import MEMBERSHIP_ONE_IN, generate_case
-from vicinal.runner._simulate.instances import SimulationInstance
+from vicinal._studies.simulate.cases import MEMBERSHIP_ONE_IN, generate_case
+from vicinal._studies.simulate.instances import SimulationInstance
 
 
 class _Unwanted(Exception):

@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from tests.harness.network import parts_of
+from vicinal._studies.simulate.cases import SimulationCase
+from vicinal._studies.simulate.instances import SimulationInstance
 from vicinal.interface.game import Workload
 from vicinal.node.protocol import Say
-from vicinal.runner._simulate.cases import SimulationCase
-from vicinal.runner._simulate.instances import SimulationInstance
 from vicinal.topologies.faults import FaultsSection
 
 PATH = [("a", "b"), ("b", "c")]

@@ -10,12 +10,12 @@ import pytest
 
 from tests.runner.simulate import bugs
 from tests.runner.simulate.drawn import cases_of, membership_cases
+from vicinal._studies.simulate.instances import build_instance
+from vicinal._studies.simulate.run_cases import simulate_case
 from vicinal.mechanisms.goods._protocol import agent as allocating
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node.consensus.counters import NEVER
 from vicinal.node.protocol import Say
-from vicinal.runner._simulate.instances import build_instance
-from vicinal.runner._simulate.run_cases import simulate_case
 from vicinal.topologies.faults import CrashEvent
 
 pytestmark = pytest.mark.usefixtures("steady_draws")

@@ -9,10 +9,10 @@ import pytest
 from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, ROUNDS, count_members, count_rounds, make_case
 from tests.runner.simulate.test_cases import LOSSES, pause
+from vicinal._studies.simulate.instances import ReferenceRun
+from vicinal._studies.simulate.run_cases import SeedResult, SeedTally, _can_still_erase_state, simulate_case
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node.protocol import Say
-from vicinal.runner._simulate.instances import ReferenceRun
-from vicinal.runner._simulate.run_cases import SeedResult, SeedTally, _can_still_erase_state, simulate_case
 from vicinal.topologies.faults import LeaveEvent, LinkCutEvent, StateLossEvent
 
 
@@ -93,7 +93,7 @@ def test_garbage_collection_resumes_after_a_run(monkeypatch):
         enable=lambda: enabled.append(True),
         disable=lambda: enabled.append(False),
     )
-    monkeypatch.setattr("vicinal.runner._simulate.run_cases.gc", collector)
+    monkeypatch.setattr("vicinal._studies.simulate.run_cases.gc", collector)
     simulate_case(make_case())
     assert enabled[-1]
 

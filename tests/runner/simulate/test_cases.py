@@ -9,21 +9,17 @@ import pytest
 
 from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, make_case
-from vicinal.broker.virtual import DEFAULT_DELAY
-from vicinal.interface import plugins
-from vicinal.runner._simulate import cases
-from vicinal.runner._simulate.instances import (
+from vicinal._studies.simulate import cases
+from vicinal._studies.simulate.instances import (
     ASYNC_TOPOLOGIES,
     TOPOLOGIES,
     ReferenceRun,
     mechanisms_for_topology,
 )
+from vicinal.broker.virtual import DEFAULT_DELAY
+from vicinal.interface import plugins
 from vicinal.topologies import load_scenario
-from vicinal.topologies.faults import (
-    CrashEvent,
-    FaultsSection,
-    PauseEvent,
-)
+from vicinal.topologies.faults import CrashEvent, FaultsSection, PauseEvent
 
 SLOW = (0.01, 2.0)
 LOSSES = FaultsSection(loss=0.1, until=3.0)

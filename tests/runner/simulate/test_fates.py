@@ -13,10 +13,10 @@ from vicinal.broker._faults.virtual_links import REORDER_DELAY, FaultyLinks, Lin
 from vicinal.broker.virtual import DEFAULT_DELAY
 from vicinal.node._driver.states import GONE, LINGERING
 from vicinal.node._driver.store import MemoryStore
-from vicinal.runner._virtual.link_faults import build_delivery_model
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
+from vicinal.topologies._networks.link_faults import build_delivery_model
 from vicinal.topologies.faults import (
     BrokerRestartEvent,
     FaultsSection,

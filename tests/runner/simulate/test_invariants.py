@@ -10,10 +10,14 @@ import pytest
 
 from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, ROUNDS, make_case
+from vicinal._studies.simulate.async_checker import AsyncInvariantChecker
+from vicinal._studies.simulate.invariant_checker import (
+    MAX_VIOLATIONS,
+    SyncInvariantChecker,
+    TooManyViolations,
+)
 from vicinal.node._driver.states import GONE, JOINING, LINGERING, PLAYING
 from vicinal.node.protocol import Say
-from vicinal.runner._simulate.async_checker import AsyncInvariantChecker
-from vicinal.runner._simulate.invariant_checker import MAX_VIOLATIONS, SyncInvariantChecker, TooManyViolations
 
 LAST = ROUNDS - 1
 

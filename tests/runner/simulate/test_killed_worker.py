@@ -6,9 +6,9 @@ import threading
 
 import pytest
 
-from vicinal.runner._simulate.run_cases import simulate_seeds
-from vicinal.runner._threads.pool_worker import map_in_processes
-from vicinal.runner.errors import RunFailed
+from vicinal._caller.threads.pool_worker import map_in_processes
+from vicinal._studies.simulate.run_cases import simulate_seeds
+from vicinal.errors import RunFailed
 from vicinal.topologies import load_scenario
 
 pytestmark = pytest.mark.processes

@@ -11,10 +11,10 @@ import pytest
 from tests.harness.network import parts_of
 from tests.runner.simulate.made_cases import PATH, ROUNDS, count_members, make_case
 from tests.runner.simulate.test_invariants import show
+from vicinal._studies.simulate.membership_checker import MembershipInvariantChecker
 from vicinal.node._driver.states import JOINING, PLAYING
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import ComponentTooSmall
-from vicinal.runner._simulate.membership_checker import MembershipInvariantChecker
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 
 

@@ -13,11 +13,11 @@ from itertools import islice
 import pytest
 
 from tests.runner.simulate.drawn import cases_of, membership_cases
+from vicinal._caller.request.load_scenario import parse_seed_range
 from vicinal._cli import entry_point
 from vicinal._cli.simulate_command import format_failed_seed, replay_command
-from vicinal.runner._request.load_scenario import parse_seed_range
-from vicinal.runner._simulate.cases import generate_case
-from vicinal.runner._simulate.instances import (
+from vicinal._studies.simulate.cases import generate_case
+from vicinal._studies.simulate.instances import (
     TOPOLOGIES,
     ReferenceRun,
     SimulationInstance,
@@ -25,7 +25,7 @@ from vicinal.runner._simulate.instances import (
     mechanisms_for_topology,
     workloads_by_mechanism,
 )
-from vicinal.runner._simulate.run_cases import run_seed, simulate_case, simulate_seeds
+from vicinal._studies.simulate.run_cases import run_seed, simulate_case, simulate_seeds
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import StateLossEvent

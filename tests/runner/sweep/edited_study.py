@@ -11,8 +11,8 @@ import pyarrow.parquet as pq
 import pytest
 
 import vicinal
-from vicinal.runner._sweep.storing.finished_cells import FinishedCells
-from vicinal.runner.errors import UserError
+from vicinal._studies.sweep.storing.finished_cells import FinishedCells
+from vicinal.errors import UserError
 
 SCENARIO = """
 include = ["gain.txt", "extras"]

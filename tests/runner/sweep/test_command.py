@@ -12,10 +12,10 @@ import pytest
 
 from vicinal import run
 from vicinal._cli import entry_point
-from vicinal.runner._sweep import pool
-from vicinal.runner._sweep.plotting import figure
-from vicinal.runner._sweep.plotting.statistics import MeanEstimate
-from vicinal.runner._sweep.running.cell import METRICS, STATUS_COLUMNS
+from vicinal._studies.sweep import pool
+from vicinal._studies.sweep.plotting import figure
+from vicinal._studies.sweep.plotting.statistics import MeanEstimate
+from vicinal._studies.sweep.running.cell import METRICS, STATUS_COLUMNS
 
 SMALL = ["sweep", "summary-tree-31", "--set", "topology.agents=7", "--jobs", "1", "--quiet"]
 GRID = ["--grid", "environment.eta=26.0,40.0", "--seeds", "0-2"]

@@ -7,12 +7,12 @@ import pytest
 
 from tests.interface import gossiping
 from tests.runner.records import build_record
-from vicinal.runner._record.measurements.arrow import write_pieces
-from vicinal.runner._record.recording.temporary_record import TemporaryRecord
-from vicinal.runner._record.run_files.timeline import write_virtual_start
-from vicinal.runner._show.figures.canvas import FigureStyle
-from vicinal.runner._sweep.plotting.curve_figure import build_curve_figure
-from vicinal.runner._sweep.running.curves import MAX_POINTS, extract_curves, read_line, read_thinning
+from vicinal._results.record.measurements.arrow import write_pieces
+from vicinal._results.record.recording.temporary_record import TemporaryRecord
+from vicinal._results.record.run_files.timeline import write_virtual_start
+from vicinal._show.figures.canvas import FigureStyle
+from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure
+from vicinal._studies.sweep.running.curves import MAX_POINTS, extract_curves, read_line, read_thinning
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

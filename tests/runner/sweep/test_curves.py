@@ -15,8 +15,8 @@ from tests.interface.gossiping import EDGES, GRAPH, INPUTS, MESSAGE_BYTES, compu
 from tests.runner.show.figures.inspection import list_run_lines, read_legend
 from vicinal._cli.entry_point import main
 from vicinal._cli.sweep_command import print_summary
-from vicinal.runner._sweep.running import curves
-from vicinal.runner.errors import UserError
+from vicinal._studies.sweep.running import curves
+from vicinal.errors import UserError
 
 ROUNDS = 30
 PROBLEM = {
@@ -159,9 +159,7 @@ def test_async_agents_have_curves_against_seconds(tmp_path):
 
 
 def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folder, capsys, monkeypatch):
-    monkeypatch.setattr(
-        "vicinal.runner._show.figures.canvas.save_figure", lambda _, path, *__: Path(path).touch()
-    )
+    monkeypatch.setattr("vicinal._show.figures.canvas.save_figure", lambda _, path, *__: Path(path).touch())
     assert main([*COMMAND, BOTH, "--out=out"]) == 0
     entries = read_log()
     for entry in entries:

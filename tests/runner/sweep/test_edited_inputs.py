@@ -20,7 +20,7 @@ from tests.runner.sweep.edited_study import (
     sweep,
     write,
 )
-from vicinal.runner.errors import RunFailed, UserError
+from vicinal.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._files import snapshot
 

@@ -15,11 +15,11 @@ from tests.runner.show.figures.inspection import (
     read_notes,
     read_ticks,
 )
-from vicinal.runner._show.figures.canvas import make_figure_style
-from vicinal.runner._show.figures.figure import MAX_RUNS
-from vicinal.runner._sweep.plotting.curve_figure import build_curve_figure, require_few_combinations
-from vicinal.runner._sweep.plotting.figure import MAX_LINES, save_sweep_figure
-from vicinal.runner._sweep.plotting.statistics import summarise_by_parameters
+from vicinal._show.figures.canvas import make_figure_style
+from vicinal._show.figures.figure import MAX_RUNS
+from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure, require_few_combinations
+from vicinal._studies.sweep.plotting.figure import MAX_LINES, save_sweep_figure
+from vicinal._studies.sweep.plotting.statistics import summarise_by_parameters
 
 
 def row(parameters=(), columns=(), **more):
@@ -117,7 +117,7 @@ def test_a_metric_takes_precedence_over_a_recorded_number_of_its_name():
 
 def test_a_figure_is_saved_on_request_and_shows_itself_in_notebooks(monkeypatch):
     save = Mock()
-    monkeypatch.setattr("vicinal.runner._show.figures.canvas.save_figure", save)
+    monkeypatch.setattr("vicinal._show.figures.canvas.save_figure", save)
     figure = plot([row(y=1)], "y", out="y.pdf", headline=False)
     assert save.call_args.args[:2] == (figure, "y.pdf")
     assert callable(figure._repr_png_)
@@ -210,7 +210,7 @@ def test_names_in_the_legend_are_shortened_only_while_they_differ(functions, nam
 
 def test_the_commands_figure_has_the_means(monkeypatch, tmp_path):
     figures = []
-    monkeypatch.setattr("vicinal.runner._show.figures.canvas.save_figure", lambda x, *_: figures.append(x))
+    monkeypatch.setattr("vicinal._show.figures.canvas.save_figure", lambda x, *_: figures.append(x))
     summary = summarise_by_parameters([row({"k": 2}, y=3), row({"k": 2}, y=6)], ["k"], ["y"], "student")
     save_sweep_figure("demo", summary, ["k"], ["y"], "student", tmp_path / "sweep.png")
     assert means(figures[0].axes[0]) == [[[2, 4.5]]]

@@ -5,14 +5,12 @@ import json
 import pyarrow.parquet as pq
 import pytest
 
-from vicinal.runner._sweep.options import METRICS
-from vicinal.runner._sweep.planning.grid import SweepCell, list_cells
-from vicinal.runner._sweep.running.cell import INCONCLUSIVE_KEY
-from vicinal.runner._sweep.storing.finished_cells import FinishedCells, parse_finished_cells
-from vicinal.runner._sweep.storing.row_notices import (
-    warn_of_omitted_rows,
-)
-from vicinal.runner.errors import UserError
+from vicinal._studies.sweep.options import METRICS
+from vicinal._studies.sweep.planning.grid import SweepCell, list_cells
+from vicinal._studies.sweep.running.cell import INCONCLUSIVE_KEY
+from vicinal._studies.sweep.storing.finished_cells import FinishedCells, parse_finished_cells
+from vicinal._studies.sweep.storing.row_notices import warn_of_omitted_rows
+from vicinal.errors import UserError
 
 IDENTITY = {
     "format": 3,

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import vicinal
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 
 def weigh(config):

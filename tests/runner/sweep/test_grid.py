@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.runner.sweep import training
-from vicinal.broker._spelling import spell_options_as_flags
-from vicinal.runner._request.load_scenario import parse_seed_range
-from vicinal.runner._sweep.planning.grid import (
+from vicinal._base.spelling import spell_options_as_flags
+from vicinal._caller.request.load_scenario import parse_seed_range
+from vicinal._studies.sweep.planning.grid import (
     grid_combinations,
     list_cells,
     load_grid_variants,
@@ -22,10 +22,10 @@ from vicinal.runner._sweep.planning.grid import (
     scenario_format_keys,
     seeds_matter,
 )
-from vicinal.runner._sweep.planning.grid_functions import NamedGrid
-from vicinal.runner._sweep.planning.grid_values import convert_grid_values
-from vicinal.runner._sweep.planning.source import InlineScenario
-from vicinal.runner.errors import UserError
+from vicinal._studies.sweep.planning.grid_functions import NamedGrid
+from vicinal._studies.sweep.planning.grid_values import convert_grid_values
+from vicinal._studies.sweep.planning.source import InlineScenario
+from vicinal.errors import UserError
 from vicinal.topologies import bundled
 
 
@@ -119,7 +119,7 @@ def test_brackets_and_other_quotes_inside_quotes_are_text():
 
 
 def test_the_limit_counts_combinations_times_seeds(monkeypatch):
-    monkeypatch.setattr("vicinal.runner._sweep.planning.grid.MAX_CELLS", 6)
+    monkeypatch.setattr("vicinal._studies.sweep.planning.grid.MAX_CELLS", 6)
     assert len(list_cells({"k": ("1", "2")}, range(3))) == 6
     with pytest.raises(UserError, match="8 runs"):
         list_cells({"k": ("1", "2")}, range(4))

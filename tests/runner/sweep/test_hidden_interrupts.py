@@ -8,7 +8,7 @@ import networkx as nx
 import pytest
 
 import vicinal
-from vicinal.runner._threads.hidden_interrupts import reveal_interrupt
+from vicinal._caller.threads.hidden_interrupts import reveal_interrupt
 
 
 @pytest.fixture(autouse=True)

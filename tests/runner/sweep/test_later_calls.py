@@ -11,8 +11,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._sweep.storing.finished_cells import FinishedCells
-from vicinal.runner._sweep.storing.stored_table import read_stored_table
+from vicinal._studies.sweep.storing.finished_cells import FinishedCells
+from vicinal._studies.sweep.storing.stored_table import read_stored_table
 
 LAB = """
 import vicinal

@@ -11,7 +11,7 @@ import vicinal
 from tests.runner.sweep import training
 from vicinal._cli.entry_point import main
 from vicinal._cli.sweep_command import format_confidence_interval
-from vicinal.runner._sweep.plotting.statistics import MeanEstimate
+from vicinal._studies.sweep.plotting.statistics import MeanEstimate
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 

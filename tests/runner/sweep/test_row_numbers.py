@@ -11,11 +11,11 @@ from scipy import stats
 from tests.runner.deviate.textbook import SecondPrice
 from tests.runner.judge.altered_runs import build_scenario
 from tests.runner.show.figures.inspection import read_headline
+from vicinal._studies.sweep.plotting.figure import draw_metric_panels
+from vicinal._studies.sweep.plotting.statistics import MeanEstimate, estimate_mean, summarise_by_parameters
+from vicinal._studies.sweep.running.measurement import measure_scenario
+from vicinal.errors import RunFailed
 from vicinal.interface.outcome import OutcomeSpec
-from vicinal.runner._sweep.plotting.figure import draw_metric_panels
-from vicinal.runner._sweep.plotting.statistics import MeanEstimate, estimate_mean, summarise_by_parameters
-from vicinal.runner._sweep.running.measurement import measure_scenario
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
@@ -162,7 +162,7 @@ FOREIGN_SIGN = {
     ],
 )
 def test_the_gain_is_zero_only_if_every_agents_lies_were_tried(auction, monkeypatch, search, gain, notices):
-    monkeypatch.setattr("vicinal.runner._deviate.input_search.search_scenario", Mock(side_effect=[search]))
+    monkeypatch.setattr("vicinal._studies.deviate.input_search.search_scenario", Mock(side_effect=[search]))
     given = []
     _, row = measure_scenario(auction, lockstep=True, gain=True, warn=given.append)
     assert (row["gain"], len(given)) == (gain, notices)
@@ -170,7 +170,7 @@ def test_the_gain_is_zero_only_if_every_agents_lies_were_tried(auction, monkeypa
 
 def test_an_untested_agent_of_a_bundled_mechanism_does_not_hide_its_gain(monkeypatch):
     search = Mock(return_value=[finding(), finding(usable_runs=0)])
-    monkeypatch.setattr("vicinal.runner._deviate.input_search.search_scenario", search)
+    monkeypatch.setattr("vicinal._studies.deviate.input_search.search_scenario", search)
     loaded = scenario_from_arguments("maxmin-links-10")
     assert measure_scenario(loaded, lockstep=True, gain=True)[1]["gain"] == 0
 
@@ -190,7 +190,9 @@ def test_a_row_has_the_judges_numbers_and_only_declared_totals(
     result, _ = measure_scenario(auction, lockstep=True, gain=False)
     result.numbers.pop("welfare", None)
     result.numbers.update(judged)
-    monkeypatch.setattr("vicinal.runner._sweep.running.measurement.run_unrecorded", Mock(return_value=result))
+    monkeypatch.setattr(
+        "vicinal._studies.sweep.running.measurement.run_unrecorded", Mock(return_value=result)
+    )
     monkeypatch.setattr(Rebate, "outcome", outcome)
     _, row = measure_scenario(auction, lockstep=True, gain=False)
     assert {name: row[name] for name in expected} == expected

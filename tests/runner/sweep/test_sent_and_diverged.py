@@ -9,9 +9,9 @@ from matplotlib.figure import Figure
 
 import vicinal
 from tests.runner.show.figures.inspection import read_caption
+from vicinal._show.figures.bands import RunLine, draw_bands
+from vicinal._studies.sweep.plotting.statistics import estimate_mean
 from vicinal.mechanisms import Say
-from vicinal.runner._show.figures.bands import RunLine, draw_bands
-from vicinal.runner._sweep.plotting.statistics import estimate_mean
 
 
 def speak(config):

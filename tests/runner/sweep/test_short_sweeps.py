@@ -6,11 +6,11 @@ import pyarrow as pa
 import pytest
 
 from vicinal._cli import entry_point, sweep_command
+from vicinal._results.record.measurements.arrow import nullable_column
+from vicinal._studies.sweep import pool
+from vicinal._studies.sweep.planning.grid import parse_grid
+from vicinal.errors import Interrupted
 from vicinal.interface import plugins
-from vicinal.runner._record.measurements.arrow import nullable_column
-from vicinal.runner._sweep import pool
-from vicinal.runner._sweep.planning.grid import parse_grid
-from vicinal.runner.errors import Interrupted
 
 
 def split_sweep(monkeypatch, seconds):

@@ -13,8 +13,8 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
-from vicinal.runner._sweep.storing import identity
-from vicinal.runner._sweep.storing.spot_check import SpotCheck
+from vicinal._studies.sweep.storing import identity
+from vicinal._studies.sweep.storing.spot_check import SpotCheck
 
 MODEL = """
 import os, pathlib, random, vicinal

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from vicinal.runner._sweep.plotting.statistics import (
+from vicinal._studies.sweep.plotting.statistics import (
     MeanEstimate,
     estimate_mean,
     student_t_critical_value,

@@ -11,7 +11,7 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.recording import lockstep_recorder
+from vicinal._results.record.recording import lockstep_recorder
 
 SCENARIO = ["star-9", "--lockstep", "--quiet", "--set", "record.plot=false", "--out", "out"]
 SWEEP = ["sweep", *SCENARIO, "--jobs", "1", "--seeds", "0"]
@@ -43,14 +43,14 @@ def test_values_in_brackets_are_printed_as_they_are(capsys):
     assert "rate [/s]" in printed
 
 
-@pytest.mark.extended(but=["vicinal.runner._record.run_files.directory.write_json"])
+@pytest.mark.extended(but=["vicinal._results.record.run_files.directory.write_json"])
 @pytest.mark.parametrize(
     "writer",
     [
         "pathlib.Path.write_bytes",
         "os.fsync",
         "pyarrow.parquet.write_table",
-        "vicinal.runner._record.run_files.directory.write_json",
+        "vicinal._results.record.run_files.directory.write_json",
     ],
 )
 def test_a_sweep_on_a_full_disk_ends_with_one_line_and_resumes(writer, monkeypatch, capsys):

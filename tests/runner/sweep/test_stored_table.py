@@ -8,8 +8,8 @@ import pyarrow.parquet as pq
 import pytest
 
 import vicinal
-from vicinal.runner._sweep.storing.finished_cells import FinishedCells
-from vicinal.runner._sweep.storing.stored_table import read_stored_table
+from vicinal._studies.sweep.storing.finished_cells import FinishedCells
+from vicinal._studies.sweep.storing.stored_table import read_stored_table
 
 
 @pytest.fixture

@@ -15,12 +15,12 @@ import numpy as np
 import pytest
 
 import vicinal
+from vicinal._caller.request.keywords import ProblemKeywords
+from vicinal._studies.sweep import progress
+from vicinal._studies.sweep.keywords import SweepKeywords
 from vicinal.averages import metropolis
+from vicinal.errors import UserError
 from vicinal.node._user_code.script_objects import script_objects
-from vicinal.runner._request.keywords import ProblemKeywords
-from vicinal.runner._sweep import progress
-from vicinal.runner._sweep.keywords import SweepKeywords
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
 
 pytestmark = pytest.mark.vicinal_unchecked  # most of these sweeps have no expected answer

@@ -5,7 +5,7 @@ import pytest
 
 import vicinal
 from tests.runner.show.figures.inspection import read_caption, read_headline, read_legend
-from vicinal.runner._sweep.plotting.statistics import estimate_share
+from vicinal._studies.sweep.plotting.statistics import estimate_share
 
 pd = pytest.importorskip("pandas")
 pytest.importorskip("matplotlib")

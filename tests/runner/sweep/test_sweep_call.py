@@ -10,7 +10,7 @@ import pytest
 
 import vicinal
 from vicinal import averages
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError
 
 pytestmark = pytest.mark.extended("each runs one or more sweeps")

@@ -12,10 +12,10 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._sweep.options import MECHANISM_METRICS
-from vicinal.runner._sweep.plotting.statistics import MeanEstimate, estimate_mean
-from vicinal.runner._sweep.preparation import choose_default_seeds
-from vicinal.runner._sweep.running.cell import SweepPlan
+from vicinal._studies.sweep.options import MECHANISM_METRICS
+from vicinal._studies.sweep.plotting.statistics import MeanEstimate, estimate_mean
+from vicinal._studies.sweep.preparation import choose_default_seeds
+from vicinal._studies.sweep.running.cell import SweepPlan
 
 PAIR = [(0, 1)]
 VALUES = [

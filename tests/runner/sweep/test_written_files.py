@@ -8,7 +8,7 @@ import pytest
 import vicinal
 from tests.runner.dask.conftest import cluster, url  # noqa: F401
 from tests.runner.sweep.edited_study import MODULE, after_rows, study, sweep, write  # noqa: F401
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 pytestmark = pytest.mark.usefixtures("study")
 

@@ -14,9 +14,9 @@ import threading
 import pytest
 
 import vicinal
+from vicinal._caller.threads import agent_thread
+from vicinal._caller.threads.deadline import STEP_DEADLINE, StepDeadline
 from vicinal.mechanisms import Say
-from vicinal.runner._threads import agent_thread
-from vicinal.runner._threads.deadline import STEP_DEADLINE, StepDeadline
 
 PAIR = [("a", "b")]
 MODES = pytest.mark.parametrize("mode", ["lockstep", "virtual"])
@@ -186,7 +186,7 @@ def test_pdb_stops_in_each_agent_and_then_in_the_script(arguments, tmp_path):
 
 def test_a_module_is_unfinished_during_its_first_import_only(tmp_path, monkeypatch):
     # This fails if CPython renames `ModuleSpec._initializing`. Other threads need not wait for a reload.
-    source = "from vicinal.runner._threads import stacks\nunfinished = stacks.list_unfinished_imports()"
+    source = "from vicinal._caller.threads import stacks\nunfinished = stacks.list_unfinished_imports()"
     (tmp_path / "half_imported.py").write_text(source)
     monkeypatch.syspath_prepend(tmp_path)
     try:

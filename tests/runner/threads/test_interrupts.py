@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from vicinal.runner._record.measurements.parquet import merge_chunks, read_record
+from vicinal._results.record.measurements.parquet import merge_chunks, read_record
 
 pytestmark = pytest.mark.processes
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes
+from vicinal._caller.threads.pool_worker import is_stopping, map_in_processes
 
 
 def die_while_polling(item):

@@ -4,8 +4,8 @@ import pytest
 
 import vicinal
 from vicinal import Failure, Simulation
+from vicinal._show.result_table import result_sections
 from vicinal.mechanisms import Say
-from vicinal.runner._show.result_table import result_sections
 from vicinal.topologies import ScenarioError
 
 PATH = [(0, 1), (1, 2)]

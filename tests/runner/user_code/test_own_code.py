@@ -12,7 +12,7 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.run_files.stored_code import load_for_display, load_with_code
+from vicinal._results.record.run_files.stored_code import load_for_display, load_with_code
 from vicinal.topologies import ScenarioError, load_scenario
 
 FILES = {
@@ -114,7 +114,7 @@ def test_views_and_no_code_import_nothing(archived, older, capsys):
 
 @pytest.mark.parametrize(("answer", "code"), [("\n", 2), ("y\n", 0)])
 def test_a_terminal_is_asked(archived, monkeypatch, answer, code):
-    monkeypatch.setattr("vicinal.runner._record.run_files.code_consent._is_interactive", lambda: True)
+    monkeypatch.setattr("vicinal._results.record.run_files.code_consent._is_interactive", lambda: True)
     monkeypatch.setattr(sys, "stdin", io.StringIO(answer))
     assert main(["check", "r"]) == code
     assert ("street" in sys.modules) == (code == 0)

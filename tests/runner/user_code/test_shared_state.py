@@ -10,7 +10,7 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
-from vicinal.runner._user_code.user_state import digest_agent_variables
+from vicinal._caller.user_code.user_state import digest_agent_variables
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 pytestmark = pytest.mark.shared_state

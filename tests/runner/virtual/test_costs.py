@@ -12,13 +12,13 @@ import vicinal
 from tests.costs import read_costs
 from tests.runner.user_module import user_module  # noqa: F401
 from vicinal import Simulation
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal._results.record.run_files.timeline import read_virtual_start
+from vicinal._show.result_table import result_sections
 from vicinal.mechanisms import Say
 from vicinal.node._driver.store import DiskStore, StoredState
 from vicinal.node.protocol import AgentConfig
 from vicinal.node.protocol._send_log import SendLog, unpack_costs
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner._record.run_files.timeline import read_virtual_start
-from vicinal.runner._show.result_table import result_sections
 
 PATH = [("a", "b"), ("b", "c")]
 # A healthy link takes 0.5 to 20 ms, and the agents start within 50 ms.

@@ -7,6 +7,7 @@ import pytest
 
 from tests.costs import read_costs
 from tests.runner import group_protocols
+from vicinal._results.record.recording.send_logs import take_reported_logs
 from vicinal.broker.virtual import Stalled
 from vicinal.interface.registry import block_of
 from vicinal.node._driver.agent import AgentDriver
@@ -15,7 +16,6 @@ from vicinal.node.protocol._send_log import unpack_costs
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, warn_of_fallback
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
-from vicinal.runner._record.recording.send_logs import take_reported_logs
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario

@@ -7,8 +7,12 @@ import pytest
 from tests.harness.network import Network, parts_of
 from vicinal.broker import codec, topics
 from vicinal.mechanisms import Say
-from vicinal.runner._virtual.bandwidth import BandwidthModel, is_status_topic
-from vicinal.runner._virtual.link_faults import apply_slowdowns, build_link_queues, build_timed_delivery_model
+from vicinal.topologies._networks.bandwidth import BandwidthModel, is_status_topic
+from vicinal.topologies._networks.link_faults import (
+    apply_slowdowns,
+    build_link_queues,
+    build_timed_delivery_model,
+)
 from vicinal.topologies.faults import FaultsSection
 
 PAIR = [("a", "b")]

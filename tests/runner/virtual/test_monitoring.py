@@ -9,15 +9,15 @@ import pytest
 
 from tests.costs import read_costs
 from tests.harness.network import parts_of
+from vicinal._results.judge.components import MembershipLog
+from vicinal._results.record.measurements.estimate_targets import write_estimate_targets
+from vicinal._results.record.measurements.parquet import ChunkWriter, RecordError, read_record
+from vicinal.errors import Interrupted, RunFailed
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Say
 from vicinal.node._driver import telemetry
-from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._modes import lockstep
-from vicinal.runner._record.measurements.estimate_targets import write_estimate_targets
-from vicinal.runner._record.measurements.parquet import ChunkWriter, RecordError, read_record
 from vicinal.runner._virtual import virtual_time
-from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies.faults import FaultsSection

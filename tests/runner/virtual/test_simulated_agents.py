@@ -6,10 +6,10 @@ import math
 import pytest
 
 from tests.runner.virtual.scripted_world import ScriptedWorld
+from vicinal._results.judge.components import MembershipLog
 from vicinal.broker.virtual import Stalled
 from vicinal.node._driver.states import GONE, PLAYING
 from vicinal.node._driver.store import MemoryStore
-from vicinal.runner._judge.components import MembershipLog
 
 
 def event(kind, at, agent="a", **more):

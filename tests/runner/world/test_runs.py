@@ -11,14 +11,14 @@ import pytest
 
 import vicinal
 from tests.runner.world.plants import LINE, STEPS, arena, gather, gather_in_a_loop, gather_without_world
+from vicinal._caller.threads.stacks import find_running_step
+from vicinal._studies.simulate.cases import generate_case
+from vicinal._studies.simulate.run_cases import simulate_case
+from vicinal.errors import RunFailed
 from vicinal.mechanisms import Say
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import together
 from vicinal.node.protocol._world import name_world
-from vicinal.runner._simulate.cases import generate_case
-from vicinal.runner._simulate.run_cases import simulate_case
-from vicinal.runner._threads.stacks import find_running_step
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies import ScenarioError, load_scenario
 
 GROUPS = {"hosts": 2, "overrides": {"broker.connections": "group"}}

@@ -5,15 +5,15 @@ import json
 import pytest
 
 import vicinal
+from vicinal._results.record.measurements import downsampling
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal._show.figures.figure import choose_overview_axes
+from vicinal._show.figures.horizontal_axis import place_on_axis
+from vicinal._show.figures.plotted_run import open_runs
+from vicinal._show.figures.series import read_drawn_series
+from vicinal.errors import UserError
 from vicinal.mechanisms import Say
 from vicinal.node.protocol._world import STEP_LENGTHS
-from vicinal.runner._record.measurements import downsampling
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner._show.figures.figure import choose_overview_axes
-from vicinal.runner._show.figures.horizontal_axis import place_on_axis
-from vicinal.runner._show.figures.plotted_run import open_runs
-from vicinal.runner._show.figures.series import read_drawn_series
-from vicinal.runner.errors import UserError
 
 PAIR = [("a", "b")]
 

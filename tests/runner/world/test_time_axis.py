@@ -5,11 +5,11 @@ import pytest
 
 import vicinal
 from vicinal import Say
-from vicinal.runner._show.figures.horizontal_axis import place_on_axis
-from vicinal.runner._show.figures.plotted_run import open_runs
-from vicinal.runner._sweep.plot_api import _read_table
-from vicinal.runner._sweep.running.curves import keep_curves_on_axis, read_line
-from vicinal.runner.errors import RunFailed, UserError
+from vicinal._show.figures.horizontal_axis import place_on_axis
+from vicinal._show.figures.plotted_run import open_runs
+from vicinal._studies.sweep.plot_api import _read_table
+from vicinal._studies.sweep.running.curves import keep_curves_on_axis, read_line
+from vicinal.errors import RunFailed, UserError
 
 PAIR = [(0, 1)]
 STEPS = 11

@@ -12,10 +12,10 @@ from rich.console import Console
 import vicinal
 from tests.runner.world.plants import LINE, STEPS, arena, gather, gather_in_a_loop
 from vicinal._cli.entry_point import main
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
+from vicinal._show.result_table import print_result
 from vicinal.mechanisms import Say
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner._show.result_table import print_result
 
 SCENARIO = Path(__file__).parents[3] / "docs" / "examples" / "volt-var" / "volt_var.toml"
 TOPS = [max(gather_in_a_loop(steps).values()) for steps in range(STEPS + 1)]

@@ -19,7 +19,7 @@ from tests.docs.blocks import DOCS
 from tests.standing.service.conftest import confirmed
 from vicinal._cli.entry_point import main
 from vicinal._cli.standing.service_streams import retry_standard_streams
-from vicinal.runner._deploy.compose.certificates import CertificateAuthority
+from vicinal._deploy.compose.certificates import CertificateAuthority
 
 
 def served_certificate(garage, ca):

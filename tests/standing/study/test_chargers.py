@@ -81,7 +81,7 @@ def test_a_network_of_goods_fails_if_a_charger_cannot_draw_its_limit(study):
 @pytest.mark.parametrize(("min_power", "fails"), [(4.14, True), (1, False)])
 def test_the_figures_title_says_whether_the_study_has_failed(study, monkeypatch, min_power, fails):
     titles = []
-    save = "vicinal.runner._show.figures.canvas.save_figure"
+    save = "vicinal._show.figures.canvas.save_figure"
     monkeypatch.setattr(save, lambda figure, *_: titles.append(figure.get_suptitle()))
     table = f"time,agent,theta,sigma,min_power\n18:00,a,-0.5,10,{min_power}\n18:00,b,-0.5,8,{min_power}"
     code, _ = study(GOODS, table, plot=True)

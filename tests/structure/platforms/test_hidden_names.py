@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from vicinal._base.system.portability import is_running, lock_file
 from vicinal._cli import standard_streams
-from vicinal.broker._system.portability import is_running, lock_file
 
 COMMANDS = """
 import contextlib, io, json, sys, warnings
@@ -29,8 +29,8 @@ print(json.dumps(results))
 IMPORT_ALL = """
 import importlib, pathlib, vicinal
 root = pathlib.Path(vicinal.__file__).parent
-for layer in "broker node interface _functions topologies runner _standing mechanisms _cli".split():
-    for path in (root / layer).rglob("*.py"):
+for package in root.glob("*/__init__.py"):
+    for path in package.parent.rglob("*.py"):
         name = ".".join(("vicinal", *path.relative_to(root).with_suffix("").parts))
         if any(word in path.read_text("utf-8") for word in ("os.", "signal", "resource", "fcntl", "pwd")):
             if not name.endswith("compose.entrypoints"):  # runs only in Linux containers

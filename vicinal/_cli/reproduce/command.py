@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING
 
 from vicinal._cli import standard_streams
 from vicinal._cli.simulate_command import MAX_JOBS
+from vicinal._results.record.measurements.parquet import RecordError
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import warn_unless_matplotlib
+from vicinal._show.progress_counter import ProgressCounter
+from vicinal.errors import RunFailed, UserError
 from vicinal.interface import plugins
 from vicinal.interface.reproduction import ReproduceOptions
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._record.measurements.parquet import RecordError
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
-from vicinal.runner._show.progress_counter import ProgressCounter
-from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
     import argparse
@@ -164,7 +164,7 @@ def _print_claims(
     from rich.table import Table
     from rich.text import Text
 
-    from vicinal.runner._show.terminal_text import print_styled_table
+    from vicinal._show.terminal_text import print_styled_table
 
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
     for title in ("", "claim", heading, "ours", "verdict"):

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._cli.exit_handling import EXIT_OK, await_until_signal
 from vicinal._cli.standing.service_streams import retry_standard_streams
-from vicinal.runner.errors import Interrupted
+from vicinal.errors import Interrupted
 
 if TYPE_CHECKING:
     import argparse

@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from vicinal._cli.exit_handling import EXIT_OK
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 DESCRIPTION = """\
 Show a member's shares and payments, also while its agent runs. With several

@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
+from vicinal._show.csv_export import escape_formula
+from vicinal._show.outcome_text import replace_control_characters
 from vicinal._standing.service.comparison_text import (
     describe_bills,
     describe_findings,
@@ -25,8 +27,6 @@ from vicinal._standing.service.comparison_text import (
 from vicinal._standing.service.outcomes import PAYMENT, extract_outcome
 from vicinal._standing.service.owner_messages import FORMAT, PER_RESOURCE_FIELDS, decision_to_json
 from vicinal._standing.service.statement import LedgerStatement, open_ledgers
-from vicinal.runner._show.csv_export import escape_formula
-from vicinal.runner._show.outcome_text import replace_control_characters
 
 if TYPE_CHECKING:
     import argparse

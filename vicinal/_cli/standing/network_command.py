@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from vicinal._cli.exit_handling import EXIT_OK, await_until_signal
 from vicinal._cli.standing.service_streams import retry_standard_streams
+from vicinal.errors import Interrupted, UserError
 from vicinal.runner._launch.launchers.platform_support import require_posix
-from vicinal.runner.errors import Interrupted, UserError
 
 if TYPE_CHECKING:
     import argparse

@@ -44,11 +44,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(arguments: argparse.Namespace) -> int:
     """Print the bills. Return 1 if the statements contradict each other."""
+    from vicinal._show.outcome_text import replace_control_characters
     from vicinal._standing.service.comparison_text import describe_bills, describe_findings
     from vicinal._standing.service.statement import LedgerStatement
     from vicinal._standing.service.statement_file import covered_periods, describe_periods, read_statements
     from vicinal.node.protocol._evidence import log_unchecked
-    from vicinal.runner._show.outcome_text import replace_control_characters
 
     files = read_statements(arguments.files)
     merged = LedgerStatement(files, needs_everyone=True)

@@ -13,16 +13,16 @@ from rich.console import Console
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
 from vicinal._cli.standing.study_output import format_summary
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal._show.progress_counter import ProgressCounter
 from vicinal._standing.files.input_table import load_input_table
 from vicinal._standing.files.network import load_network
 from vicinal._standing.study.figure import draw_study
 from vicinal._standing.study.history import StudyHistory
 from vicinal._standing.study.simulation import select_intervals, simulate_study
 from vicinal._standing.study.summary import summarise_study
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.figures.canvas import PlotUnavailable
-from vicinal.runner._show.progress_counter import ProgressCounter
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._sections.overrides import apply_overrides
 

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
 
-from vicinal.broker._spelling import format_count
-from vicinal.runner._show.outcome_text import OutcomeText, replace_control_characters
-from vicinal.runner._show.terminal_text import lay_out_lines, lay_out_table
+from vicinal._base.spelling import format_count
+from vicinal._show.outcome_text import OutcomeText, replace_control_characters
+from vicinal._show.terminal_text import lay_out_lines, lay_out_table
 
 if TYPE_CHECKING:
     from vicinal._standing.study.summary import StudySummary

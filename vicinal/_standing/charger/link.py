@@ -19,7 +19,7 @@ from vicinal._standing.charger.monitor import LONGEST_SAMPLE_SECONDS, ChargerMon
 from vicinal._standing.charger.server import start_server
 from vicinal._standing.charger.session import ChargerSession
 from vicinal._standing.member.limits import count_future_steps
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from websockets.asyncio.server import Server, ServerConnection

@@ -19,6 +19,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal._results.record.run_files.files import write_file_atomically
 from vicinal._standing.charger import readings
 from vicinal._standing.charger.ceiling import CurrentCeiling
 from vicinal._standing.charger.claim import CarClaim
@@ -27,7 +28,6 @@ from vicinal._standing.charger.record import RECORD_FILE, ChargerRecord, read_re
 from vicinal._standing.charger.register import RegisterChange, RegisterCheck
 from vicinal._standing.charger.supervisor import ChargerSupervisor
 from vicinal._standing.member.mechanism_interface import InputError
-from vicinal.runner._record.run_files.files import write_file_atomically
 
 if TYPE_CHECKING:
     from vicinal._standing.adapters.base import StandingAdapter

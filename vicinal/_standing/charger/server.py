@@ -15,7 +15,7 @@ from websockets.asyncio.server import serve
 from websockets.typing import Subprotocol
 
 from vicinal._standing.charger.connection import LIBRARY_LOG
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from websockets.asyncio.server import Server, ServerConnection

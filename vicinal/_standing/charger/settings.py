@@ -9,9 +9,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.system.installation import install_extra_command
 from vicinal._standing.charger.profiles import Wiring
-from vicinal.broker._system.installation import install_extra_command
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies._files.text_decoding import TextDecodingError, decode_text
 
 if TYPE_CHECKING:

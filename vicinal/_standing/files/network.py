@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, Field, ValidationError
 
+from vicinal._base.spelling import format_count
 from vicinal._standing.adapters.base import (
     PRIVATE_KEY_MESSAGE,
     PublicNetwork,
@@ -26,7 +27,6 @@ from vicinal._standing.files.private_inputs import MechanismWithInput
 from vicinal._standing.files.series import apply_series, read_series
 from vicinal._standing.files.turns import read_turns
 from vicinal._standing.member.config import NetworkConfig
-from vicinal.broker._spelling import format_count
 from vicinal.interface import plugins
 from vicinal.interface.errors import (
     Invalid,

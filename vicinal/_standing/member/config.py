@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.spelling import format_count
 from vicinal._standing.member.holding import Holding
-from vicinal.broker._spelling import format_count
 from vicinal.node.utilities._exact_fit import measure_room
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from vicinal._standing.member.decision import Decision
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 
 if TYPE_CHECKING:
     from vicinal._standing.member.config import NetworkConfig

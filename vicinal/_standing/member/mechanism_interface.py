@@ -19,7 +19,7 @@ from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 
 if TYPE_CHECKING:
     from vicinal.node.consensus._tree_aggregation import MaskedTree

@@ -10,6 +10,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_count
+from vicinal._base.user_errors import as_user_error
 from vicinal._standing.operator.network_folder import (
     CERTIFICATE_FILE,
     KEY_FILE,
@@ -19,10 +21,8 @@ from vicinal._standing.operator.network_folder import (
 from vicinal._standing.service.state_folder import file_version
 from vicinal.broker import embedded, tls
 from vicinal.broker._guarded_server import GuardedServer
-from vicinal.broker._spelling import format_count
 from vicinal.broker.transport import Address, BadCertificate, BrokerError
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

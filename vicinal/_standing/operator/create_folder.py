@@ -8,6 +8,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_count
+from vicinal._base.user_errors import as_user_error
+from vicinal._deploy.compose.certificates import CertificateAuthority
+from vicinal._deploy.machines.broker_site import is_loopback
 from vicinal._standing.files.keys import NO_KEYS
 from vicinal._standing.files.turns import suggest_turns
 from vicinal._standing.operator.network_folder import (
@@ -24,12 +28,8 @@ from vicinal._standing.operator.network_folder import (
 )
 from vicinal._standing.service.addresses import network_broker_address
 from vicinal.broker import access, tls
-from vicinal.broker._spelling import format_count
 from vicinal.broker.transport import BadCertificate, BrokerError
-from vicinal.runner._deploy.compose.certificates import CertificateAuthority
-from vicinal.runner._deploy.machines.broker_site import is_loopback
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies._loading.privacy_checks import describe_masked_exposure
 
 if TYPE_CHECKING:

@@ -20,15 +20,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.system.atomic_files import replace_atomically
+from vicinal._base.user_errors import as_user_error
 from vicinal._standing.files.network import parse_network
 from vicinal._standing.service.addresses import network_broker_address
 from vicinal._standing.service.credentials import BrokerLogin
 from vicinal._standing.service.state_folder import file_version, lock_folder
 from vicinal._standing.topics import OPERATOR, network_grants, owner_user
 from vicinal.broker import access
-from vicinal.broker._system.atomic_files import replace_atomically
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_entry, format_key
 from vicinal.topologies.scenario import read_scenario_file

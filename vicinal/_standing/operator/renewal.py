@@ -8,6 +8,7 @@ import ssl
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.user_errors import as_user_error
 from vicinal._standing.operator.create_folder import authority_name, generate_tls_files
 from vicinal._standing.operator.network_folder import (
     CA_FILE,
@@ -20,9 +21,8 @@ from vicinal._standing.operator.network_folder import (
 from vicinal._standing.topics import OPERATOR, owner_user
 from vicinal.broker import access, tls
 from vicinal.broker.transport import BadCertificate
+from vicinal.errors import UserError
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

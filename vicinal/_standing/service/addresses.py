@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._standing.service.credentials import read_login
 from vicinal.broker.transport import Address, parse_url
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from vicinal._standing.files.network import NetworkFile

@@ -26,7 +26,7 @@ from vicinal._standing.service.key_file import load_member_key
 from vicinal._standing.service.owner_topics import OwnerTopics
 from vicinal._standing.service.state_folder import DEVICE_FILE, WriterThread, file_version
 from vicinal._standing.topics import MemberTopics
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError
 
 if TYPE_CHECKING:

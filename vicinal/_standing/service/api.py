@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.user_errors import as_user_error
 from vicinal._standing.charger.settings import read_charger_settings
 from vicinal._standing.files.network import load_network
 from vicinal._standing.files.usual_request import USUAL_REQUEST_KEY
@@ -20,9 +21,8 @@ from vicinal._standing.service.addresses import StrPath, home_broker_address
 from vicinal._standing.service.agent_service import AgentService, OwnerFiles, OwnerSettings
 from vicinal._standing.service.credentials import read_login
 from vicinal._standing.service.state_folder import LEDGER_FILE, file_version, lock_folder
+from vicinal.errors import RunFailed, UserError
 from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, count_as_under_way, keep_given_code
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
 
 if TYPE_CHECKING:

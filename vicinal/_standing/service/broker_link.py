@@ -10,12 +10,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
+from vicinal.errors import UserError
 from vicinal.node._process.connection import (
     CONNECT_TIMEOUT_RANGE,
     ConnectionAttemptLimiter,
     ReconnectingConnection,
 )
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address, OnMessage

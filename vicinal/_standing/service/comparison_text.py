@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 
 if TYPE_CHECKING:
     from datetime import tzinfo

@@ -6,8 +6,8 @@ import logging
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from vicinal.errors import UserError
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies.scenario import read_scenario_file

@@ -10,8 +10,8 @@ import tempfile
 from typing import TYPE_CHECKING
 
 from vicinal._standing.files.keys import NO_KEYS
+from vicinal.errors import UserError
 from vicinal.node._privacy.requirement import describe_missing_cryptography
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

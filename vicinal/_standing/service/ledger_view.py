@@ -18,7 +18,7 @@ from vicinal._standing.service.comparison_text import describe_bills
 from vicinal._standing.service.outcomes import extract_outcome
 from vicinal._standing.service.state_folder import file_version
 from vicinal._standing.service.statement import LedgerStatement, LedgerTotals, find_ledgers, open_ledgers
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from vicinal.broker._system.portability import lock_file
-from vicinal.runner.errors import UserError
+from vicinal._base.system.portability import lock_file
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,11 +12,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol
 
+from vicinal._base.user_errors import as_user_error
 from vicinal._standing.member.ledger import Ledger, LedgerError
 from vicinal._standing.service.comparison import LedgerComparison
 from vicinal._standing.service.state_folder import LEDGER_FILE
-from vicinal.runner._user_errors import as_user_error
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

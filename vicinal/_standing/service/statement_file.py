@@ -14,7 +14,7 @@ from typing_extensions import TypedDict
 from vicinal._standing.member.decision import Decision
 from vicinal._standing.service.owner_messages import reject_duplicate_keys
 from vicinal._standing.service.statement import LedgerStatement, first_number_from, require_same_network
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 from vicinal.topologies._files.text_decoding import decode_text
 
 if TYPE_CHECKING:

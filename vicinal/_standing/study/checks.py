@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.spelling import format_count
+from vicinal._show.figures import canvas
 from vicinal._standing.service.outcomes import PAYMENT, PRICE
-from vicinal.broker._spelling import format_count
-from vicinal.runner._show.figures import canvas
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -14,7 +14,7 @@ import numpy as np
 from vicinal._standing.member.ledger import LedgerError
 from vicinal._standing.service.state_folder import LEDGER_FILE
 from vicinal._standing.study.network import VirtualStandingNetwork
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -20,7 +20,7 @@ from typing import Any
 
 import networkx as nx
 
-from vicinal.broker._system.installation import install_extra_command
+from vicinal._base.system.installation import install_extra_command
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.mechanisms.testing.instance import flatten_profile, max_abs_entry, unflatten_profile
 
 if TYPE_CHECKING:

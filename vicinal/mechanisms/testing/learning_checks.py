@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.spelling import format_count
 from vicinal.broker import codec
-from vicinal.broker._spelling import format_count
 from vicinal.interface.learning.dynamics import OWN
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.mechanisms.testing import samples

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 from vicinal.node.protocol._evidence import NOT_CHECKED
 
 # Maps a check's name in ``Finding.law`` to a more descriptive label for printing.

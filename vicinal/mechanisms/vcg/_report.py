@@ -20,9 +20,9 @@ from vicinal.interface.checks import TAXES, measured, unchecked
 from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
     from vicinal.interface.checks import Check
     from vicinal.interface.errors import Invalid
-    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 PAYOFF_CHECK = "vcg-payoffs"

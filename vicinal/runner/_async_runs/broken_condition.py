@@ -6,24 +6,24 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._explore.errors import Failure
+from vicinal._explore.reporting.diagram import draw_diagram
+from vicinal._explore.reporting.events import TraceEvent
+from vicinal._explore.setup import Setup
+from vicinal._explore.traced_run import TracedRun
+from vicinal._results.record.journal.run_trace import RunTrace
+from vicinal._results.record.run_files.final_reports import REPORTS_FILE, read_all_final_reports
+from vicinal._results.record.run_files.message_diagram import locate_cause, read_diagram
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node._user_code.nodes import Nodes
 from vicinal.node.protocol._evidence import RUN_FLAWS_KEY
 from vicinal.node.protocol.imports import import_object
-from vicinal.runner._explore.errors import Failure
-from vicinal.runner._explore.reporting.diagram import draw_diagram
-from vicinal.runner._explore.reporting.events import TraceEvent
-from vicinal.runner._explore.setup import Setup
-from vicinal.runner._explore.traced_run import TracedRun
-from vicinal.runner._record.journal.run_trace import RunTrace
-from vicinal.runner._record.run_files.final_reports import REPORTS_FILE, read_all_final_reports
-from vicinal.runner._record.run_files.message_diagram import locate_cause, read_diagram
 from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.result import Result
+    from vicinal._results.judge.result import Result
     from vicinal.topologies import LoadedScenario
 
 

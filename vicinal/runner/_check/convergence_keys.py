@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES
-from vicinal.runner._record.damage import describe_missing_record
-from vicinal.runner._record.measurements.costs import has_costs
-from vicinal.runner._record.recording.failed_record import FAILED_RECORD_REASON
-from vicinal.runner._record.run_files.directory import is_written_before, read_meta
-from vicinal.runner._record.run_files.timeline import read_virtual_start
+from vicinal._results.record.damage import describe_missing_record
+from vicinal._results.record.measurements.costs import has_costs
+from vicinal._results.record.recording.failed_record import FAILED_RECORD_REASON
+from vicinal._results.record.run_files.directory import is_written_before, read_meta
+from vicinal._results.record.run_files.timeline import read_virtual_start
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal._results.judge.recorded_run import RecordedRun
 
 # Earlier versions counted in other ways, or read the seconds of several components on one clock.
 _FIRST_VERSION_WITH_SAME_COUNTS = (0, 8)

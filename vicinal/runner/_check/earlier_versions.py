@@ -16,15 +16,15 @@ import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from vicinal._results.judge.stored_verdict import as_new_finding, read_stored_checks
+from vicinal._results.record.run_files.directory import find_other_version
+from vicinal._results.record.run_files.stored_code import refuse_outdated_code
 from vicinal.interface._default_evaluation import REPLAY_CHECK
 from vicinal.interface.checks import Check, unchecked
-from vicinal.runner._judge.stored_verdict import as_new_finding, read_stored_checks
-from vicinal.runner._record.run_files.directory import find_other_version
-from vicinal.runner._record.run_files.stored_code import refuse_outdated_code
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.recorded_run import RecordedRun
-    from vicinal.runner._judge.stored_verdict import StoredVerdict
+    from vicinal._results.judge.recorded_run import RecordedRun
+    from vicinal._results.judge.stored_verdict import StoredVerdict
 
 STORED_VERDICT_CHECK = "stored-verdict"
 

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._results.record.run_files.directory import read_json_object, read_meta
 from vicinal.interface.checks import Check, unchecked
 from vicinal.runner._check.run_checks import CheckReport
-from vicinal.runner._record.run_files.directory import read_json_object, read_meta
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.runner._record.run_files.series import Series
+    from vicinal._results.record.run_files.series import Series
 
 
 def combine_seed_reports(series: Series, reports: Mapping[int, CheckReport], newest: Path) -> CheckReport:

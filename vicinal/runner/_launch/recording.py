@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from vicinal._results.record.recording.acknowledgements import TelemetryAcknowledgement
     from vicinal.runner._launch.hosts.host_processes import HostProcesses
-    from vicinal.runner._record.recording.acknowledgements import TelemetryAcknowledgement
 
 
 def forward_acknowledgements(

@@ -13,8 +13,15 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.notice import Notice
+from vicinal._caller.user_code.agent_traceback import attach_traceback
+from vicinal._results.judge.components import MembershipLog
+from vicinal._results.record.recording.counters import IncarnationCounters
+from vicinal._results.record.recording.snapshot_notices import SnapshotNotices
+from vicinal._results.record.run_files.message_diagram import AsyncRunFailed, merge_deliveries
 from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
+from vicinal.errors import RunFailed
 from vicinal.interface.errors import format_name_list
 from vicinal.node._arrays.array_file import ArrayFileError
 from vicinal.node._arrays.references import keeps_arrays
@@ -22,10 +29,8 @@ from vicinal.node._arrays.returned import detach_arrays
 from vicinal.node._driver import status
 from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
-from vicinal.node._notice import Notice
 from vicinal.node._process import report_format
 from vicinal.node.protocol._async_rules import has_async_agents
-from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (
     RestartStormDetector,
@@ -35,15 +40,10 @@ from vicinal.runner._launch.launch_state import (
     has_advanced,
     has_lost_durability,
 )
-from vicinal.runner._record.recording.counters import IncarnationCounters
-from vicinal.runner._record.recording.snapshot_notices import SnapshotNotices
-from vicinal.runner._record.run_files.message_diagram import AsyncRunFailed, merge_deliveries
-from vicinal.runner._user_code.agent_traceback import attach_traceback
-from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
+    from vicinal._results.record.journal.absences import AbsenceLog
     from vicinal.node.protocol.agent_config import AgentConfig
-    from vicinal.runner._record.journal.absences import AbsenceLog
 
 
 class ReportCollector:

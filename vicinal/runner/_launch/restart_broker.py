@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
-from vicinal.broker._tasks import cancel_and_wait
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker.transport import BrokerError
-from vicinal.runner.errors import RunFailed
+from vicinal.errors import RunFailed
 
 if TYPE_CHECKING:
+    from vicinal._results.record.journal.events import RunEventLog
     from vicinal.broker.embedded import EmbeddedBroker
-    from vicinal.runner._record.journal.events import RunEventLog
 
 # The maximum number of times that the broker's data directory is moved after a write error. If disks keep
 # filling up, moving it again will not help.

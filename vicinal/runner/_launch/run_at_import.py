@@ -14,11 +14,11 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._caller.threads.caller import list_waiting_imports
+from vicinal._caller.user_code.user_state import list_scenario_agent_code
+from vicinal.errors import UserError
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol.imports import ask_for_guard
-from vicinal.runner._threads.caller import list_waiting_imports
-from vicinal.runner._user_code.user_state import list_scenario_agent_code
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy
@@ -64,7 +64,7 @@ def require_guard_for_agents(loaded: LoadedScenario, script: ScriptCopy | None) 
 
 def require_guard_for_workers(variants: Sequence[LoadedScenario], script: ScriptCopy | None) -> None:
     """Raise ``UserError`` if each worker process of a sweep would start this sweep again."""
-    from vicinal.runner._threads.pool_worker import map_in_processes
+    from vicinal._caller.threads.pool_worker import map_in_processes
 
     for module in _list_modules_to_try(variants, script):
         for _, starts_a_run in list(map_in_processes(_try_import, [module], 2, if_killed=lambda: True)):

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from vicinal.runner._explore.search_defaults import SEARCH_DEFAULTS
+from vicinal._explore.search_defaults import SEARCH_DEFAULTS
 
 if TYPE_CHECKING:
-    from vicinal.runner._explore.errors import Failure
+    from vicinal._explore.errors import Failure
 
 _NAME_CHARS = 100
 # The attribute of a report that lists its pages. Reports keep it on their way from xdist's workers.
@@ -63,7 +63,7 @@ class _FailurePages:
 
     def _save(self, failure: Failure, file: Path) -> str:
         """Save a page while the test's fixtures are still in place. Return its path, or why there is none."""
-        from vicinal.runner._explore.trace_page import write_failure_page
+        from vicinal._explore.trace_page import write_failure_page
 
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
@@ -87,7 +87,7 @@ class _FailurePages:
 
 def _find_failures(error: BaseException | None, seen: set[int]) -> Iterator[Failure]:
     """Yield the failures in an exception, its group or its causes."""
-    from vicinal.runner._explore.errors import Failure
+    from vicinal._explore.errors import Failure
 
     if error is None or id(error) in seen:
         return

@@ -1,3 +1,1 @@
-"""Run all agents in one process, either over a simulated network with a simulated clock, or round by round
-without a network (lockstep).
-"""
+"""Run all agents in one process, over a simulated network with a simulated clock."""

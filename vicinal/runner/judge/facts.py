@@ -1,8 +1,8 @@
 """The statistics that every run has, regardless of its mechanism.
 
-This module exports the public names of ``vicinal.runner._judge.run_statistics``.
+This module exports the public names of ``vicinal._results.judge.run_statistics``.
 """
 
-from vicinal.runner._judge.run_statistics import RunStatistics
+from vicinal._results.judge.run_statistics import RunStatistics
 
 __all__ = ["RunStatistics"]

@@ -12,6 +12,8 @@ import pytest
 from tests.mechanisms.goods.reference import game
 from tests.mechanisms.goods.reference.model import binary_tree, erdos_renyi, thesis
 from tests.mechanisms.goods.reference.test_table import table_instance
+from vicinal._results.record.measurements import parquet as record
+from vicinal._results.record.measurements.parquet import RecordError
 from vicinal.mechanisms.goods._experiments.reproduction.cases import (
     DYNAMICS,
     GRAPHS,
@@ -29,8 +31,6 @@ from vicinal.mechanisms.goods._experiments.reproduction.over_broker import (
     curve_from_recorded_messages,
     traced,
 )
-from vicinal.runner._record.measurements import parquet as record
-from vicinal.runner._record.measurements.parquet import RecordError
 from vicinal.runner._virtual.virtual_time import run_virtual
 
 SMALL = GoodsCase("public-goods", "tree", "exponential", 3, agents=7)

@@ -26,7 +26,7 @@ import pytest
 from tests.runner.explore.programs.running import call, crash, fail, simulate, write
 from vicinal import Simulation, explore
 from vicinal.agents import Nondeterministic, run_program
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 COUNTER = """
     import sys, time

@@ -6,14 +6,9 @@ import numpy as np
 import pytest
 
 from tests.runner.judge.oracles.comparing import AGENTS, EVERYBODY, assert_close, assert_numbers
-from tests.runner.judge.oracles.test_networks import (
-    CAPACITIES,
-    list_loads,
-    play_and_solve,
-    play_bandwidth,
-)
+from tests.runner.judge.oracles.test_networks import CAPACITIES, list_loads, play_and_solve, play_bandwidth
 from tests.runner.records import build_record
-from vicinal.runner._show.page.result_summary import link_loads_and_prices
+from vicinal._show.page.result_summary import link_loads_and_prices
 
 ROUNDS = [3, 5, 9, 11]
 

@@ -7,8 +7,8 @@ import vicinal
 from benchmarks.jobs import events
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from tests.runner.records import rows_of
-from vicinal.runner._record.measurements import downsampling
-from vicinal.runner._record.measurements.parquet import read_record
+from vicinal._results.record.measurements import downsampling
+from vicinal._results.record.measurements.parquet import read_record
 
 pytestmark = pytest.mark.processes
 AGENTS = "abcdefgh"

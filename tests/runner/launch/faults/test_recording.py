@@ -13,7 +13,7 @@ from tests.runner.launch import table
 from tests.runner.launch.live import Live
 from tests.runner.launch.stage import SLOWLY
 from vicinal import run_async
-from vicinal.runner._record.measurements import parquet as record
+from vicinal._results.record.measurements import parquet as record
 
 if TYPE_CHECKING:
     from pathlib import Path

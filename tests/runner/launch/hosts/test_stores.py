@@ -107,11 +107,11 @@ async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp
     calm = await run_async("star-9", out=tmp_path / "calm", **how)
     assert not warnings
     monkeypatch.setattr(pq, "ParquetWriter", full)
-    monkeypatch.setattr("vicinal.runner._record.run_files.directory.write_json", full)
-    monkeypatch.setattr("vicinal.runner._record.scenario_files.write_json", full)
+    monkeypatch.setattr("vicinal._results.record.run_files.directory.write_json", full)
+    monkeypatch.setattr("vicinal._results.record.scenario_files.write_json", full)
     with pytest.raises(UserError, match=r"run directory .*run cannot be written: No space left on device"):
         await run_async("star-9", out=tmp_path / "run", **how)
-    monkeypatch.setattr("vicinal.runner._record.scenario_files.write_scenario_and_metadata", lambda *_: None)
+    monkeypatch.setattr("vicinal._results.record.scenario_files.write_scenario_and_metadata", lambda *_: None)
     result = await run_async("star-9", out=tmp_path / "run", **how)
     assert outcome(result) == outcome(calm)
     assert len(warnings) == 2

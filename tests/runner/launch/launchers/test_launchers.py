@@ -15,15 +15,15 @@ from types import SimpleNamespace
 import pytest
 
 from tests.runner.launch import table
+from vicinal._results.judge.components import MembershipLog
+from vicinal.errors import RunFailed, UserError
 from vicinal.node._process.ticket import GREETING, LOOPBACK, SECRET_BYTES, connect_to_runner
-from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch import broker_run
 from vicinal.runner._launch.hosts import host_processes
 from vicinal.runner._launch.hosts.host_processes import HostProcesses
 from vicinal.runner._launch.launch_state import LaunchState
 from vicinal.runner._launch.launchers import entrance, fork_server, spawn_launcher
 from vicinal.runner._launch.launchers.platform_support import uses_fork
-from vicinal.runner.errors import RunFailed, UserError
 
 
 @pytest.mark.parametrize(

@@ -7,13 +7,13 @@ from unittest.mock import Mock
 import pytest
 
 import vicinal
-from vicinal.broker._system import thread_limit
+from vicinal._base.system import thread_limit
+from vicinal._caller.threads.pool_steps import WorkerContext
+from vicinal._caller.threads.pool_worker import map_in_processes
+from vicinal._results.record.measurements.parquet import read_record
+from vicinal._results.record.run_files.files import write_file_atomically
 from vicinal.mechanisms import Say
 from vicinal.runner._launch.launchers import spare_threads
-from vicinal.runner._record.measurements.parquet import read_record
-from vicinal.runner._record.run_files.files import write_file_atomically
-from vicinal.runner._threads.pool_steps import WorkerContext
-from vicinal.runner._threads.pool_worker import map_in_processes
 
 EDGE = [("a", "b")]
 

@@ -25,8 +25,8 @@ from tests.interface.gossiping import (
 )
 from tests.runner.show.figures.inspection import list_run_lines, read_caption, read_legend, read_notes
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.figures.bands import RunLine, compute_band, draw_bands
-from vicinal.runner.errors import RunFailed, UserError
+from vicinal._show.figures.bands import RunLine, compute_band, draw_bands
+from vicinal.errors import RunFailed, UserError
 
 ROUNDS = 40
 # The loop adds in another order than the agents. Its errors, of at least 1e-6, differ by rounding alone.

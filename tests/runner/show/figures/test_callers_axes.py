@@ -12,7 +12,7 @@ from tests.runner.show.figures.inspection import (
     read_ticks,
     read_zero_level,
 )
-from vicinal.runner._show.figures.figure import draw_panel_on_axes
+from vicinal._show.figures.figure import draw_panel_on_axes
 
 
 def draw_errors(axes, errors):

@@ -10,8 +10,8 @@ import numpy as np
 import pytest
 
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.figures.convergence import error_per_round
-from vicinal.runner._show.figures.plotted_run import open_runs
+from vicinal._show.figures.convergence import error_per_round
+from vicinal._show.figures.plotted_run import open_runs
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -9,7 +9,7 @@ import pytest
 import vicinal
 from tests.runner.show.built_runs import build_run, in_band
 from tests.runner.show.figures.inspection import list_run_lines, read_title
-from vicinal.runner._show.figures.figure import build_figure
+from vicinal._show.figures.figure import build_figure
 
 pytestmark = pytest.mark.extended("lays out a figure")
 

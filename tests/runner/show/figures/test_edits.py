@@ -23,8 +23,8 @@ from tests.runner.show.figures.inspection import (
     read_title,
     read_zero_level,
 )
-from vicinal.runner._show.figures.canvas import make_figure_style
-from vicinal.runner._show.figures.figure import build_figure
+from vicinal._show.figures.canvas import make_figure_style
+from vicinal._show.figures.figure import build_figure
 
 pytestmark = pytest.mark.extended("lays out a figure")
 

@@ -11,12 +11,12 @@ from matplotlib.figure import Figure
 import vicinal
 from tests.runner.show.built_runs import build_error_run, draw, in_band, quantity
 from tests.runner.show.figures.inspection import read_caption, read_curves, read_key, read_zero_level
-from vicinal.runner._show.figures.canvas import MAX_LOOKS, PALETTE, choose_look
-from vicinal.runner._show.figures.plotted_run import open_runs
-from vicinal.runner._show.page.gallery import convergence_curve
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import read_scene
-from vicinal.runner.errors import UserError
+from vicinal._show.figures.canvas import MAX_LOOKS, PALETTE, choose_look
+from vicinal._show.figures.plotted_run import open_runs
+from vicinal._show.page.gallery import convergence_curve
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import read_scene
+from vicinal.errors import UserError
 
 
 def halve(config):

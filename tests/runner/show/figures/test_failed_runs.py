@@ -8,14 +8,9 @@ from matplotlib.figure import Figure
 from matplotlib.text import Text
 
 import vicinal
-from tests.runner.show.figures.inspection import (
-    list_layout_faults,
-    read_footnote,
-    read_headline,
-    read_legend,
-)
+from tests.runner.show.figures.inspection import list_layout_faults, read_footnote, read_headline, read_legend
 from vicinal._cli.entry_point import main
-from vicinal.runner._record.run_files.directory import write_failure
+from vicinal._results.record.run_files.directory import write_failure
 
 pytestmark = pytest.mark.extended("makes runs and lays out figures")
 

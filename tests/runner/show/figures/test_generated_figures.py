@@ -17,7 +17,7 @@ from tests.runner.show.figures.inspection import (
     read_ticks,
     read_zero_level,
 )
-from vicinal.runner._show.figures.canvas import NAMED_WIDTHS, create_empty_figure
+from vicinal._show.figures.canvas import NAMED_WIDTHS, create_empty_figure
 
 HABITS = ("early", "exact", "infinite", "stalls", "diverges", "plain")
 WIDTHS = ("column", 2.0, 5.0, "page", None)

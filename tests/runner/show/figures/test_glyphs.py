@@ -18,8 +18,8 @@ from matplotlib.texmanager import TexManager
 import vicinal
 from tests.runner.show.built_runs import TARGETS, build_error_run, build_run, quantity
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.figures.canvas import STYLE, make_figure_style, use_style
-from vicinal.runner._show.figures.figure import build_figure, draw_and_save_figure
+from vicinal._show.figures.canvas import STYLE, make_figure_style, use_style
+from vicinal._show.figures.figure import build_figure, draw_and_save_figure
 
 pytestmark = pytest.mark.extended("saves figures")
 

@@ -8,10 +8,10 @@ from numpy.testing import assert_allclose
 
 from tests.runner.show.built_runs import build_run, draw, load, quantity
 from tests.runner.show.figures.inspection import find_notes, read_notes, read_numbers, read_title
-from vicinal.runner._show.figures import graph
-from vicinal.runner._show.figures.canvas import SHADE_COLOUR_MAP
-from vicinal.runner._show.figures.figure import build_figure
-from vicinal.runner.errors import UserError
+from vicinal._show.figures import graph
+from vicinal._show.figures.canvas import SHADE_COLOUR_MAP
+from vicinal._show.figures.figure import build_figure
+from vicinal.errors import UserError
 
 # Only a and b send to each other.
 DIRECTED = ("topology.directed=true", 'topology.edges=[["a", "b"], ["b", "a"], ["b", "c"], ["c", "a"]]')

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.runner.show.built_runs import build_run
-from vicinal.runner._show.figures.canvas import make_figure_style
-from vicinal.runner._show.figures.figure import build_figure
+from vicinal._show.figures.canvas import make_figure_style
+from vicinal._show.figures.figure import build_figure
 
 
 @pytest.mark.extended("lays out a figure")

@@ -9,14 +9,14 @@ import numpy as np
 import pytest
 
 from tests.runner.show.figures.made_up import optimum, recorded
-from vicinal.interface._record import Record
-from vicinal.runner._record.measurements.batch import TelemetryBatch
-from vicinal.runner._record.measurements.parquet import ChunkWriter, read_record
-from vicinal.runner._show.figures.error_measures import (
+from vicinal._results.record.measurements.batch import TelemetryBatch
+from vicinal._results.record.measurements.parquet import ChunkWriter, read_record
+from vicinal._show.figures.error_measures import (
     max_error_per_round,
     observed_convergence_rate,
     relative_budget_imbalance,
 )
+from vicinal.interface._record import Record
 
 if TYPE_CHECKING:
     from pathlib import Path

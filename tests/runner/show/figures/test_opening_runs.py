@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 
 from tests.runner.show.built_runs import VALUES, build_run, load
-from vicinal.runner._show.figures.plotted_run import build_placeholder_result, open_runs
-from vicinal.runner.errors import UserError
+from vicinal._show.figures.plotted_run import build_placeholder_result, open_runs
+from vicinal.errors import UserError
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from tests.runner.show.figures.inspection import (
     read_legend,
     read_title,
 )
-from vicinal.runner._show.figures import python_api
+from vicinal._show.figures import python_api
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -7,7 +7,7 @@ from matplotlib.figure import Figure
 import vicinal
 from tests.runner.show.built_runs import build_error_run, build_run, draw, in_band, quantity
 from tests.runner.show.figures.inspection import read_curves, read_key, read_zero_level
-from vicinal.runner._show.figures.figure import draw_panel_on_axes
+from vicinal._show.figures.figure import draw_panel_on_axes
 
 ERRORS = [2.0, 1e-3, 3e-12, 0, 1e-15]
 

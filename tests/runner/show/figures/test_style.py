@@ -9,14 +9,14 @@ from matplotlib.figure import Figure
 from rich.console import Console
 
 from tests.runner.show.figures.inspection import read_notes
-from vicinal.runner._show.figures.canvas import (
+from vicinal._show.figures.canvas import (
     CurveLabel,
     PlotUnavailable,
     label_curve_ends,
     make_figure_style,
     warn_unless_matplotlib,
 )
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 
 @pytest.mark.parametrize(

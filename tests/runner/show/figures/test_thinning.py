@@ -7,10 +7,10 @@ import pytest
 
 from tests.runner.show.built_runs import build_run, draw, quantity
 from tests.runner.show.figures.inspection import read_curves
+from vicinal._results.record.measurements import downsampling
+from vicinal._show.figures import thinning
+from vicinal._show.figures.series import apply_combination, read_drawn_series
 from vicinal.interface._record import select_rows
-from vicinal.runner._record.measurements import downsampling
-from vicinal.runner._show.figures import thinning
-from vicinal.runner._show.figures.series import apply_combination, read_drawn_series
 
 ROUNDS = np.arange(3000)
 CYCLE = ROUNDS % 7 - 3.0

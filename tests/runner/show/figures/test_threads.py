@@ -11,7 +11,7 @@ import pytest
 from matplotlib.figure import Figure
 
 import vicinal
-from vicinal.runner._show.figures import canvas
+from vicinal._show.figures import canvas
 
 ROW = {"cell": 0, "size": 1, "seed": 0, "error": None, "kept": True, "y": 1.0}
 

@@ -4,7 +4,7 @@ import pytest
 from matplotlib.backends.backend_agg import RendererAgg
 from matplotlib.font_manager import FontProperties
 
-from vicinal.runner._show.figures.wrapping import measure_width, wrap_text
+from vicinal._show.figures.wrapping import measure_width, wrap_text
 
 
 @pytest.mark.parametrize("text", ["illicit little fill", "WOMMW 100 %", "Metropolis weights, step 0.25"])

@@ -5,10 +5,10 @@ import json
 import numpy as np
 
 from tests.runner.show.built_runs import load
-from vicinal.runner._record.measurements.batch import TelemetryBatch
-from vicinal.runner._record.measurements.parquet import ChunkWriter
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.scene import scene_from_scenario
+from vicinal._results.record.measurements.batch import TelemetryBatch
+from vicinal._results.record.measurements.parquet import ChunkWriter
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.scene import scene_from_scenario
 
 META = {"run": "run", "started": "1970-01-01T00:16:40+0000"}
 STARTED = 1000.0

@@ -8,8 +8,8 @@ import pytest
 
 import vicinal
 from tests.runner.show.page.test_classroom import wait_for_column
-from vicinal.runner._show import python_page
-from vicinal.runner._show.page.html_export import save_page
+from vicinal._show import python_page
+from vicinal._show.page.html_export import save_page
 
 pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
 

@@ -13,9 +13,9 @@ import pytest
 from vicinal import run
 from vicinal._cli.entry_point import main
 from vicinal._cli.page_command import _resolve_target, resolve_newest_run
-from vicinal.runner._record.journal.events import RunEventLog, read_events
-from vicinal.runner._record.measurements import parquet as record
-from vicinal.runner.errors import UserError
+from vicinal._results.record.journal.events import RunEventLog, read_events
+from vicinal._results.record.measurements import parquet as record
+from vicinal.errors import UserError
 from vicinal.topologies.faults import CrashEvent, LeaveEvent, LinkCutEvent, PartitionEvent
 
 if TYPE_CHECKING:

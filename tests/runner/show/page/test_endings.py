@@ -25,7 +25,7 @@ def count(config):
         yield vicinal.Say(k, record={"k": k})
 
 if __name__ == "__main__":
-    from vicinal.runner._show import python_page
+    from vicinal._show import python_page
     python_page.DEFAULT_PAGE_PORT = 0
     vicinal.run([(0, 1)], count, lockstep=True, page=True, out="run")
 """

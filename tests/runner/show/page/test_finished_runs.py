@@ -9,13 +9,13 @@ import pytest
 
 from tests.runner.show.built_runs import TARGETS, X, build_result, build_run, declare_outcome, load, quantity
 from tests.runner.show.page.followed_runs import STARTED, Recorder, open_follower, read_shown, write_failure
+from vicinal._results.record.run_files.message_diagram import DIAGRAM_FILE, FORMAT
+from vicinal._show.page import result_summary, scene
+from vicinal._show.page.result_summary import link_loads_and_prices, summarise_result
 from vicinal.interface._chart import PeriodChart
 from vicinal.interface._component import Component
 from vicinal.interface.checks import Check, measured, shown
 from vicinal.interface.legend import Legend
-from vicinal.runner._record.run_files.message_diagram import DIAGRAM_FILE, FORMAT
-from vicinal.runner._show.page import result_summary, scene
-from vicinal.runner._show.page.result_summary import link_loads_and_prices, summarise_result
 
 LOADS = quantity("load", of="link", values={"b": [0.5]})  # a link may have an agent's name
 

@@ -12,16 +12,16 @@ import pytest
 
 from tests.runner.launch.live import ENDLESS, Live
 from tests.runner.show.page.conftest import WAIT
+from vicinal._results.record.journal import events
+from vicinal._results.record.run_files import directory
+from vicinal._show.page import scene
+from vicinal._show.page.run_follower import RunFollower
 from vicinal.broker import topics
 from vicinal.broker.access import agent_grant, observer_grant
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.node._driver.status import DOWN, UP, AgentStatus
 from vicinal.node._driver.telemetry import TelemetryBuffer
-from vicinal.runner._record.journal import events
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.page import scene
-from vicinal.runner._show.page.run_follower import RunFollower
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -5,8 +5,8 @@ import pytest
 from numpy.testing import assert_allclose
 
 from tests.runner.records import build_record
-from vicinal.runner._show.page import frames
-from vicinal.runner._show.page.frames import ConvergenceTarget, FrameBuffer
+from vicinal._show.page import frames
+from vicinal._show.page.frames import ConvergenceTarget, FrameBuffer
 
 AGENTS = ("a", "b", "c")
 TARGETS = np.array([[1.0, -2.0], [0.5, 3.0], [-1.5, 0.0]])

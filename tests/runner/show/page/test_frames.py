@@ -12,8 +12,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.runner.records import build_record
-from vicinal.runner._record.measurements import parquet as record
-from vicinal.runner._show.page.frames import MAX_FRAMES, MAX_SERIES, ConvergenceTarget, FrameBuffer
+from vicinal._results.record.measurements import parquet as record
+from vicinal._show.page.frames import MAX_FRAMES, MAX_SERIES, ConvergenceTarget, FrameBuffer
 
 if TYPE_CHECKING:
     from pathlib import Path

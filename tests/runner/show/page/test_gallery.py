@@ -15,10 +15,10 @@ import vicinal
 from tests.runner.show.page.followed_runs import read_event_data, write_failure
 from tests.runner.show.page.test_frames import add
 from tests.runner.show.page.test_server import ask, serving
-from vicinal.runner._record.run_files.directory import mark_run_ended, mark_run_live
-from vicinal.runner._show.page import event_stream, gallery, run_follower
-from vicinal.runner._show.page.frames import ConvergenceTarget, FrameBuffer
-from vicinal.runner._show.page.gallery import RunGallery, convergence_curve
+from vicinal._results.record.run_files.directory import mark_run_ended, mark_run_live
+from vicinal._show.page import event_stream, gallery, run_follower
+from vicinal._show.page.frames import ConvergenceTarget, FrameBuffer
+from vicinal._show.page.gallery import RunGallery, convergence_curve
 
 if TYPE_CHECKING:
     from pathlib import Path

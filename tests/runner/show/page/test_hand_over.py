@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from tests.runner.show.page.followed_runs import Recorder, open_follower
-from vicinal.runner._show.page import event_stream
-from vicinal.runner._show.page.event_stream import UpdateBroadcaster
+from vicinal._show.page import event_stream
+from vicinal._show.page.event_stream import UpdateBroadcaster
 
 
 def open_broadcaster(folder, monkeypatch):
@@ -66,7 +66,7 @@ def test_a_stream_that_opens_after_the_server_has_begun_to_stop_ends_at_once(tmp
 
 WAITING_TAB = """
 import socket, vicinal
-from vicinal.runner._show import python_page
+from vicinal._show import python_page
 
 class ServerWithWaitingTab(python_page.PageProcess):
     def __init__(self, run_dir, port, token):

@@ -12,8 +12,8 @@ import pytest
 from scipy.spatial.distance import pdist
 
 import vicinal
-from vicinal.runner._show.graph_layout import MAX_EXACT_NODES, lay_out_graph
-from vicinal.runner._show.page.watch import describe_drawing
+from vicinal._show.graph_layout import MAX_EXACT_NODES, lay_out_graph
+from vicinal._show.page.watch import describe_drawing
 
 
 def directed(graph: nx.Graph) -> nx.DiGraph:

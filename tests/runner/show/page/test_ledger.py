@@ -13,7 +13,7 @@ from vicinal import Decision
 from vicinal._cli.entry_point import main
 from vicinal._standing.member.ledger import Ledger
 from vicinal._standing.service.ledger_view import LedgerView
-from vicinal.runner.errors import UserError
+from vicinal.errors import UserError
 
 TRADE = {"share": (7.0,), "limit": (7.0,), "fallback": (5.0,), "price": (0.25,), "payment": 0.5, "members": 2}
 

@@ -12,11 +12,11 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal._results.record.run_files import directory
+from vicinal._show.page import scene
+from vicinal._show.page.html_export import SCRIPT_MODULES, render_standalone_html
+from vicinal._show.page.run_follower import RunFollower
 from vicinal.mechanisms import Say
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.page import scene
-from vicinal.runner._show.page.html_export import SCRIPT_MODULES, render_standalone_html
-from vicinal.runner._show.page.run_follower import RunFollower
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -88,7 +88,7 @@ def test_saved_page_holds_no_private_data_and_text_cannot_end_the_script(
 
 
 def test_page_modules_are_saved_in_dependency_order() -> None:
-    static = resources.files("vicinal.runner._show.page") / "static"
+    static = resources.files("vicinal._show.page") / "static"
     for at, name in enumerate(SCRIPT_MODULES):
         needs = re.findall(
             r'(?m)^import .* from "\./([\w/]+)\.js"', (static / f"{name}.js").read_text("utf-8")

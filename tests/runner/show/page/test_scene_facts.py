@@ -6,8 +6,8 @@ import pytest
 
 from tests.runner.show.built_runs import TARGETS, build_result, load, quantity
 from tests.runner.show.page.followed_runs import META
+from vicinal._show.page import scene
 from vicinal.interface.legend import Legend, Link
-from vicinal.runner._show.page import scene
 from vicinal.topologies import load_scenario
 
 

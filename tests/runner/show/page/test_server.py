@@ -12,11 +12,11 @@ import numpy as np
 import pytest
 
 from tests.runner.show.page.conftest import WAIT
-from vicinal.runner._show.page import scene
-from vicinal.runner._show.page.event_stream import MAX_QUEUED_UPDATES, UpdateBroadcaster
-from vicinal.runner._show.page.gallery import RunGallery
-from vicinal.runner._show.page.run_follower import RunFollower
-from vicinal.runner._show.page.server import open_listening_socket, serve_until_cancelled
+from vicinal._show.page import scene
+from vicinal._show.page.event_stream import MAX_QUEUED_UPDATES, UpdateBroadcaster
+from vicinal._show.page.gallery import RunGallery
+from vicinal._show.page.run_follower import RunFollower
+from vicinal._show.page.server import open_listening_socket, serve_until_cancelled
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

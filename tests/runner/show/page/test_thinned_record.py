@@ -7,9 +7,9 @@ import pytest
 
 from tests.runner.records import build_record
 from tests.runner.show.page.followed_runs import open_follower, write_failure
-from vicinal.runner._record.measurements.arrow import write_pieces
-from vicinal.runner._show.page.frames import FrameBuffer
-from vicinal.runner._show.page.result_summary import list_world_curves
+from vicinal._results.record.measurements.arrow import write_pieces
+from vicinal._show.page.frames import FrameBuffer
+from vicinal._show.page.result_summary import list_world_curves
 
 
 @pytest.mark.parametrize("thinned_from", [None, 2])

@@ -12,7 +12,7 @@ import pytest
 import vicinal
 from tests.runner.show.page.test_watch import BODY, DRAWN, KEEP_TEXTS, NAME
 from vicinal import Failure
-from vicinal.runner._show.page.html_export import render_html
+from vicinal._show.page.html_export import render_html
 
 pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
 

@@ -9,9 +9,9 @@ import pytest
 
 from tests.runner.show.page.conftest import locate
 from tests.runner.show.page.test_server import TOKEN, ask, serving
-from vicinal.runner._record.run_files.directory import mark_run_live
-from vicinal.runner._show.page.gallery import RunGallery
-from vicinal.runner._show.page.server import open_listening_socket, serve_until_cancelled, socket_url
+from vicinal._results.record.run_files.directory import mark_run_live
+from vicinal._show.page.gallery import RunGallery
+from vicinal._show.page.server import open_listening_socket, serve_until_cancelled, socket_url
 
 OF_A_RUN = ("", "run", "frames", "links", "distance", "trace", "private", "events")
 needs_browser = pytest.mark.extended("drives a browser")

@@ -5,7 +5,7 @@ import pytest
 
 import vicinal
 from tests.runner.show.page.test_watch import KEEP_TEXTS
-from vicinal.runner._show.page.frames import MAX_SERIES
+from vicinal._show.page.frames import MAX_SERIES
 
 pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
 

@@ -11,9 +11,9 @@ import pytest
 import vicinal
 from vicinal import Failure, Say, Simulation
 from vicinal._cli.entry_point import main
-from vicinal.runner._show.page import scene
-from vicinal.runner._show.page.html_export import render_html, save_page
-from vicinal.runner._show.page.run_follower import RunFollower
+from vicinal._show.page import scene
+from vicinal._show.page.html_export import render_html, save_page
+from vicinal._show.page.run_follower import RunFollower
 
 pytestmark = pytest.mark.extended("runs agents, and drives a browser")
 

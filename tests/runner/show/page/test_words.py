@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from vicinal import run
+from vicinal._show.outcome_summary import value_range_lines
+from vicinal._show.page import scene
+from vicinal._show.page.event_stream import initial_page_data
+from vicinal._show.page.gallery import RunGallery
+from vicinal._show.page.run_follower import RunFollower
 from vicinal.interface.legend import Legend, Quantity, link_endpoints
-from vicinal.runner._show.outcome_summary import value_range_lines
-from vicinal.runner._show.page import scene
-from vicinal.runner._show.page.event_stream import initial_page_data
-from vicinal.runner._show.page.gallery import RunGallery
-from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:

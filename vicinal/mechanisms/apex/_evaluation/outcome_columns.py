@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._results.judge.outcome_table import UNMATCHED
 from vicinal.interface.outcome import ColumnLayout
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revision
-from vicinal.runner._judge.outcome_table import UNMATCHED
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game

@@ -28,11 +28,11 @@ from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignmen
 from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import Aggregate
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
-    from vicinal.runner._judge.result import Result
 
 _MANIPULATION = "this rule can be manipulated: an agent may gain by misreporting its scores"
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal.errors import UserError
 from vicinal.interface.deviations import DeviationModel
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_results
 from vicinal.mechanisms.apex._protocol.strategies import STRATEGIES, ApexStrategy
 from vicinal.node.protocol.imports import import_object
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff

@@ -6,20 +6,20 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from vicinal._results.judge.simulated_run import find_failed_checks
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.apex._evaluation.judge import TALLY_CHECK
 from vicinal.mechanisms.apex._protocol.schema import typed_rules
-from vicinal.runner._judge.simulated_run import find_failed_checks
 
 if TYPE_CHECKING:
     import random
 
     import networkx as nx
 
+    from vicinal._results.judge.simulated_run import MeasurementRounds
     from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.apex._protocol.agent import ApexResult
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
-    from vicinal.runner._judge.simulated_run import MeasurementRounds
 
 
 def _sample_vote(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._base.notice import Notice
 from vicinal.mechanisms.apex._protocol.agent import count_bidding_rounds
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, list_candidates, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._scenario.sections import VotingSection
-from vicinal.node._notice import Notice
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
-    from vicinal.runner._judge.result import Result
     from vicinal.topologies import LoadedScenario
 
 # A smaller share of a budget counts as hardly a token, and a smaller chance as almost none, by plain choice.

@@ -7,10 +7,10 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._base.notice import Notice
 from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms.apex._protocol.fixed_point import normalise_scores
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, list_counted_scores, typed_inputs
-from vicinal.node._notice import Notice
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.mechanisms.apex.generic.problem import ApexObjective, ApexProblem
 from vicinal.node.protocol.errors import AgentError
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.mechanisms.apex.generic.mechanism import ApexMechanism
 
 if TYPE_CHECKING:

@@ -16,10 +16,10 @@ from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus._runs.relative_tolerance import needs_input_range
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.recorded_run import RecordedRun
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.consensus._protocol.schema import ConsensusInput, ConsensusRules
-    from vicinal.runner._judge.recorded_run import RecordedRun
 
 
 def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:

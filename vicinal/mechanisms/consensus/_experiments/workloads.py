@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal._results.judge.simulated_run import find_wrong_counts, graph_diameter
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.consensus._evaluation.judge import (
     absolute_error_bound,
@@ -25,7 +26,6 @@ from vicinal.node.consensus._primitives.catalogue import (
 )
 from vicinal.node.consensus._runs.array_average import needs_array_averaging
 from vicinal.node.consensus._runs.relative_tolerance import centre_on_input_range
-from vicinal.runner._judge.simulated_run import find_wrong_counts, graph_diameter
 
 if TYPE_CHECKING:
     import random

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
+from vicinal._results.judge.result import get_units
 from vicinal.interface._chart import PeriodChart
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, name_devices
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
-from vicinal.runner._judge.result import get_units
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
     from vicinal.interface.game import Game
-    from vicinal.runner._judge.result import Result
 
 # The overview shows at most this many shared limits, and a chart draws at most this many agents separately.
 _MAX_SERIES = 6

@@ -26,8 +26,8 @@ class ClearingDeviations(DeviationModel):
         """Return each agent's payoff as a function of its deviation, with prices fixed at their final
         values. These payoffs are upper bounds, because they omit the quadratic penalties in the tax.
         """
+        from vicinal.errors import UserError
         from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
-        from vicinal.runner.errors import UserError
 
         reported = typed_results(results)
         first = next(iter(reported.values()))

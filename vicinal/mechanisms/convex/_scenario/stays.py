@@ -8,17 +8,12 @@ from collections.abc import Mapping
 from datetime import UTC, date, time
 from typing import Any
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.errors import format_for_error, format_got
 from vicinal.mechanisms.convex._scenario.periods import Periods, require_known_zone
 from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, ConvexDevice
 from vicinal.mechanisms.convex._series.time_series import FIRST_DATED_TIME, format_time
-from vicinal.topologies._tables.table_times import (
-    UNIX_TIME_RANGE,
-    TimeError,
-    locate_time_errors,
-    parse_time,
-)
+from vicinal.topologies._tables.table_times import UNIX_TIME_RANGE, TimeError, locate_time_errors, parse_time
 from vicinal.topologies._tables.units import seconds_per_unit
 
 _DURATION = re.compile(r"(\d+\.?\d*) ?([a-z]+)", re.I)

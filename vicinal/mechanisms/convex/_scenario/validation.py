@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import EllipsisType
 from typing import TYPE_CHECKING, NamedTuple
 
-from vicinal.broker._spelling import choose_spelling
+from vicinal._base.spelling import choose_spelling
 from vicinal.interface.errors import Problem, format_name_list
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.spelling import format_count
 from vicinal._standing.adapters.base import check_input_keys
-from vicinal.broker._spelling import format_count
 from vicinal.interface.errors import Invalid, format_got, invalid
 from vicinal.mechanisms.convex._scenario.sections import EDGE_TOLERANCE, PROFILE_QUANTITIES, STRICTEST
 from vicinal.mechanisms.convex._series.series_reading import SeriesReader

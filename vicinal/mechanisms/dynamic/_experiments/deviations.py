@@ -28,10 +28,10 @@ class DynamicGameDeviations(DeviationModel):
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Return each agent's expected payoff as a function of its strategy, given its true type."""
+        from vicinal.errors import UserError
         from vicinal.mechanisms.dynamic._evaluation.payoffs import game_and_players
         from vicinal.mechanisms.dynamic._protocol import reachable_beliefs
         from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
-        from vicinal.runner.errors import UserError
 
         _, players = game_and_players(game)
         reachable = reachable_beliefs.enumerate_reachable_beliefs(

@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.broker._errors import VicinalError
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
+from vicinal.errors import VicinalError
 from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
 from vicinal.node.protocol.errors import ComponentTooSmall
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._system.installation import install_extra_command
+from vicinal._base.system.installation import install_extra_command
 from vicinal.interface.game import Precheck
 from vicinal.mechanisms.fair._protocol import correlated_taxes, difference_constraints, unique_taxes
 from vicinal.mechanisms.fair._protocol.bayesian_taxes import NoTruthfulTaxes

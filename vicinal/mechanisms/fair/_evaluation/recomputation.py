@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._results.record.run_files.directory import read_meta
 from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.fair._evaluation.judge import guarantee_checks
@@ -21,14 +22,13 @@ from vicinal.mechanisms.fair._protocol.outcome_rules import (
 )
 from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, fair_rules
 from vicinal.mechanisms.fair._scenario.environment import count_agents_by_type
-from vicinal.runner._record.run_files.directory import read_meta
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.recorded_run import RecordedRun
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable
     from vicinal.mechanisms.fair._protocol.schema import StoredSharingResult
-    from vicinal.runner._judge.recorded_run import RecordedRun
 
 
 def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:

@@ -11,7 +11,7 @@ import functools
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 from vicinal.mechanisms.fair._protocol import difference_constraints
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 from vicinal.mechanisms.fair._protocol.dominant_taxes import HIGH, LOW

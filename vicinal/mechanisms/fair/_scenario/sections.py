@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 from pydantic import Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.section import Section
 from vicinal.topologies._sections.derived_settings import omit_absent_from_dumps
 from vicinal.topologies._sections.value_types import AgentId, Number, Seed, conflicting_key_error

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.node.utilities import BoundedUtility, Quadratic, QuadraticForm, Utility, UtilityError
 from vicinal.node.utilities.inversion import EPS, TOLERANCE, solve_coupled_demand, solve_separable_demand
 

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._results.judge.simulated_run import find_tax_sum_errors, find_wrong_counts
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.outcome import allocation_error_scale
 from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem
-from vicinal.runner._judge.simulated_run import find_tax_sum_errors, find_wrong_counts
 
 if TYPE_CHECKING:
     import networkx as nx

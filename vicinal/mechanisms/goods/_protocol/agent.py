@@ -9,7 +9,7 @@ from collections.abc import Generator
 from dataclasses import astuple, dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface import learning
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._supervision import play_with_stopping_rule

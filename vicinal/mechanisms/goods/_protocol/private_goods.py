@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.mechanisms.goods._protocol.proxies import Proxies, ProxyView
 
 if TYPE_CHECKING:

@@ -20,9 +20,9 @@ from vicinal.mechanisms.trading._evaluation.judge import INFINITE_GAIN
 from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironment
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.maxmin._evaluation.claims import Reports
-    from vicinal.runner._judge.result import Result
 
 # The rounding error allowed when checking that the agents' shares of a link fit within its capacity.
 CAPACITY_TOLERANCE = 1e-12

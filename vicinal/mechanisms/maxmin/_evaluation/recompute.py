@@ -11,7 +11,7 @@ from vicinal.mechanisms.maxmin._protocol.schema import typed_inputs, typed_resul
 from vicinal.mechanisms.trading._evaluation import optimum
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal._results.judge.recorded_run import RecordedRun
 
 
 def recompute_result_fields(recorded_run: RecordedRun) -> Iterator[ExpectedField]:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.result import Result
+    from vicinal._results.judge.result import Result
 
 
 def describe_round_limit(result: Result, limit: int | None) -> Iterator[str]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface._missing_results import list_unheard, needs_all_results
 from vicinal.interface.checks import (
     DEVIATION,
@@ -25,7 +25,7 @@ from vicinal.mechanisms.network._evaluation.incentives import NEGLIGIBLE_GAIN
 from vicinal.mechanisms.network._protocol.prices.price_taker import RELATIVE_ROUNDING
 
 if TYPE_CHECKING:
-    from vicinal.runner._judge.result import Result
+    from vicinal._results.judge.result import Result
 
 # A duality gap counts as rounding error if it is below this * welfare * the number of agents.
 GAP_ROUNDING = 4.0 * RELATIVE_ROUNDING

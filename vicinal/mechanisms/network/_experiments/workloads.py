@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import networkx as nx
 
+from vicinal._results.judge.simulated_run import MeasurementRounds, find_tax_sum_errors
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.network._evaluation import outcome_measures
 from vicinal.mechanisms.network._evaluation.optimum import solve_optimum
@@ -25,7 +26,6 @@ from vicinal.mechanisms.network._protocol.schema import (
 from vicinal.mechanisms.network._scenario import link_network
 from vicinal.mechanisms.network._scenario.rules import BALANCE_OPTIONS, MAX_STEP_BY_PRICE_RULE
 from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection, LinkMechanismSection
-from vicinal.runner._judge.simulated_run import MeasurementRounds, find_tax_sum_errors
 
 if TYPE_CHECKING:
     import random

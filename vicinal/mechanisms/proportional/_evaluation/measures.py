@@ -13,8 +13,8 @@ from vicinal.mechanisms._components import merge_dicts, omit_none
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
     from vicinal.interface.game import Game
-    from vicinal.runner._judge.result import Result
 
 
 @dataclass(slots=True)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.mechanisms.proportional._protocol.agent import MarketResult, check_enough_players
 from vicinal.mechanisms.proportional._protocol.bidding import (
     MAX_SCALE_PER_TRADE,

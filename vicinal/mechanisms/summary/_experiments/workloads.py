@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import networkx as nx
 
+from vicinal._results.judge.simulated_run import graph_from_configs
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._experiments.workloads import (
@@ -16,7 +17,6 @@ from vicinal.mechanisms.goods._experiments.workloads import (
     sample_quadratic_utility,
     stopping_threshold_factor,
 )
-from vicinal.runner._judge.simulated_run import graph_from_configs
 
 if TYPE_CHECKING:
     import random

@@ -37,7 +37,7 @@ from typing import TYPE_CHECKING, Self, cast
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.contract import OWN, Outcome
 from vicinal.node.utilities import BoundedUtility
 

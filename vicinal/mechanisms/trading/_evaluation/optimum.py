@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.mechanisms.trading._evaluation.dominant_shares import (
     allocate_dominant_fair_jobs,
     dominant_share_per_job,

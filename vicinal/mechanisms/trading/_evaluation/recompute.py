@@ -16,9 +16,9 @@ from vicinal.mechanisms.trading._protocol.bids import max_attainable_bandwidth, 
 from vicinal.mechanisms.trading._protocol.schema import trading_inputs, trading_results, trading_rules
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.recorded_run import RecordedRun
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game, Results
-    from vicinal.runner._judge.recorded_run import RecordedRun
 
 
 def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:

@@ -14,15 +14,15 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.errors import UserError
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.runner._launch.faults.killable_broker import KillableBroker
 from vicinal.runner._launch.faults.remote_hosts import RemoteHosts
-from vicinal.runner.errors import UserError
 from vicinal.topologies.faults import max_stall_seconds, schedule
 
 if TYPE_CHECKING:
+    from vicinal._results.record.journal.events import RunEventLog
     from vicinal.broker.transport import Address
-    from vicinal.runner._record.journal.events import RunEventLog
     from vicinal.topologies import LoadedScenario
 
 

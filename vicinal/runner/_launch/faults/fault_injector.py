@@ -18,14 +18,14 @@ import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, assert_never
 
+from vicinal._base.notice import Notice
+from vicinal._base.spelling import spell_option
+from vicinal._base.system import children
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker._faults.proxy import FaultInjectingProxy
-from vicinal.broker._spelling import spell_option
-from vicinal.broker._system import children
-from vicinal.broker._tasks import cancel_and_wait
-from vicinal.node._notice import Notice
+from vicinal.errors import UserError
 from vicinal.runner._launch.faults.link_faults import LinkFaultModel, has_message_faults
 from vicinal.runner._launch.workload import workload_with_reports
-from vicinal.runner.errors import UserError
 from vicinal.topologies._loading.membership_checks import late_join_times
 from vicinal.topologies._sections.fault_effects import Effect, OutageEvent, has_effect
 from vicinal.topologies.faults import (

@@ -14,11 +14,11 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from vicinal.node._notice import Notice
-from vicinal.runner.errors import UserError
+from vicinal._base.notice import Notice
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
-    from vicinal.runner._record.journal.events import RunEventLog
+    from vicinal._results.record.journal.events import RunEventLog
 
 # The shell loop that runs Mosquitto. {} stands for the configuration file. The loop repeats only after exit
 # code 137, which means that Mosquitto was killed by SIGKILL.

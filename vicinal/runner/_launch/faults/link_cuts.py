@@ -8,13 +8,13 @@ import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from vicinal.broker._system.atomic_files import replace_atomically
-from vicinal.runner.errors import UserError
+from vicinal._base.system.atomic_files import replace_atomically
+from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.runner._record.journal.events import RunEventLog
+    from vicinal._results.record.journal.events import RunEventLog
 
 CUTS_FILE_NAME = "cuts.json"
 

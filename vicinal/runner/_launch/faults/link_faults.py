@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.broker import access, topics
 from vicinal.broker._faults.delivery_models import NO_DELAY
-from vicinal.runner._virtual.link_faults import read_link_rates
+from vicinal.topologies._networks.link_faults import read_link_rates
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
 if TYPE_CHECKING:

@@ -13,11 +13,11 @@ import json
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._base.notice import Notice
 from vicinal.interface.errors import format_name_list
-from vicinal.node._notice import Notice
 
 if TYPE_CHECKING:
-    from vicinal.runner._record.journal.events import RunEventLog
+    from vicinal._results.record.journal.events import RunEventLog
 
 ControlConnection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 

@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from vicinal._results.record.run_files.history_file import HISTORY_FILE, write_history
+from vicinal.errors import RunFailed
 from vicinal.node._process.async_agents.history_log import read_history_logs, read_shared_clock
-from vicinal.runner._record.run_files.history_file import HISTORY_FILE, write_history
-from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from pathlib import Path

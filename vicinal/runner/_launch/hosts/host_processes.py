@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._system import children
+from vicinal._base.system import children
 from vicinal.node._process.ending import STALL_SIGNAL
 from vicinal.node._process.spawn_server import READY_MESSAGE
 from vicinal.runner._launch.hosts.placement import assign_agents_to_hosts as assign_agents_to_hosts

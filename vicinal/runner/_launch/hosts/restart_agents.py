@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
-from vicinal.broker._tasks import cancel_and_wait
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
+from vicinal._base.tasks import cancel_and_wait
 
 if TYPE_CHECKING:
     from vicinal.runner._launch.hosts.host_processes import ControlMessage, HostProcesses

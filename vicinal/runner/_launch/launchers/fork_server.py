@@ -14,9 +14,9 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 
+from vicinal._caller.threads.hidden_interrupts import defer_interrupts
 from vicinal.runner._launch.launchers import launcher
 from vicinal.runner._launch.launchers.platform_support import require_fork_support
-from vicinal.runner._threads.hidden_interrupts import defer_interrupts
 
 # The maximum number of file descriptors in one message to the fork server. It matches the number that the
 # server reads at once.

@@ -18,7 +18,7 @@ import sys
 from collections.abc import AsyncIterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
+from vicinal._base.system.blas_threads import ONE_THREAD_ENVIRONMENT
 
 if TYPE_CHECKING:
     import socket

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 
-from vicinal.broker._spelling import format_count
-from vicinal.broker._system.portability import is_posix
-from vicinal.runner._request.sharing_advice import advise_sharing
-from vicinal.runner.errors import UserError
+from vicinal._base.spelling import format_count
+from vicinal._base.system.portability import is_posix
+from vicinal._caller.request.sharing_advice import advise_sharing
+from vicinal.errors import UserError
 
 # The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
 # event loop, the recorder and the process that guards the broker. Measured use is 13 in the runner and 15 in

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from vicinal.broker._system.thread_limit import THREAD_LIMIT_ADVICE, count_missing_threads
-from vicinal.node._notice import Notice
+from vicinal._base.notice import Notice
+from vicinal._base.system.thread_limit import THREAD_LIMIT_ADVICE, count_missing_threads
+from vicinal.errors import UserError
 from vicinal.runner._launch.launchers.platform_support import uses_fork
-from vicinal.runner.errors import UserError
 
 # The embedded broker's guard has four threads, and nats-server fails to start with four.
 _LEAST_FOR_BROKER = 9

@@ -7,11 +7,11 @@ import contextlib
 import secrets
 from collections.abc import Sequence
 
-from vicinal.broker._system import children
+from vicinal._base.system import children
+from vicinal.errors import UserError
 from vicinal.node._process.spawn_server import spawn_process
 from vicinal.runner._launch.launchers import launcher
 from vicinal.runner._launch.launchers.entrance import Entrance
-from vicinal.runner.errors import UserError
 
 
 class SpawnLauncher:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import statistics
 from typing import TYPE_CHECKING, Any
 
+from vicinal._show.figures.canvas import DASHES, FAINT, MARKERS, PALETTE, WIDTH, figure_saved_on_exit
 from vicinal.mechanisms.apex._experiments.reproduction.cases import REFERENCE_DISTANCES
-from vicinal.runner._show.figures.canvas import DASHES, FAINT, MARKERS, PALETTE, WIDTH, figure_saved_on_exit
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,6 +8,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from vicinal._caller.request.load_scenario import parse_seed_range
+from vicinal._caller.threads.pool_worker import map_in_processes
+from vicinal._results.record.measurements.parquet import RecordError
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal.errors import UserError
 from vicinal.interface.reproduction import Claim
 from vicinal.mechanisms.apex._experiments.reproduction.cases import (
     REFERENCE_DISTANCES,
@@ -15,12 +21,6 @@ from vicinal.mechanisms.apex._experiments.reproduction.cases import (
     list_cases,
     measure_case,
 )
-from vicinal.runner._record.measurements.parquet import RecordError
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._request.load_scenario import parse_seed_range
-from vicinal.runner._show.figures.canvas import PlotUnavailable
-from vicinal.runner._threads.pool_worker import map_in_processes
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

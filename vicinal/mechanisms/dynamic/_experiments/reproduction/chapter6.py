@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal.errors import UserError
 from vicinal.interface.reproduction import Claim
 from vicinal.mechanisms.dynamic._experiments.reproduction import figures
 from vicinal.mechanisms.dynamic._experiments.reproduction.solved_games import (
@@ -18,8 +20,6 @@ from vicinal.mechanisms.dynamic._experiments.reproduction.solved_games import (
     solve_and_play_game,
 )
 from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
-from vicinal.runner._show.figures.canvas import PlotUnavailable
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

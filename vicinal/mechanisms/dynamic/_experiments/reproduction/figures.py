@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.runner._show.figures.canvas import figure_saved_on_exit
+from vicinal._show.figures.canvas import figure_saved_on_exit
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -6,12 +6,12 @@ import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from vicinal._results.record.measurements.parquet import RecordError
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal.errors import UserError
 from vicinal.mechanisms.fair._experiments.reproduction import data_points, figures
 from vicinal.mechanisms.fair._experiments.reproduction.claims import compare_with_thesis
-from vicinal.runner._record.measurements.parquet import RecordError
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.figures.canvas import PlotUnavailable
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
+from vicinal.errors import RunFailed
 from vicinal.interface.game import Game
 from vicinal.mechanisms.fair._experiments.workloads import private_input_for_type
 from vicinal.mechanisms.fair._protocol.agent import sharing
@@ -15,7 +16,6 @@ from vicinal.mechanisms.fair._protocol.allocation import SharingProblem
 from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior
 from vicinal.mechanisms.fair._protocol.interim import smallest_misreport_externality, truthful_advantages
 from vicinal.node.protocol import lockstep
-from vicinal.runner.errors import RunFailed
 from vicinal.topologies._graphs.generators import numbered_agent_ids
 
 if TYPE_CHECKING:

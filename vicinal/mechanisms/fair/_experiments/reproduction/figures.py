@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.fair._evaluation.inequality import gini_index, sample_standard_deviation
-from vicinal.mechanisms.fair._experiments.reproduction.data_points import HIGHS
-from vicinal.runner._show.figures.canvas import (
+from vicinal._show.figures.canvas import (
     BLUE,
     DASHES,
     GREEN,
@@ -16,6 +14,8 @@ from vicinal.runner._show.figures.canvas import (
     figure_saved_on_exit,
     white_text_outline,
 )
+from vicinal.mechanisms.fair._evaluation.inequality import gini_index, sample_standard_deviation
+from vicinal.mechanisms.fair._experiments.reproduction.data_points import HIGHS
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
 from vicinal.interface.checks import CONTRACTION, Check, inapplicable, measured, unchecked
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import message_rounding_error
@@ -18,11 +18,11 @@ from vicinal.mechanisms.goods._evaluation.checking.reported_outcomes import desc
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
+    from vicinal._results.judge.recorded_run import RecordedRun
     from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import (
         MessageProfile,
         RebuiltContracts,
     )
-    from vicinal.runner._judge.recorded_run import RecordedRun
 
 # The relative tolerance for comparing the observed convergence rate with its bound. It is needed because the
 # rate is computed from residuals, which lose most of their digits to cancellation.

@@ -10,17 +10,18 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.broker._spelling import format_count
+from vicinal._base.spelling import format_count
+from vicinal.errors import UserError
 from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
 from vicinal.mechanisms.goods._protocol.proxies import Proxies
 from vicinal.mechanisms.goods._protocol.schema import goods_results
 from vicinal.node.utilities import BoundedUtility
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import networkx as nx
 
+    from vicinal._results.judge.recorded_run import RecordedRun
     from vicinal.interface.contract import Contract, View
     from vicinal.interface.game import Results
     from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import (
@@ -30,7 +31,6 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods._protocol.scales import ProblemScales
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
-    from vicinal.runner._judge.recorded_run import RecordedRun
 
 OUTCOME = "outcome"
 NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"

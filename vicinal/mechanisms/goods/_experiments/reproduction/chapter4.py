@@ -7,6 +7,10 @@ from collections.abc import Callable
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
+from vicinal._caller.request.load_scenario import parse_seed_range
+from vicinal._results.record.measurements.parquet import RecordError
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import PlotUnavailable
 from vicinal.mechanisms.goods._experiments.reproduction import figures, over_broker
 from vicinal.mechanisms.goods._experiments.reproduction.cases import (
     MAX_ROUNDS,
@@ -22,10 +26,6 @@ from vicinal.mechanisms.goods._experiments.reproduction.claims import (
 from vicinal.mechanisms.goods._experiments.reproduction.curve import load_curve
 from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import run_case
 from vicinal.mechanisms.goods._experiments.reproduction.pool import CaseProgressDisplay, run_and_save_cases
-from vicinal.runner._record.measurements.parquet import RecordError
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._request.load_scenario import parse_seed_range
-from vicinal.runner._show.figures.canvas import PlotUnavailable
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._results.record.measurements.parquet import RecordError, write_table
 from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
-from vicinal.runner._record.measurements.parquet import RecordError, write_table
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.goods._experiments.reproduction.cases import DYNAMICS, GRAPHS, GoodsCase
-from vicinal.runner._show.figures.canvas import (
+from vicinal._show.figures.canvas import (
     BLUE,
     GREEN,
     ORANGE,
@@ -18,6 +17,7 @@ from vicinal.runner._show.figures.canvas import (
     figure_saved_on_exit,
     white_text_outline,
 )
+from vicinal.mechanisms.goods._experiments.reproduction.cases import DYNAMICS, GRAPHS, GoodsCase
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
+from vicinal._caller.threads.blocking import run_blocking
+from vicinal._results.record.measurements import parquet as record
+from vicinal.errors import RunFailed
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
 from vicinal.mechanisms.goods._experiments.reproduction.curve import ConvergenceCurve
 from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import ReferenceEquilibrium
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
-from vicinal.runner._record.measurements import parquet as record
-from vicinal.runner._threads.blocking import run_blocking
-from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from pathlib import Path

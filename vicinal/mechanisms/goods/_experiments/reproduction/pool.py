@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal._caller.threads.pool_worker import is_stopping, map_in_processes, report_progress
+from vicinal.errors import Interrupted
 from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import run_case
-from vicinal.runner._threads.pool_worker import is_stopping, map_in_processes, report_progress
-from vicinal.runner.errors import Interrupted
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,7 +8,7 @@ from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from vicinal.broker._errors import VicinalError
+from vicinal.errors import VicinalError
 from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_same_rounds
 from vicinal.mechanisms.network._protocol.agent.link_trees import (
     LinkTreePosition,

@@ -8,10 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import worst_welfare_ratio
-from vicinal.mechanisms.proportional._experiments.reproduction.cases import PUBLISHED_MONOPSONY_RATIO
-from vicinal.mechanisms.proportional._experiments.reproduction.verdicts import welfare_ratios_of_experiment
-from vicinal.runner._show.figures.canvas import (
+from vicinal._show.figures.canvas import (
     DASHES,
     GREY,
     MARKERS,
@@ -20,6 +17,9 @@ from vicinal.runner._show.figures.canvas import (
     figure_saved_on_exit,
     white_text_outline,
 )
+from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import worst_welfare_ratio
+from vicinal.mechanisms.proportional._experiments.reproduction.cases import PUBLISHED_MONOPSONY_RATIO
+from vicinal.mechanisms.proportional._experiments.reproduction.verdicts import welfare_ratios_of_experiment
 
 if TYPE_CHECKING:
     from pathlib import Path

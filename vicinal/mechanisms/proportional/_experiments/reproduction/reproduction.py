@@ -7,14 +7,14 @@ from collections.abc import Callable
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
+from vicinal._results.record.measurements.parquet import RecordError
+from vicinal._results.record.run_files import directory
+from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal.errors import UserError
 from vicinal.mechanisms.proportional._experiments.reproduction import figures
 from vicinal.mechanisms.proportional._experiments.reproduction.cases import generate_market_cases
 from vicinal.mechanisms.proportional._experiments.reproduction.run_case import MarketRun, run_market_case
 from vicinal.mechanisms.proportional._experiments.reproduction.verdicts import evaluate_claims
-from vicinal.runner._record.measurements.parquet import RecordError
-from vicinal.runner._record.run_files import directory
-from vicinal.runner._show.figures.canvas import PlotUnavailable
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -1,0 +1,1 @@
+"""What a scenario means for a simulated network: its agents, and its links."""

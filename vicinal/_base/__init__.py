@@ -1,0 +1,1 @@
+"""What every layer needs: notices, and the differences between operating systems."""

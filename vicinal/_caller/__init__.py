@@ -1,0 +1,1 @@
+"""The program that calls vicinal: its arguments, its code and its threads."""

@@ -1,0 +1,121 @@
+"""Copy a script's code, and say in the user's names what goes with it or what stands in the way."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from types import FunctionType
+from typing import TYPE_CHECKING
+
+from vicinal._base.user_errors import as_user_error
+from vicinal.errors import UserError
+from vicinal.node._async.agent_function import function_name
+from vicinal.node._shared_state.variables import AgentCode, list_bound_values
+from vicinal.node._user_code.classes import DECLARED, FOREIGN, OBJECT_TAG, find_class, find_name
+from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
+from vicinal.node._user_code.source_files import is_bundled, is_user_file
+from vicinal.node._user_code.typed_json import are_plain_scalars
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.script_copy import ScriptCopy
+    from vicinal.topologies import LoadedScenario
+
+
+def list_needed_classes(loaded: LoadedScenario) -> list[type]:
+    """Return the declared classes that agents may need although their code does not name them."""
+    if not (loaded._runs_function and DECLARED):
+        return []
+    names = dict.fromkeys(_list_class_names([*loaded.private.values(), loaded.rules]))
+    return [*FOREIGN, *filter(None, map(find_class, names))]
+
+
+def _list_class_names(packed: object) -> Iterator[str]:
+    """Yield the name of each instance in packed inputs."""
+    if isinstance(packed, Mapping):
+        if OBJECT_TAG in packed:
+            yield packed[OBJECT_TAG][0]
+        packed = list(packed.values())
+    if isinstance(packed, list | tuple) and not are_plain_scalars(packed):
+        for part in packed:
+            yield from _list_class_names(part)
+
+
+def copy_script_code(
+    paths: Iterable[str],
+    input_tables: Iterable[object] = (),
+    classes: Iterable[type] = (),
+) -> ScriptCopy | None:
+    """Copy the objects that are named ``__main__:name``, with their current values. Return None if there are
+    none.
+
+    Args:
+        input_tables: the tables of all agents' private inputs, which the code must not reach.
+    Raises:
+        UserError: naming what cannot be copied.
+    """
+    with as_user_error(ValueError):
+        objects = {path: import_object(path) for path in paths if path.startswith(SCRIPT_PREFIX)}
+    objects |= {f"class {find_name(cls)}": cls for cls in classes}
+    if not objects:
+        return None
+    tables = [table for table in input_tables if not isinstance(table, str | None)]
+    return copy_value(objects, list(objects.values()), tables)
+
+
+def copy_value(
+    value: object, entry_points: Sequence[object], input_tables: Sequence[object] = ()
+) -> ScriptCopy:
+    """Return a copy of a value that holds these functions and classes.
+
+    Raises:
+        UserError: naming what cannot be copied.
+    """
+    from vicinal._caller.scripts.pickler import NotCopyable, ScriptPickler  # code in modules needs neither
+
+    def find_obstacle(part: object) -> str | None:
+        try:
+            ScriptPickler().make_copy(part, input_tables)
+        except NotCopyable as obstacle:
+            return str(obstacle)
+        return None
+
+    pickler = ScriptPickler()
+    try:
+        return pickler.make_copy(value, input_tables)
+    except NotCopyable as error:
+        variables = _list_variables(entry_points, pickler.definitions)
+        causes = {label: part for label, part in variables if find_obstacle(part) == str(error)}
+        # The user's functions and classes usually fail only because of what they mention.
+        data = [label for label, part in causes.items() if not _is_users_definition(part)]
+        names = ", ".join(data or causes or map(function_name, entry_points))
+        raise UserError(f"{names} cannot be copied to other processes: {error}") from None
+
+
+def _is_users_definition(value: object) -> bool:
+    return (
+        is_user_file(value.__code__.co_filename) if type(value) is FunctionType else isinstance(value, type)
+    )
+
+
+def _list_variables(
+    entry_points: Sequence[object], definitions: Sequence[object]
+) -> Iterator[tuple[str, object]]:
+    """Yield the label and value of everything that copied functions and classes may bring along."""
+    for entry_point in entry_points:
+        yield from list_bound_values(entry_point)
+    code = AgentCode((), definitions)
+    yield from code.list_values()
+    for cls in definitions:
+        if isinstance(cls, type) and code.is_users_class(cls):
+            prefix = f"{cls.__module__}.{cls.__qualname__}".removeprefix("__main__.")
+            yield from (
+                (f"{prefix}.{name}", x) for name, x in vars(cls).items() if _is_own_attribute(cls, name)
+            )
+
+
+def _is_own_attribute(cls: type, name: str) -> bool:
+    """Return whether a class attribute is neither Python's, nor a declaration that vicinal asks for."""
+    if name.startswith("_") or name in ("curvature", "model_config"):
+        return False
+    bases = filter(is_bundled, cls.__mro__)
+    return not any(hasattr(base, name) or name in base.__annotations__ for base in bases)

@@ -1,0 +1,114 @@
+"""Find the user's code in a scenario, and the state in it that can make the modes of a run differ."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Protocol
+
+from vicinal._caller.scripts.copying import copy_script_code, copy_value, list_needed_classes
+from vicinal._caller.user_code.torch_settings import watch_torch_settings
+from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node._user_code.source_files import is_bundled
+from vicinal.node.protocol._utility_tables import list_utility_functions
+
+if TYPE_CHECKING:
+    from vicinal.node._shared_state.comparison import VariableDigests
+    from vicinal.node._user_code.script_copy import ScriptCopy
+    from vicinal.topologies import LoadedScenario
+
+# The scenario keys that name functions which only the runner calls.
+_RUNNER_KEYS = ("mechanism.expected", "mechanism.always", "mechanism.eventually")
+
+
+class StopPoll(Protocol):
+    """Return whether to stop a run. A call stands for ``count`` polls between which no agent has run."""
+
+    def __call__(self, count: int = 1, /) -> bool: ...
+
+
+@contextmanager
+def watch_shared_state(
+    loaded: LoadedScenario,
+    stopped: Callable[[], bool],
+    warn: Callable[[str], None] | None,
+) -> Iterator[StopPoll]:
+    """Give notice of the shared state that agents change in the ``with`` block, even if the run fails, and
+    of the settings of PyTorch that they inherit here. Later searches name the changed variables too.
+
+    Yield a replacement for ``stopped``. The run polls it from its first steps on, which lets the watch see a
+    change that is later undone. Without ``warn``, nothing is watched.
+    """
+    if warn is None or len(loaded.graph) < 2 or not (paths := list_scenario_agent_code(loaded)):
+        yield lambda count=1: stopped()
+        return
+    from vicinal.node._shared_state.changes import ChangeWatch
+    from vicinal.node._shared_state.generators import SeedWatch
+    from vicinal.node._shared_state.watch import SharedStateWatch
+
+    watch = SharedStateWatch(paths)
+    changes = ChangeWatch(watch.code, watch.code.entry_points)
+
+    def poll(count: int = 1) -> bool:
+        watch.poll(count)
+        return stopped()
+
+    seeds = SeedWatch(loaded.rules)
+    try:
+        with watch_torch_settings(paths, warn):
+            yield poll
+    finally:
+        notices = seeds.finish() | watch.finish()
+        changes.remember_labelled(watch.list_changed_variables())
+        changes.compare()
+        for notice in notices.values():
+            warn(notice)
+
+
+def digest_agent_variables(loaded: LoadedScenario, *, without_script: bool = True) -> VariableDigests | None:
+    """Return the variables of the agents' code for comparison in another process, or None if there are none.
+
+    Args:
+        without_script: whether that process gets a copy of the script's code, instead of importing it.
+    """
+    if not (paths := list_scenario_agent_code(loaded)):
+        return None
+    from vicinal.node._shared_state.comparison import digest_variables
+
+    rules = loaded.rules
+    parameters = rules.get("parameters", ()) if "class" in rules else ()
+    return digest_variables(paths, without_script=without_script, parameters=parameters)
+
+
+def copy_agent_code(loaded: LoadedScenario) -> ScriptCopy | None:
+    """Return a copy of the script's code that the agents run, as ``copy_script_code`` does."""
+    classes = list_needed_classes(loaded)
+    if not (loaded._has_script_code or classes):
+        return None
+    runner_plugins = (loaded.spec.environment.kind, loaded.spec.mechanism.name)
+    paths = [path for path in loaded._user_code_paths() if path not in runner_plugins]
+    tables = [loaded.private, *map(loaded._script_arguments.get, ("private", "utilities"))]
+    functions = {i: list_utility_functions(own) for i, own in loaded.private.items()}
+    private_paths = {path for own in functions.values() for path in own}
+    paths = [path for path in (*list_scenario_agent_code(loaded), *paths) if path not in private_paths]
+    common = copy_script_code(paths, tables, classes)
+    if not private_paths:
+        return common
+    tables = [table for table in tables if not callable(table)]
+    copies = {i: copy for i, own in functions.items() if (copy := copy_script_code(own, input_tables=tables))}
+    common = common or copy_value({}, [])
+    modules = sorted({module for copy in (common, *copies.values()) for module in copy.modules})
+    return replace(common, modules=modules, private={i: vars(copy) for i, copy in copies.items()})
+
+
+def list_scenario_agent_code(loaded: LoadedScenario) -> list[str]:
+    """Return ``module:name`` for each function or class of the user's that the agents run."""
+    if is_bundled(loaded.family) and not (loaded._has_script_code or loaded._user_code_paths()):
+        return []  # this spares building the rules
+    paths = list_agent_code(loaded.rules, loaded.private.values())
+    for plugin in (loaded.environment, loaded.family):
+        for key, path in plugin.classes(loaded.spec).items():
+            if ":" in path and not (key.startswith(_RUNNER_KEYS) or is_bundled(path)):
+                paths.append(path)
+    return list(dict.fromkeys(paths))

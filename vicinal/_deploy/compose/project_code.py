@@ -1,0 +1,203 @@
+"""Collect the code of a call as files that work without the script, or say why that is not possible."""
+
+from __future__ import annotations
+
+import importlib.util
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
+
+from vicinal._base.notice import Notice
+from vicinal._base.user_errors import as_user_error
+from vicinal._caller.scripts import surroundings
+from vicinal._caller.scripts.fresh_import import require_equal_import
+from vicinal._caller.scripts.main_guard import is_script_unguarded
+from vicinal._caller.scripts.source_module import USE_MODULE, ModuleWriter
+from vicinal._caller.threads.caller import list_waiting_imports
+from vicinal.errors import UserError
+from vicinal.node._shared_state.contents import list_parts
+from vicinal.node._shared_state.variables import AgentCode, list_bound_values
+from vicinal.node._user_code.classes import FOREIGN, find_class
+from vicinal.node._user_code.given_code import get_given_objects
+from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
+from vicinal.node._user_code.source_files import is_bundled, is_users_module
+from vicinal.node.protocol.imports import ask_for_guard, import_object
+from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
+
+if TYPE_CHECKING:
+    from vicinal.topologies import LoadedScenario
+
+_HEADER = '"""The code of the agents. Each `docker compose up` runs it with your latest edits."""'
+_LOOKS_UP_NAMES = frozenset(("getattr", "vars", "globals", "eval", "__dict__"))
+
+
+@dataclass
+class ProjectCode:
+    """The code of a project.
+
+    Attributes:
+        sections: the scenario, which names the written module in place of the script.
+        files: that module, and the user's modules and data files, by name.
+        imports: the modules that these need from other packages.
+    """
+
+    sections: dict[str, Any]
+    files: dict[str, bytes] = field(default_factory=dict)
+    imports: list[str] = field(default_factory=list)
+    notices: list[str] = field(default_factory=list)
+
+
+def collect_code(
+    loaded: LoadedScenario, sections: dict[str, Any], out: Path, input_tables: Sequence[object]
+) -> ProjectCode:
+    """Return the code that a scenario's sections name, after comparing an import of it with the live objects.
+
+    Args:
+        out: the project's folder.
+        input_tables: the tables of all agents' private inputs, which the code must not reach.
+    Raises:
+        UserError: naming what cannot be written, and the cure.
+    """
+    module = _choose_module_name(out)
+    objects = _find_named_objects(loaded, sections)
+    classes = {path: value for path, value in objects.items() if isinstance(value, type)}
+    functions = [path for path in objects if path not in classes]
+    _refuse_all_inputs(AgentCode(functions, list(classes.values())), input_tables)
+
+    writer = ModuleWriter(objects.values())
+    renamed = _rename_script_paths(sections, module, writer)
+    foreign = FOREIGN if loaded._runs_function else []
+    if foreign or any(path.startswith(SCRIPT_PREFIX) for path in classes):
+        _import_agent_through(module, renamed["mechanism"], writer)
+    bundle = _collect_files(loaded, module, writer.finish(_HEADER, foreign) if writer.values else "")
+    files = loaded._bundle.copied_files | bundle.copied_files
+
+    # Only the module's names lead to the code within a library's wrapper, such as `np.vectorize`.
+    reached = AgentCode(functions, [*classes.values(), *writer.values.values()])
+    included = set(loaded._bundle.paths.values())
+    notices = [x for function in reached._functions for x in surroundings.check_function(function, included)]
+    imported = {path: value for path, value in objects.items() if not path.startswith(SCRIPT_PREFIX)}
+    variables = imported | dict(_list_module_variables(reached, bundle))
+    variables |= {f"{module}:{name}": value for name, value in writer.values.items()}
+    if variables:
+        require_equal_import(files, variables, module)
+
+    if names := ", ".join(writer.written_variables):
+        notices.append(Notice("interpreted-input", f"{module}.py states the present value of {names}"))
+    code = b"\n".join(bundle.contents.values()).decode(errors="replace")
+    notices += surroundings.describe_lost_settings(bundle.imports, code)
+    notices += _describe_copied_inputs(bundle, input_tables)
+    return ProjectCode(renamed, files, _list_needed_packages(bundle, imported), list(dict.fromkeys(notices)))
+
+
+def _find_named_objects(loaded: LoadedScenario, sections: dict[str, Any]) -> dict[str, Any]:
+    """Return the user's functions and classes that a scenario names, by ``module:name``."""
+    paths = [path for path in loaded._user_code_paths() if not is_bundled(path)]
+    with as_user_error(ValueError):
+        return {path: _find_object(path) for path in (*_list_script_paths(sections), *paths)}
+
+
+def _list_needed_packages(bundle: UserCodeBundle, paths: Iterable[str]) -> list[str]:
+    """Return the modules of other packages that some files import, or that these paths name."""
+    named = (path.partition(":")[0] for path in paths)
+    return [*bundle.third_party_modules, *(name for name in named if not is_users_module(name))]
+
+
+def _choose_module_name(out: Path) -> str:
+    """Return "agent", unless this program could import another module of that name."""
+    spec = getattr(sys.modules["agent"], "__spec__", None) if "agent" in sys.modules else None
+    origin = getattr(spec or importlib.util.find_spec("agent"), "origin", None)
+    script = getattr(sys.modules["__main__"], "__file__", "")
+    is_free = origin is None or Path(origin).resolve() in (Path(script).resolve(), out.resolve() / "agent.py")
+    return "agent" if is_free else "script"
+
+
+def _find_object(path: str) -> Any:
+    return import_object(path) if path in get_given_objects() else find_class(path) or import_object(path)
+
+
+def _list_script_paths(part: object) -> Iterator[str]:
+    if isinstance(part, dict | list | tuple):
+        for inner in part.values() if isinstance(part, dict) else part:
+            yield from _list_script_paths(inner)
+    elif isinstance(part, str) and part.startswith(SCRIPT_PREFIX):
+        yield part
+
+
+def _rename_script_paths(part: Any, module: str, writer: ModuleWriter, keys: tuple[str, ...] = ()) -> Any:
+    """Return a part of a scenario that names the written module, and add its objects to that."""
+    if isinstance(part, dict):
+        return {key: _rename_script_paths(x, module, writer, (*keys, key)) for key, x in part.items()}
+    if isinstance(part, list | tuple):
+        return [_rename_script_paths(x, module, writer, keys) for x in part]
+    if not (isinstance(part, str) and part.startswith(SCRIPT_PREFIX)):
+        return part
+    outer, dot, inner = part.partition(".")  # a class within a class
+    if "<locals>" in inner:
+        raise UserError(f"the class {inner.split('.')[-1]} is not defined at the top level; move it there")
+    hint = "agent" if keys == ("mechanism", "function") else keys[-1]
+    is_utility = keys[:2] == ("utilities", "agents") and hint != "class"
+    if is_utility:
+        hint = f"{'gradient' if hint == 'gradient' else 'utility'}_{keys[2]}"
+    return f"{module}:{writer.add(_find_object(outer), hint, prefer_hint=is_utility)}{dot}{inner}"
+
+
+def _import_agent_through(module: str, mechanism: dict[str, Any], writer: ModuleWriter) -> None:
+    """Let containers take the agent from the written module, whose import declares the script's classes."""
+    for key in mechanism.keys() & {"agent", "function"}:
+        if not mechanism[key].startswith(f"{module}:"):
+            mechanism[key] = f"{module}:{writer.add(import_object(mechanism[key]), 'agent')}"
+
+
+def _refuse_all_inputs(reached: AgentCode, input_tables: Sequence[object]) -> None:
+    bound = (pair for entry_point in reached.entry_points for pair in list_bound_values(entry_point))
+    tables = set(map(id, input_tables))
+    for label, value in (*bound, *reached.list_values()) if tables else ():
+        if not tables.isdisjoint(map(id, list_parts(value, reached.is_users_class))):
+            raise UserError(
+                f"{label} holds the private inputs of all agents, which every container would get with the "
+                "code; read the agent's own input, and compute public facts, such as the number of agents, "
+                "before the call"
+            )
+
+
+def _describe_copied_inputs(bundle: UserCodeBundle, input_tables: Sequence[object]) -> Iterator[str]:
+    for module, file in bundle.modules.items():
+        for name, value in getattr(sys.modules.get(module), "__dict__", {}).items():
+            if any(value is table for table in input_tables):
+                text = f"{file.name} holds all private inputs as {name}, and every container gets that file"
+                yield Notice("shared-state", text)
+
+
+def _collect_files(loaded: LoadedScenario, module: str, text: str) -> UserCodeBundle:
+    """Return the written module, if it has any text, and the user's modules that the project imports."""
+    bundle = loaded._bundle
+    if text:
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, f"{module}.py").write_bytes(text.encode())
+            own = [f"{name}:" for name in (module, *bundle.modules)]
+            bundle = collect_user_files(own, Path(folder))
+    if "__main__" in bundle.imports and b"__main__ import" in b"".join(bundle.contents.values()):
+        raise UserError(f"the agent's code imports from the script; for what it needs, {USE_MODULE}")
+    script = Path(getattr(sys.modules["__main__"], "__file__", "")).resolve()
+    for name, file in bundle.modules.items():
+        if name in list_waiting_imports() or (file.resolve() == script and is_script_unguarded()):
+            raise UserError(ask_for_guard(name))
+    return bundle
+
+
+def _list_module_variables(reached: AgentCode, bundle: UserCodeBundle) -> Iterator[tuple[str, object]]:
+    """Yield ``module:name`` and the value of each variable of the user's modules that the code may read."""
+    variables = [(x.module, x.path[0], x.value) for x in reached.list_variables() if len(x.path) == 1]
+    if not _LOOKS_UP_NAMES.isdisjoint(reached.list_names()):
+        modules = {name: vars(sys.modules[name]) for name in bundle.modules if name in sys.modules}
+        variables += [(module, *pair) for module, scope in modules.items() for pair in scope.items()]
+    for module, name, value in variables:
+        # A package gains its submodules when they are imported.
+        is_submodule = isinstance(value, ModuleType) and value.__name__ == f"{module}.{name}"
+        if module in bundle.modules and not (is_submodule or name.endswith("__")):
+            yield f"{module}:{name}", value

@@ -1,0 +1,52 @@
+"""``fcntl.flock`` in a program. The system's locks would outlast its start, and block the other agents."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import weakref
+from typing import TYPE_CHECKING, Any
+
+with contextlib.suppress(ImportError):  # Windows has no flock to replace
+    import fcntl
+
+if TYPE_CHECKING:
+    from vicinal._explore.programs.threads import ProgramThread
+
+_RETRY_SECONDS = 0.01  # a plain choice
+
+
+class FileLock:
+    """A lock on an open file, which is given as an object or as a descriptor."""
+
+    def __init__(self, file: Any, operation: int) -> None:
+        self.descriptor: int = file if isinstance(file, int) else file.fileno()
+        self._file = None if isinstance(file, int) else weakref.ref(file)  # dropping a file closes it
+        self._status = os.fstat(self.descriptor)
+        self._is_shared = bool(operation & fcntl.LOCK_SH)
+
+    def blocks(self, other: FileLock) -> bool:
+        if (self._is_shared and other._is_shared) or not os.path.samestat(self._status, other._status):
+            return False
+        if self._file is not None:
+            file = self._file()
+            return file is not None and not getattr(file, "closed", False)
+        try:
+            return os.path.samestat(self._status, os.fstat(self.descriptor))
+        except OSError:  # it has been closed
+            return False
+
+
+def lock_file(thread: ProgramThread, file: Any, operation: int) -> None:
+    """Replace ``flock``. Only the other locks of the same start can be in the way."""
+    locks = thread.program.process.file_locks
+    wanted = FileLock(file, operation)
+    locks.pop(wanted.descriptor, None)
+    if operation & fcntl.LOCK_UN:
+        return
+    while any(lock.blocks(wanted) for lock in locks.values()):
+        if operation & fcntl.LOCK_NB:
+            raise BlockingIOError(errno.EWOULDBLOCK, os.strerror(errno.EWOULDBLOCK))
+        thread.sleep(_RETRY_SECONDS)
+    locks[wanted.descriptor] = wanted

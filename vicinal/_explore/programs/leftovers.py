@@ -1,0 +1,87 @@
+"""Find the installed libraries that still hold objects of a start that has ended, as a scheduler does."""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import gc
+import inspect
+import logging
+import sys
+import weakref
+from collections import deque
+from collections.abc import Collection, Iterable
+from types import FrameType, FunctionType, ModuleType
+from typing import Any
+
+from vicinal._explore.interception.callers import REAL_PACKAGES
+from vicinal.node._user_code.source_files import is_user_file
+
+_MAX_OBJECTS = 20_000  # for each library and failed run, of which shrinking makes many; a plain choice
+_DEAD_ENDS = (ModuleType, FrameType, logging.Logger)  # these lead to everything
+_left = weakref.WeakValueDictionary[int, object]()  # by id
+
+
+class StartMark:
+    """Stands for one start. Its sockets and streams refer to it, and after its end so do its globals."""
+
+
+def note_leftovers(mark: StartMark, namespaces: Iterable[dict[str, Any]]) -> set[int]:
+    """Remember the mark and the globals of a start that has ended, and return their ids."""
+    objects: list[object] = [mark]
+    for namespace in namespaces:
+        namespace["__vicinal_ended__"] = mark
+        objects += namespace.values()
+    for one in objects:
+        with contextlib.suppress(TypeError):  # numbers, lists and the like have no weak references
+            _left[id(one)] = one
+    return {*map(id, objects)}
+
+
+def name_package(value: object) -> str:
+    """Return the top-level package of a module, class or function, or else that of the object's class."""
+    if issubclass(type(value), ModuleType):
+        name = object.__getattribute__(value, "__dict__").get("__name__")  # `vars` would load a lazy module
+    else:
+        name = (value if issubclass(type(value), type | FunctionType) else type(value)).__module__
+    return str(name).partition(".")[0]
+
+
+def list_holders(packages: Collection[str], ignored: Collection[int]) -> list[str]:
+    """Return those of the packages that are installed libraries, and hold leftovers with other ids."""
+    namespaces = {
+        name: object.__getattribute__(module, "__dict__")
+        for name, module in sys.modules.copy().items()
+        if issubclass(type(module), ModuleType)
+    }
+    holders = []
+    for package in sorted({*packages} - sys.stdlib_module_names - REAL_PACKAGES - {"pytest"}):
+        own = [namespace for name, namespace in namespaces.items() if name.partition(".")[0] == package]
+        if any(is_user_file(namespace.get("__file__") or "<none>") for namespace in own):
+            continue
+        roots = [value for namespace in own for value in namespace.values()]
+        if _reaches_leftover(package, roots, {*map(id, namespaces.values())}, ignored):
+            holders.append(package)
+    return holders
+
+
+def _reaches_leftover(package: str, roots: list[object], seen: set[int], ignored: Collection[int]) -> bool:
+    """Search a library's globals, breadth first. What a program has only imported from there is no find."""
+    imported = {*map(id, roots)}
+    waiting = deque(roots)
+    limit = len(seen) + _MAX_OBJECTS
+    while waiting and len(seen) < limit:
+        one = waiting.popleft()
+        if id(one) in seen:
+            continue
+        seen.add(id(one))
+        kind = type(one)
+        if id(one) in _left and id(one) not in ignored:
+            is_constant = id(one) in imported or issubclass(kind, type | enum.Enum)
+            if kind is StartMark or (name_package(kind) == package and not is_constant):
+                return True
+        if name_package(kind) == "vicinal":
+            waiting.append(inspect.getattr_static(one, "program_mark", None))
+        elif not issubclass(kind, _DEAD_ENDS):
+            waiting.extend(filter(gc.is_tracked, gc.get_referents(one)))
+    return False

@@ -1,0 +1,119 @@
+"""Find the calls that make an agent depend on more than its seed, without patching any module."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime
+import inspect
+import os
+import random
+import socket
+import sys
+import time
+from collections.abc import Callable
+from types import FrameType, ModuleType
+from typing import TYPE_CHECKING, Any
+
+from vicinal._explore.scheduling.call_sites import (
+    is_called_through,
+    list_calling_modules,
+    locate_agent_code,
+    read_argument,
+)
+from vicinal._explore.scheduling.loop import OutsideSimulation
+from vicinal._explore.scheduling.running_thread import RUNNING
+from vicinal.node._async import condition_checker
+
+if TYPE_CHECKING:
+    from vicinal._explore.scheduling.loop import VirtualLoop
+    from vicinal._explore.setup import Setup
+
+_CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
+# (module, function) -> its description. The keys name the modules that implement the functions in C.
+_FUNCTIONS = {
+    **{(time.__name__, name): f"time.{name}" for clock in _CLOCKS for name in (clock, f"{clock}_ns")},
+    (time.__name__, "sleep"): "time.sleep",
+    (os.name, "urandom"): "os.urandom",
+    (os.name, "getrandom"): "os.getrandom",
+    ("_thread", "start_new_thread"): "a thread",
+    ("_thread", "start_joinable_thread"): "a thread",
+    ("_posixsubprocess", "fork_exec"): "a subprocess",
+    (os.name, "posix_spawn"): "a subprocess",
+    (os.name, "system"): "a subprocess",
+}
+_SOCKET = socket.socket  # a test may put a mock in its place
+_SEED_CODE = random.Random.seed.__code__
+_GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
+# Log records carry the wall time, and a module may read it while it is imported. Neither affects the agent.
+# `tempfile` seeds its names once in a process, so only the first run that asks for one would be refused.
+EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib", "tempfile")
+_DATES = (".now", ".utcnow", ".today", "time.time", "time.time_ns")  # simulated in a program
+_CONDITIONS = condition_checker.__name__
+
+
+def needs_audit(setup: Setup) -> bool:
+    """Return whether to audit a single run unasked, to name the calls that ``intercept`` misses."""
+    return setup.intercept and sys.getprofile() is None
+
+
+def can_audit() -> bool:
+    """Return False under a profiler written in C, such as cProfile before 3.12, which cannot be restored."""
+    profiler = sys.getprofile()
+    return profiler is None or callable(profiler)
+
+
+def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
+    """Call ``loop.run_ready``. The first call that the seed does not control sets ``loop.error``."""
+
+    def profile(frame: FrameType, event: str, function: Any) -> None:
+        if event == "c_call":
+            description = describe_builtin_call(function)
+        elif event == "call" and frame.f_code.co_name in ("seed", "as_completed"):
+            description = _describe_python_call(frame)
+        else:
+            return
+        if description is not None and loop.error is None and not _is_exempt(description, loop):
+            loop.error = OutsideSimulation(description + locate_agent_code())
+
+    previous = sys.getprofile()
+    if not can_audit():
+        raise RuntimeError("the audit cannot run under a profiler; profile a Simulation without `audit`")
+    loop.is_audited = True
+    sys.setprofile(profile)
+    try:
+        loop.run_ready(after_each)
+    finally:
+        sys.setprofile(previous)
+        loop.is_audited = False
+
+
+def _is_exempt(description: str, loop: VirtualLoop) -> bool:
+    """Return whether the caller may make this call. Under ``intercept``, conditions keep the real sockets."""
+    if description == "a socket" and loop.agent_sources is not None and _CONDITIONS in list_calling_modules():
+        return True
+    if RUNNING.thread is not None and description.endswith(_DATES):
+        return True
+    return is_called_through(EXEMPT_PACKAGES)
+
+
+def describe_builtin_call(function: Any) -> str | None:
+    """Name what a built-in function uses that the seed does not control, or return None."""
+    owner = getattr(function, "__self__", None)
+    if type(owner) is ModuleType:
+        return _FUNCTIONS.get((owner.__name__, function.__name__))
+    if owner is _GLOBAL_GENERATOR:
+        return "the global generator of `random`"
+    if isinstance(owner, type) and issubclass(owner, datetime.date):
+        name = function.__name__
+        return f"{owner.__name__}.{name}" if name in ("now", "utcnow", "today") else None
+    return "a socket" if isinstance(owner, _SOCKET) else None
+
+
+def _describe_python_call(frame: FrameType) -> str | None:
+    if frame.f_code is _SEED_CODE and read_argument(frame, "a") is None:
+        return "a random generator without a seed"
+    if frame.f_code is asyncio.as_completed.__code__:
+        awaited = read_argument(frame, "fs")
+        if isinstance(awaited, list | tuple | set) and sum(map(inspect.iscoroutine, awaited)) > 1:
+            return "asyncio.as_completed on coroutines, which start in arbitrary order unless they are tasks"
+    return None

@@ -1,0 +1,202 @@
+"""Run one setup with many seeds, check that it is deterministic, and shrink the first failure."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal._base.notice import Notice
+from vicinal._explore.errors import Failure, Nondeterministic
+from vicinal._explore.scheduling.audit import can_audit
+from vicinal._explore.scheduling.running_thread import RAN_PROGRAM
+from vicinal._explore.scheduling.watchdog import StepTooLong
+from vicinal._explore.searching.shrinking import shrink_failure
+from vicinal._explore.searching.spot_checks import SpotCheck
+from vicinal._explore.setup import notice_once
+from vicinal._explore.simulating.lasting_state import watch_lasting_state
+from vicinal._explore.simulating.seeded_run import SeededRun
+from vicinal.node._async.linearizability import Undecided
+from vicinal.node.protocol._evidence import Evidence
+
+if TYPE_CHECKING:
+    from vicinal._explore.reporting.events import TraceEvent
+    from vicinal._explore.setup import Setup
+    from vicinal.topologies.faults import FaultsSection
+
+_PROGRAM_STATE = (
+    "If the program reads this machine, as through psutil or /proc, replace those readings with fakes. "
+    "If a library keeps state, such as a registry of metrics, pass its name to run_program in `fresh`. "
+    "Files, and variables of the test's own modules, also outlast a run; reset them at the start"
+)
+_LIBRARY_STATE = (
+    ". A library's files and class attributes also outlast a run; reset them at the start. "
+    "If it makes ids with uuid.uuid1, which reads the real clock, pass it your own. "
+    "Encrypted bytes may differ, but their content must not decide datagram_kind, nor their length the "
+    "timing: ECDSA signatures vary in length, so use Ed25519 or RSA keys, and set no bandwidth"
+)
+_BYTES_DIFFER = (
+    "two runs of a seed differ in the bytes that sockets carry, and in nothing else. That is usual with TLS, "
+    "SSH and WebSockets: a failure still replays, but with another digest. If nothing is encrypted or "
+    "masked, look for state that outlasts a run"
+)
+_NOT_AUDITED = Notice(
+    "not-checked",
+    "under this profiler, the search skips its audit, which finds real clocks, global random numbers and "
+    "threads in the agents; search once without the profiler",
+)
+
+
+def find_failing_run(
+    setup: Setup,
+    seeds: Iterable[int],
+    faults: FaultsSection,
+    *,
+    shrink: bool = True,
+    audit: bool = False,
+    evidence: Evidence | None = None,
+) -> SeededRun | None:
+    """Return the run of the first seed that fails, shrunk, or None if all pass.
+
+    The first seed and a failing one run a second time, under the audit. With ``audit``, every run is audited.
+    What the passing runs rest on is added to ``evidence``.
+
+    Raises:
+        Nondeterministic: if the audit objects, or the two runs of a seed differ.
+    """
+    _warn_of_late_faults(setup, faults)
+    with watch_lasting_state(setup) as watch:
+        for count, seed in enumerate(seeds):
+            world = SeededRun(setup, seed, faults, audit=audit, is_compared=count == 0)
+            world.spot_check = SpotCheck.for_run(setup, count + 1)
+            world.on_crash = watch.poll
+            _run_to_end(world)
+            watch.poll()
+            if world.failure is not None and (
+                is_too_slow_to_repeat(world.failure) or is_undecided(world.failure)
+            ):
+                return world
+            if count == 0 or world.failure is not None:
+                _require_repeatable(world, is_compared=count == 0)
+            if world.failure is not None:
+                return shrink_failure(world) if shrink else world
+            if evidence is not None:
+                evidence.add(world.count_evidence())
+    return None
+
+
+def count_conditions(setup: Setup, other_conditions: int = 0) -> Evidence:
+    """Return the evidence with which a search begins.
+
+    A search returns no snapshot that its caller could examine, so unlike one run it needs a condition.
+    """
+    evidence = Evidence()
+    conditions = len(setup.always) + len(setup.eventually) + other_conditions
+    evidence.count("no condition was given, so only an exception in an agent could have failed", conditions)
+    return evidence
+
+
+def find_empty_check(setup: Setup, evidence: Evidence, seed: int, faults: FaultsSection) -> Failure | None:
+    """Return the failure of a search in which a check has examined nothing in any run, or None."""
+    if (failure := evidence.find_failure()) is None:
+        return None
+    check, reason = failure
+    table = faults.model_dump(mode="json", exclude_defaults=True)
+    text = f"{check}: in all runs, {reason}\n\nTo see one of them: {setup.describe_replay(seed, table)}"
+    return Failure(text, check=check, reason=reason, time=setup.duration, seed=seed, faults=table)
+
+
+def is_too_slow_to_repeat(failure: Failure) -> bool:
+    """Return whether the watchdog ended the run. Each repetition would wait for it as long again."""
+    return isinstance(failure.__cause__, StepTooLong)
+
+
+def is_undecided(failure: Failure) -> bool:
+    """Return whether the checker of a history gave up. That shows no bug, and takes long to repeat."""
+    return failure.check == "undecided" and isinstance(failure.__cause__, Undecided)
+
+
+def _warn_of_late_faults(setup: Setup, faults: FaultsSection) -> None:
+    starts = {f"faults.event[{k}]": event.at for k, event in enumerate(faults.event)}
+    if faults.storm is not None:
+        starts["faults.storm"] = faults.storm.between[0]
+    for key, start in starts.items():
+        if start >= setup.duration:
+            setup.warn(f"{key} has no effect: it begins at {start:g} s, but duration is {setup.duration:g} s")
+
+
+def _run_to_end(world: SeededRun) -> SeededRun:
+    with contextlib.suppress(Failure):  # the world keeps its failure
+        world.run()
+    return world
+
+
+def _repeat(world: SeededRun) -> SeededRun:
+    if not can_audit():
+        notice_once(world.setup, "audit", _NOT_AUDITED)
+    silent = replace(world.setup, warn=lambda text: None)
+    return _run_to_end(SeededRun(silent, world.seed, world.faults, audit=can_audit(), is_compared=True))
+
+
+def _require_repeatable(first: SeededRun, *, is_compared: bool) -> None:
+    """Repeat a run, and raise ``Nondeterministic`` if more than the bytes in its sockets differ."""
+    second = _repeat(first)
+    if _failed_check(first) == _failed_check(second):
+        if first.trace.digest() == second.trace.digest():
+            return
+        if first.setup.intercept and not is_compared:  # only a further run has an outline
+            _require_repeatable(second, is_compared=True)
+            return
+        if first.trace.outline_digest() == second.trace.outline_digest():
+            notice_once(first.setup, "bytes differ", _BYTES_DIFFER)
+            return
+    raise Nondeterministic(
+        f"two runs of seed {first.seed} differ: {_describe_difference(first, second)}. "
+        + advise_on_differences(first.setup)
+        + describe_unconfirmed(first.failure or second.failure)
+    )
+
+
+def advise_on_differences(setup: Setup) -> str:
+    """Return the usual reasons why a run does not repeat, with their remedies."""
+    if RAN_PROGRAM in setup.noticed:
+        return _PROGRAM_STATE
+    return (
+        "Look for state that is kept in a module or a closure, for files in place of node.store, "
+        "for NumPy's global generator, and for "
+        "iteration over a set of objects, such as asyncio.all_tasks(), which you can sort by get_name()"
+        + (_LIBRARY_STATE if setup.intercept else "")
+    )
+
+
+def describe_unconfirmed(failure: Failure | None) -> str:
+    """Return the end of a ``Nondeterministic`` message, which names the failure that was found, if any."""
+    if failure is None:
+        return ""
+    return (
+        f"\n\nOne run failed {failure.check} at {failure.time:.3f} s, which may not replay: {failure.reason}"
+        f"\n\n{failure.diagram}"
+    )
+
+
+def _failed_check(world: SeededRun) -> str | None:
+    return None if world.failure is None else world.failure.check
+
+
+def _describe_difference(first: SeededRun, second: SeededRun) -> str:
+    if events := first.trace.first_difference(second.trace):
+        one, other = map(_describe_event, events)
+        if events[0] == events[1]:
+            return f"both have {one}, but with different contents"
+        return f"one has {one}, and the other {other}"
+    checks = _failed_check(first), _failed_check(second)
+    if checks[0] != checks[1]:
+        return " and ".join(f"one fails {check}" if check else "one passes" for check in checks)
+    return "they begin alike, but their later messages, results or states do not agree"
+
+
+def _describe_event(event: TraceEvent) -> str:
+    if event.sender is not None:
+        return f"the message {event.text} from {event.sender} to {event.agent} at {event.time:.3f} s"
+    return f"a {event.kind} of agent {event.agent} at {event.time:.3f} s"

@@ -1,0 +1,54 @@
+"""The record and the costs of a run without a directory, such as one of a sweep."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal._results.record.measurements.parquet import merge_chunks, read_downsampled_record
+
+if TYPE_CHECKING:
+    from vicinal._results.record.measurements.costs import Costs
+    from vicinal._results.record.measurements.estimate_targets import EstimateTargets
+    from vicinal.interface._record import Record
+    from vicinal.node.protocol._world import StepLengths
+
+
+@dataclass
+class TemporaryRecord:
+    """What a run has recorded. It stays in memory, unless there are more rows than the recorder buffers.
+
+    Attributes:
+        folder: has the chunks of a longer record, and the start of virtual time.
+        targets: what the recorder needs for long estimates, if the run may have any.
+        rows: the sorted record, if it never went to ``folder``.
+        costs: what all agents together sent in each round, if they run a protocol function.
+        step_lengths: those of its world, as far as the run has come.
+    """
+
+    folder: Path
+    targets: EstimateTargets | None = None
+    rows: Record | None = None
+    costs: Costs | None = None
+    step_lengths: StepLengths = field(default_factory=list)
+
+    def read_rows(self) -> Record:
+        """Return the record so far, as ``read_downsampled_record`` does."""
+        return read_downsampled_record(self.folder) if self.rows is None else self.rows
+
+    def merge_rows(self) -> Record:
+        """Return the record of a finished run. Its chunks are merged first, for those who scan it often."""
+        if self.rows is None:
+            merge_chunks(self.folder)
+        return self.read_rows()
+
+
+@contextmanager
+def open_temporary_record() -> Iterator[TemporaryRecord]:
+    """Yield an empty record, whose folder lasts for the ``with`` block."""
+    with tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+        yield TemporaryRecord(Path(name))

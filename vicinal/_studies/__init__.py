@@ -1,0 +1,1 @@
+"""Studies, which make many runs to answer one question."""

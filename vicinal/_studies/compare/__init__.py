@@ -1,0 +1,1 @@
+"""Run one problem with several mechanisms, and compare the outcomes."""

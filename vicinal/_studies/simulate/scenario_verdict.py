@@ -1,0 +1,81 @@
+"""Judge the simulated runs of a scenario with the judge of ``vicinal run``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal._base.spelling import format_count
+from vicinal._functions.result_keys import EXPECTED_CHECK
+from vicinal._results.judge.result import evaluate_reports
+from vicinal._results.judge.run_statistics import RunReports
+from vicinal._results.judge.simulated_run import describe_failed_check, find_size_errors
+from vicinal._results.judge.split_runs import restrict_scenario_to_agents
+from vicinal._results.judge.verdict_summary import describe_wrong_answer
+from vicinal.errors import RunFailed, UserError
+from vicinal.runner._modes.lockstep import build_lockstep_report
+from vicinal.runner._modes.unrecorded_run import run_unrecorded
+
+if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
+    from vicinal._results.judge.simulated_run import MeasurementRounds
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.topologies import LoadedScenario
+
+    Configs = Mapping[AgentId, AgentConfig]
+    Results = Mapping[AgentId, Any]
+
+
+def explain_failed_run(loaded: LoadedScenario, configs: Configs, results: Results, rounds: int) -> list[str]:
+    """Return why ``vicinal run`` fails a scenario, given its results without faults; nothing if it passes."""
+    result = _judge(loaded, configs, results, rounds)
+    if result.passed or passes_on_virtual_network(loaded):
+        return []
+    reasons = [describe_wrong_answer(x, result) or describe_failed_check(x) for x in result._broken]
+    if stall := result.stalled:
+        reasons.append(f"stalled: {stall}")
+    if result.stopped_unsatisfied:
+        reasons.append(f"{format_count(result.stopped_unsatisfied, 'agent')} did not converge")
+    return reasons
+
+
+def passes_on_virtual_network(loaded: LoadedScenario) -> bool:
+    """Return whether a scenario passes with its own faults and timing, for which its answer may be meant."""
+    if loaded.spec.faults is None and loaded.spec.synchrony.mode == "rounds":
+        return False  # it would give the same bits again
+    try:
+        return run_unrecorded(loaded, lockstep=False, warn=None).passed
+    except (RunFailed, UserError):
+        return False
+
+
+def find_broken_guarantees(
+    loaded: LoadedScenario, configs: Configs, results: Results, records: MeasurementRounds
+) -> Iterator[str]:
+    """Yield the failed checks of a mechanism among some connected agents, if they have converged.
+
+    A protocol function has none. Its ``expected`` and ``eventually`` speak of all agents.
+    """
+    if loaded.spec.mechanism.name == "protocol":
+        return
+    yield from find_size_errors(configs, results)
+    result = _judge(loaded, configs, results, len(records))
+    if not result.stopped_unsatisfied:
+        yield from map(describe_failed_check, result._broken)
+
+
+def find_failed_conditions(loaded: LoadedScenario, configs: Configs, results: Results) -> Iterator[str]:
+    """Yield the conditions of a protocol function that the results of all its agents fail."""
+    if loaded.spec.mechanism.name == "protocol":
+        failed = _judge(loaded, configs, results, 0)._broken
+        yield from (describe_failed_check(check) for check in failed if check.name != EXPECTED_CHECK)
+
+
+def _judge(loaded: LoadedScenario, configs: Configs, results: Results, rounds: int) -> Result:
+    reports = {
+        i: build_lockstep_report(config, results[i], rounds, 0) | {"absent": dict.fromkeys(config.absent)}
+        for i, config in configs.items()
+    }
+    if any(config.absent for config in configs.values()):
+        loaded = restrict_scenario_to_agents(loaded, reports, reports)
+    return evaluate_reports(loaded, RunReports("sim", "lockstep", reports, 0.0))

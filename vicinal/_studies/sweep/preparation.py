@@ -1,0 +1,150 @@
+"""Validate a sweep and choose its directory, for the command line and for Python."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import secrets
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal._base.spelling import choose_spelling, spell_option
+from vicinal._base.user_errors import as_user_error
+from vicinal._caller.request import limits as _limits
+from vicinal._caller.threads.hidden_interrupts import reveal_interrupt
+from vicinal._studies.sweep.planning import grid as grids
+from vicinal._studies.sweep.prepared_sweep import PreparedSweep
+from vicinal._studies.sweep.problems.row_digests import RowDigests
+from vicinal._studies.sweep.progress import show_sweep_progress
+from vicinal._studies.sweep.running.cell import list_result_columns
+from vicinal._studies.sweep.storing.identity import name_default_folder, require_own_version
+from vicinal.errors import UserError
+from vicinal.topologies import LoadedScenario, ScenarioError
+from vicinal.topologies._files.snapshot import use_snapshot
+
+if TYPE_CHECKING:
+    from vicinal._studies.sweep.problems.drawn_sweep import DrawnSweep
+    from vicinal._studies.sweep.running.cell import SweepPlan
+    from vicinal._studies.sweep.storing.stored_digests import StoredDigests
+
+# These depend on the delays of the virtual network, which the seed sets in any scenario.
+_TIMING_METRICS = frozenset({"virtual_seconds", "seconds", "published", "retransmissions"})
+
+
+def prepare_sweep(
+    plan: SweepPlan,
+    grid: grids.Grid,
+    seeds: Sequence[int],
+    out: Path | None,
+    axes: Sequence[str] = (),
+    drawn: DrawnSweep | None = None,
+) -> PreparedSweep:
+    """Read a sweep's files, validate it and choose its output directory. ``axes`` are those against which its
+    curves will be drawn. Raise UserError if the sweep is invalid.
+
+    With ``drawn``, this validates the first graph only, and ``complete_sweep`` must follow.
+    """
+    with use_snapshot() as inputs:
+        return _prepare_from_snapshot(replace(plan, inputs=inputs), grid, seeds, out, axes, drawn)
+
+
+def choose_default_seeds(plan: SweepPlan, grid: grids.Grid, shown: Iterable[str]) -> range:
+    """Return ten seeds for a command that names none, or one if they would all give the same runs.
+
+    ``shown`` has the metrics and axes that the user has named.
+    """
+    seeds = range(10)
+    if not plan.lockstep and not _TIMING_METRICS.isdisjoint(shown):
+        return seeds
+    grids.require_few_runs([*map(len, grid.values())])
+    with use_snapshot(), _limits.enforce_limits_on_load(plan._execution, again=True):
+        return seeds[:1] if grids.is_known_to_ignore_seeds(plan.source, plan.settings, grid, seeds) else seeds
+
+
+def complete_sweep(sweep: PreparedSweep, stored: StoredDigests, *, progress: bool | None) -> PreparedSweep:
+    """Draw the remaining graphs of a sweep from Python, and compute the digests of its rows."""
+    if sweep.plan.script_token is None:
+        return sweep
+    cells, drawn = sweep.cells, sweep.drawn
+    if drawn is not None:
+        total = len(sweep.seeds) * math.prod(map(len, drawn.values.values()))
+        with (
+            reveal_interrupt() as is_interrupted,
+            show_sweep_progress(total, progress=progress, began=sweep.began, what="graphs") as advance,
+        ):
+            for _ in itertools.takewhile(lambda _: not is_interrupted(), drawn.draw_all()):
+                advance("")
+        cells = [*map(drawn.attach, cells)]
+    digests = RowDigests(sweep.plan, sweep.variants, cells, drawn, stored)
+    # With code that reads the seed, a few rows can be equal by chance.
+    reads_seed = digests.names & {"seed", "random"}
+    alike = drawn is not None and drawn.ignores_seeds and not reads_seed and not _scenario_has_chance(sweep)
+    return replace(sweep, cells=cells, digests=digests, alike=alike)
+
+
+def _scenario_has_chance(sweep: PreparedSweep) -> bool:
+    """Return whether the seed changes anything in the scenario of a sweep's first graph."""
+    plan = sweep.plan
+    settable = {key: values for key, values in sweep.grid.items() if key not in sweep.function_keys}
+    with use_snapshot(plan.inputs), _limits.enforce_limits_on_load(plan._execution):
+        return len(sweep.seeds) < 2 or grids.seeds_matter(plan.source, plan.settings, settable, sweep.seeds)
+
+
+def _prepare_from_snapshot(
+    plan: SweepPlan,
+    grid: grids.Grid,
+    seeds: Sequence[int],
+    out: Path | None,
+    axes: Sequence[str],
+    drawn: DrawnSweep | None,
+) -> PreparedSweep:
+    if out is not None:
+        require_own_version(out)
+    cells = grids.list_cells(grid, seeds)
+    function_keys = drawn.values if drawn else {}
+    settable = {key: values for key, values in grid.items() if key not in function_keys}
+    with as_user_error(ScenarioError), _limits.enforce_limits_on_load(plan._execution, again=True):
+        variants = grids.load_grid_variants(
+            plan.source, plan.settings, settable, seeds[0], plan.literal_texts
+        )
+    _require_free_columns(function_keys, variants)
+    if any(variant.spec.record.trace for variant in variants):
+        one_run = choose_spelling(command="`vicinal run --trace`", python="vicinal.run(..., trace=True)")
+        raise UserError(
+            "record.trace: a sweep keeps no runs, so it cannot keep their traces; set record.trace=false, "
+            f"and trace one run with {one_run}"
+        )
+    loaded = variants[0]
+    if plan.script_token is None and any(variant._has_script_code for variant in variants):  # named as text
+        plan = replace(plan, script_token=secrets.token_hex())
+    if plan.curves:
+        from vicinal._studies.sweep.running.curves import require_curves
+
+        require_curves(variants, axes, lockstep=plan.lockstep)
+    folder = out or Path("runs", name_default_folder(plan, variants, grid, seeds))
+    with _limits.enforce_limits_on_load(plan._execution):
+        if plan.lockstep and loaded._has_async_agents:
+            raise UserError(
+                f"{spell_option('lockstep', True)}: the async agents of {loaded.path} have no rounds; omit it"
+            )
+        # With the user's code, a few rows can be equal by chance.
+        may_differ = any(map(grids.may_read_seed, variants)) or plan.script_token is not None
+        seeds_irrelevant = not (may_differ or grids.seeds_matter(plan.source, plan.settings, grid, seeds))
+    if loaded.spec.notices is not None:
+        plan = replace(plan, ignored_notices=loaded.spec.notices.ignore)
+    return PreparedSweep(
+        plan, grid, seeds, cells, folder, variants, seeds_irrelevant, drawn, is_out_given=out is not None
+    )
+
+
+def _require_free_columns(keys: Iterable[str], variants: Sequence[LoadedScenario]) -> None:
+    """Refuse a key of the user's functions whose column a result would overwrite."""
+    results = {name for loaded in variants for name in list_result_columns(loaded)}
+    for key in keys:
+        if key in results:
+            raise UserError(
+                f"grid[{key!r}]: the table has a result of that name; rename the key and your function's "
+                f"parameter, or for a rule of the agents, write rules.{key}"
+            )

@@ -1,0 +1,199 @@
+"""Draw all graphs and inputs of a sweep before its first run.
+
+The user's functions are called in this process and in a fixed order, so they may share a dict or a generator,
+and no worker needs them.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal._caller.scripts.code_digest import digest_value
+from vicinal._caller.scripts.copying import copy_script_code
+from vicinal._studies.sweep.arguments import (
+    SweepArguments,
+    combine_agents,
+    has_own_function,
+    label_values,
+    list_agents,
+)
+from vicinal._studies.sweep.options import AGENT_KEY
+from vicinal._studies.sweep.planning.grid_functions import NamedGrid, find_script_names
+from vicinal._studies.sweep.planning.grid_values import label_value
+from vicinal._studies.sweep.planning.source import Draw, LoadedDraw
+from vicinal._studies.sweep.problems.draw import DrawnProblem, ProblemPickler
+from vicinal._studies.sweep.problems.problem_functions import describe_draw
+from vicinal._studies.sweep.problems.row_digests import read_overrides
+from vicinal.errors import UserError
+from vicinal.node.protocol.imports import import_object
+from vicinal.topologies._python_api.agent_argument import CONDITION_ARGUMENTS
+from vicinal.topologies._python_api.function_arguments import is_function
+from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object
+
+if TYPE_CHECKING:
+    from vicinal._studies.sweep.planning.grid import SweepCell
+    from vicinal._studies.sweep.problems.problem_functions import ProblemFunctions
+    from vicinal._studies.sweep.storing.stored_digests import StoredDigests
+    from vicinal.node._user_code.script_copy import ScriptCopy
+
+# The text of the value of each key that goes to functions, and the seed.
+_Place = tuple[tuple[str, ...], int]
+
+
+class DrawnSweep:
+    """The draws of a sweep. Creating it draws and loads the first, so that most mistakes show at once.
+
+    Attributes:
+        values: key that goes to functions -> the text of each value -> that value.
+        arguments: those of the first draw, which stands for the sweep where one scenario is needed.
+        shared: the arguments that hold code or settings, apart from the agents, as at the first draw.
+        agents: as in ``DrawnProblem``.
+        uncopyable: the error for a drawn function that cannot reach other processes, if there is one.
+    """
+
+    def __init__(
+        self,
+        functions: ProblemFunctions,
+        problem: Mapping[str, Any],
+        grid: Mapping[str, Any],
+        seeds: Sequence[int],
+        stored_agents: Sequence[str],
+        stored: StoredDigests,
+    ) -> None:
+        functions.check_keys()
+        self._stored = stored
+        self._functions = functions
+        self.values = {key: label_values(key, grid[key]) for key in functions.keys}
+        self._grid = {key: values for key, values in grid.items() if key not in self.values}
+        self.agents: Mapping[str | None, object] = {None: problem["agent"]}
+        if AGENT_KEY in grid and not has_own_function(functions.source, problem):
+            self.agents = list_agents(grid, NamedGrid(self._grid), stored_agents)
+        self._problem = problem
+        self._draws: dict[_Place, Draw] = {}
+        self._by_digest: dict[str, Draw] = {}
+        self.uncopyable: UserError | None = None
+
+        self._remaining = self._call_functions(seeds)
+        place, first, drawn = next(self._remaining)
+        fixed = {name: value for name, value in problem.items() if drawn.get(name, value) is value}
+        self.shared = {x: value for x, value in fixed.items() if x != "agent" and _is_shared(x, value)}
+        self.shared["overrides"] = read_overrides(problem["overrides"])
+        by_agent = {agent: first.load(agent) for agent in self.agents}
+        self.arguments: SweepArguments = combine_agents({agent: x for agent, (x, _) in by_agent.items()})
+        loaded = {agent: x for agent, (_, x) in by_agent.items()}
+        # A name lasts only as long as its object. The sweep's own copy of the code covers these.
+        self._kept: list[object] = [first]
+        pickler = ProblemPickler()
+        pickler.pack((fixed, self.agents, self._grid))
+        texts = [*self.arguments.axes, *self.arguments.settings, *(x.text for x, _ in loaded.values())]
+        self._shared_names = pickler.code.keys() & find_script_names(texts)
+        self._draws[place] = self._keep(first, loaded)
+
+    def draw_all(self) -> Iterator[Draw]:
+        """Yield the first draw, and then make and yield each of the others."""
+        yield from [*self._draws.values()]
+        for place, problem, _ in self._remaining:
+            self._draws[place] = self._keep(problem, {})
+            yield self._draws[place]
+
+    def attach(self, cell: SweepCell) -> SweepCell:
+        """Return a cell with its draw."""
+        texts = dict(cell.values)
+        return replace(cell, draw=self._draws[tuple(texts[key] for key in self.values), cell.seed])
+
+    def describe(self, cell: SweepCell) -> str:
+        """Return the text of ``describe_draw`` for a cell."""
+        return self._describe(dict(cell.values), cell.seed)
+
+    @property
+    def metrics(self) -> object:
+        """The user's function ``metrics``, or None."""
+        return self._problem.get("metrics")
+
+    @property
+    def ignores_seeds(self) -> bool:
+        """Whether all seeds have given the same graphs and inputs."""
+        distinct = {(texts, draw.number) for (texts, _), draw in self._draws.items()}
+        return len(distinct) == len({texts for texts, _ in self._draws})
+
+    def _describe(self, texts: Mapping[str, str], seed: int) -> str:
+        return describe_draw({key: label_value(texts[key]).strip('"') for key in self.values}, seed)
+
+    def _call_functions(self, seeds: Sequence[int]) -> Iterator[tuple[_Place, DrawnProblem, dict[str, Any]]]:
+        graph_keys = self._functions.graph_keys
+        applied_keys = frozenset(self.values if None in self.agents else [*self.values, AGENT_KEY])
+        for seed in seeds:
+            graph_texts = graph = None
+            for texts in itertools.product(*self.values.values()):
+                by_key = dict(zip(self.values, texts, strict=True))
+                values = {key: self.values[key][text] for key, text in by_key.items()}
+                label = self._describe(by_key, seed)
+                if texts[: len(graph_keys)] != graph_texts:
+                    graph = self._functions.draw_graph({key: values[key] for key in graph_keys}, seed, label)
+                    graph_texts = texts[: len(graph_keys)]
+                own_graph, drawn = self._functions.draw_inputs(graph, values, seed, label)
+                problem = {**self._problem, **drawn}
+                yield (
+                    (texts, seed),
+                    DrawnProblem(label, own_graph, problem, self.agents, self._grid, applied_keys),
+                    drawn,
+                )
+
+    def _keep(self, drawn: DrawnProblem, loaded: dict[str | None, LoadedDraw]) -> Draw:
+        """Return a draw that later calls of the user's functions cannot change."""
+        own = {x: value for x, value in drawn.problem.items() if x not in (*self.shared, "agent")}
+        source = drawn.graph
+        if not (is_graph_object(source) or is_graph_file(source)):  # only its content tells what it names
+            loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
+            source = json.loads(next(iter(loaded.values()))[0].text) | {"notices": None}
+        inputs = source, sorted(own.items())
+        digest = digest_value((inputs, _list_settings(drawn.problem)), self._stored.rules)
+        if is_function(expected := own.get("expected")) and not isinstance(expected, partial):
+            self._kept.append(expected)  # so that each has its own name, which is part of the column `hash`
+        if digest.text in self._by_digest:
+            return self._by_digest[digest.text]
+        pickler = ProblemPickler()
+        packed = None
+        if not (loaded or digest.files or digest.obstacle) and _survives_pickling(drawn.graph):
+            packed = pickler.pack(drawn)
+        names = set(pickler.code)
+        if packed is None:
+            loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
+            names = find_script_names(scenario.text for scenario, _ in loaded.values())
+            names.update(scenario.metrics for scenario, _ in loaded.values() if scenario.metrics)
+        draw = Draw(len(self._by_digest), digest.text, packed, loaded, self._copy_own_code(names))
+        self._by_digest[digest.text] = draw
+        return draw
+
+    def _copy_own_code(self, names: set[str]) -> ScriptCopy | None:
+        """Copy the code of these names, as far as the sweep's own copy lacks it."""
+        try:
+            return copy_script_code(sorted(names - self._shared_names))
+        except UserError as error:  # one job can do with the originals
+            self.uncopyable = self.uncopyable or error
+            self._kept += map(import_object, names)
+            return None
+
+
+def _is_shared(argument: str, value: object) -> bool:
+    """Return whether a fixed argument holds code or settings, and not the inputs of the agents."""
+    return is_function(value) or argument in ("overrides", *CONDITION_ARGUMENTS)
+
+
+def _list_settings(problem: Mapping[str, Any]) -> list[object]:
+    """Return the overrides and the lists of conditions, which a function may change for each draw."""
+    return [read_overrides(problem["overrides"]), *map(problem.get, CONDITION_ARGUMENTS)]
+
+
+def _survives_pickling(source: object) -> bool:
+    """Return whether a source is a graph that another process would read in the same order."""
+    if isinstance(source, nx.Graph):
+        return not nx.is_frozen(source)  # a subgraph's view iterates over a set
+    return is_graph_object(source) and not isinstance(source, Mapping | set | frozenset)

@@ -1,0 +1,52 @@
+"""The columns that the user's function ``metrics`` computes from the result of each run."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Container, Mapping
+from numbers import Real
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal._studies.sweep.options import TRUTH_VALUES_KEY
+from vicinal.errors import UserError
+from vicinal.node._user_code.source_files import format_user_error_location
+
+if TYPE_CHECKING:
+    from vicinal._results.judge.result import Result
+
+
+class TakenMetricName(UserError):
+    """The function ``metrics`` has returned the name of another column."""
+
+
+def compute_own_metrics(
+    function: Callable[[Result], object], grid_keys: Collection[str], result: Result, taken: Container[str]
+) -> dict[str, object]:
+    """Return the function's numbers by column. Raise ``UserError`` if it fails, or names a ``taken`` one."""
+    try:
+        numbers = function(result._for_user)
+    except Exception as error:
+        raise UserError(
+            f"metrics: the function raised {type(error).__name__}: {error}{format_user_error_location(error)}"
+        ) from error
+    if not isinstance(numbers, Mapping):
+        raise UserError(f"metrics: returned {numbers!r:.100}; expected a dict from names to numbers")
+    for name in numbers:
+        if not isinstance(name, str) or "." in name:
+            raise UserError(f"metrics: returned the key {name!r:.100}; expected a name without a dot")
+        if name in taken or name in (*grid_keys, "cell", "seed"):
+            raise TakenMetricName(f"metrics: the table has a column {name!r} already; choose another name")
+    entries: dict[str, object] = {name: _to_cell(name, value) for name, value in numbers.items()}
+    return entries | {TRUTH_VALUES_KEY: [name for name, value in entries.items() if type(value) is bool]}
+
+
+def _to_cell(name: str, value: object) -> float | None:
+    if value is None:
+        return None
+    if isinstance(value, bool | np.bool_):
+        return bool(value)
+    if not isinstance(value, Real):
+        raise UserError(f"metrics: {name} is {value!r:.100}; expected a number, a truth value or None")
+    return None if math.isnan(value) else float(value)

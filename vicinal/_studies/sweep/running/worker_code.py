@@ -1,0 +1,129 @@
+"""The copy of a script's code from which each run of a sweep starts, and the variables to compare."""
+
+from __future__ import annotations
+
+import gc
+import importlib
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from vicinal._base.user_errors import as_user_error
+from vicinal._caller.scripts.copying import copy_script_code, list_needed_classes
+from vicinal._caller.user_code.user_state import digest_agent_variables, list_scenario_agent_code
+from vicinal._studies.sweep.options import DIFFERENCES_KEY
+from vicinal.errors import UserError
+from vicinal.interface import plugins
+from vicinal.node._process.unclosed_archives import free_archives_last
+from vicinal.node._user_code.given_code import get_given_objects
+from vicinal.node._user_code.source_files import is_users_module
+from vicinal.node.protocol.imports import refresh_import_caches
+
+if TYPE_CHECKING:
+    from vicinal.node._shared_state.comparison import VariableDigests
+    from vicinal.node._user_code.script_copy import ScriptCopy
+    from vicinal.topologies import LoadedScenario
+
+# Python frees cycles by their number of objects, so copies with more data than this would pile up.
+_LARGE_COPY_BYTES = 2**20
+
+# Sweeps in several threads share a script's classes, whose attributes each run resets.
+_script_lock = threading.RLock()
+
+
+@dataclass
+class WorkerCode:
+    """The user's code as it was when the sweep began.
+
+    Attributes:
+        uncompared: the variables of each function of the grid, until the worker has compared them.
+        modules: the user's modules that hold those variables. An agent may import one only as it runs.
+        differences: the labels of the variables that are known to differ in the worker.
+    """
+
+    script: ScriptCopy | None = None
+    uncompared: list[VariableDigests] = field(default_factory=list)
+    modules: Sequence[str] = ()
+    differences: list[str] = field(default_factory=list)
+
+    @classmethod
+    def from_scenarios(
+        cls, variants: Sequence[LoadedScenario], *, copies_script: bool, copies_classes: bool = False
+    ) -> WorkerCode:
+        """Collect the code of a grid's scenarios. Raise ``UserError`` if a script's cannot be copied.
+
+        Args:
+            copies_classes: whether to add the declared classes of the inputs, which no code may name.
+        """
+        classes = [x for loaded in variants for x in list_needed_classes(loaded)] if copies_classes else []
+        script = _copy_script(variants if copies_script else (), classes)
+        by_code = {tuple(list_scenario_agent_code(loaded)): loaded for loaded in variants}
+        digests = (
+            digest_agent_variables(loaded, without_script=copies_script) for loaded in by_code.values()
+        )
+        uncompared = [variables for variables in digests if variables is not None]
+        homes = {label.rpartition(".")[0] for variables in uncompared for label in variables.digests}
+        return cls(script, uncompared, sorted(filter(is_users_module, homes)))
+
+    @classmethod
+    def for_this_process(cls, variants: Sequence[LoadedScenario], warn: Callable[[str], None]) -> WorkerCode:
+        """Copy a script's code for a sweep with one job. If that fails, the runs use the original."""
+        try:
+            code = cls(_copy_script(variants))
+            with code.prepare_run():
+                return code
+        except UserError as error:
+            warn(f"each run starts from the values that earlier runs have left, because {error}")
+            return cls()
+
+    @contextmanager
+    def prepare_run(self) -> Iterator[dict[str, list[str]]]:
+        """Give the run in the ``with`` block a new copy of the script's code, and yield entries for its row.
+
+        Raises:
+            UserError: if the copy cannot be loaded here.
+        """
+        with ExitStack() as stack:
+            if self.script is not None:
+                refresh_import_caches()
+                if len(self.script.data) > _LARGE_COPY_BYTES:
+                    gc.collect()
+                stack.enter_context(_script_lock)
+                discard = stack.enter_context(free_archives_last())
+                with as_user_error(ValueError):
+                    stack.enter_context(self.script.install_temporarily())
+                plugins.forget_instances()
+                stack.callback(plugins.forget_instances)
+                stack.callback(lambda: discard(get_given_objects().values()))
+            if self.uncompared:
+                self._compare_variables()
+            yield {DIFFERENCES_KEY: [*self.differences]} if self.differences else {}
+
+    def _compare_variables(self) -> None:
+        refresh_import_caches()
+        for module in self.modules:
+            with suppress(Exception, SystemExit):  # a run that imports it reports the error
+                importlib.import_module(module)
+        answers = [(variables, variables.list_differences()) for variables in self.uncompared]
+        # A Dask worker gets a module only with the first run that needs it.
+        self.uncompared = [variables for variables, labels in answers if labels is None]
+        found = [label for _, labels in answers for label in labels or ()]
+        self.differences = list(dict.fromkeys([*self.differences, *found]))
+
+
+def _copy_script(variants: Sequence[LoadedScenario], classes: Sequence[type] = ()) -> ScriptCopy | None:
+    """Copy a script's code without a notice about its data, since a run's agents share one process anyway."""
+    with _script_lock:
+        paths = (path for loaded in variants for path in _list_possible_paths(loaded))
+        return copy_script_code(paths, classes=classes)
+
+
+def _list_possible_paths(loaded: LoadedScenario) -> Iterator[str]:
+    """Yield the names of all code that loading, running and judging a scenario may need."""
+    yield from loaded._user_code_paths()
+    yield from list_scenario_agent_code(loaded)
+    for _, setting in loaded.spec.mechanism:  # such as the expected answer and the conditions
+        values = setting if isinstance(setting, list | tuple) else [setting]
+        yield from (value for value in values if isinstance(value, str))

@@ -1,0 +1,112 @@
+"""Tell an edit of a sweep's modules and included files from the output of the user's code."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from vicinal._base.notice import Notice
+from vicinal._base.spelling import spell_option
+from vicinal._studies.sweep.storing.unlisted_files import fingerprint_unlisted_files, may_list_folders
+from vicinal.interface.errors import format_name_list
+from vicinal.topologies._files.snapshot import InputChanged, name_in_folder
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal._studies.sweep.running.cell import MetricsRow
+    from vicinal._studies.sweep.storing.finished_cells import FinishedCells
+    from vicinal.topologies import LoadedScenario
+    from vicinal.topologies._files.snapshot import InputSnapshot
+
+
+def _mask_digits(path: Path) -> Path:
+    return path.with_name(re.sub(r"\d+", "0", path.name))
+
+
+class EditWatch:
+    """The check of a sweep's files after each run.
+
+    An included file that is written during the first run is the code's output, and may change again. So may
+    the files whose names differ from it only in digits, such as a checkpoint for each seed. Likewise, an
+    included folder that gains a file then may gain more. Modules must never change.
+
+    The same rule finds the outputs among the files that the code only names. It may write others in later
+    runs, so a change to one of those does not stop the sweep.
+    """
+
+    def __init__(
+        self,
+        inputs: InputSnapshot,
+        variants: Sequence[LoadedScenario],
+        finished: FinishedCells,
+        warn: Callable[[str], None],
+    ) -> None:
+        self._inputs = inputs
+        self._scenario_folder = variants[0].path.parent
+        self._variants = variants
+        self._finished = finished
+        self._out = finished.directory.resolve()
+        self._warn = warn
+        self._has_run = False
+        self._outputs: set[Path] = set()
+        # Code that lists no folder is more likely to have written a new file than to read it.
+        self._fixed_folders = list(inputs.watched_folders) if any(map(may_list_folders, variants)) else []
+
+    def check_after_run(self, row: MetricsRow) -> None:
+        """Raise ``InputChanged`` if the run with this row may have read an edited file."""
+        if not self._has_run:
+            self._exempt_outputs()
+            self.exempt_unlisted_outputs()
+            self._has_run = row["hash"] is not None  # an invalid combination of values runs no agent
+        self._inputs.require_unchanged(self._outputs)
+        for folder in self._fixed_folders:
+            if added := self._list_added_files(folder):
+                raise InputChanged(added[0])
+
+    def exempt_unlisted_outputs(self) -> None:
+        """Take the unlisted files that have changed so far for the output of the user's code."""
+        self._finished.note_outputs(self._list_edited_unlisted_files())
+
+    def warn_of_unlisted_files(self) -> None:
+        """Name the files outside ``include`` that the user's code may read, and that have changed."""
+        if edited := self._list_edited_unlisted_files():
+            text = (
+                f"{format_name_list(edited)} changed after the sweep in {self._finished.directory} began, so "
+                "it cannot be continued; if your code reads such a file, the earlier rows are stale: choose "
+                f"another {spell_option('out')}, and list it under include if it is in the scenario's folder"
+            )
+            self._warn(Notice("stored-runs", text))
+
+    def _list_edited_unlisted_files(self) -> list[str]:
+        return self._finished.list_edited_files(fingerprint_unlisted_files(self._variants, self._inputs))
+
+    def warn_of_added_files(self) -> None:
+        """Name the files that included folders have gained without stopping the sweep."""
+        folders = self._inputs.watched_folders
+        if names := [path.name for folder in folders for path in self._list_added_files(folder)]:
+            self._warn(
+                f"{format_name_list(names)} appeared in an included folder during the sweep; "
+                "if such a file changes the results, repeat the sweep"
+            )
+
+    def _exempt_outputs(self) -> None:
+        self._fixed_folders = [folder for folder in self._fixed_folders if not self._list_added_files(folder)]
+        if written := self._inputs.find_written_files() - self._outputs:
+            series = set(map(_mask_digits, written))
+            alike = {path for path in self._inputs.write_times if _mask_digits(path) in series} - written
+            self._outputs |= written | alike
+            self._warn(
+                f"{self._name_files(written)} changed during the first run; such a file counts as your "
+                "code's output and is no longer watched, so if you edited it yourself, start a new sweep"
+                + (f". The same holds for {self._name_files(alike)}, named alike" if alike else "")
+            )
+
+    def _name_files(self, paths: set[Path]) -> str:
+        return format_name_list(sorted(name_in_folder(path, self._scenario_folder) for path in paths))
+
+    def _list_added_files(self, folder: Path) -> list[Path]:
+        """Return the new files in an included folder, without the sweep's own."""
+        added = self._inputs.list_added_files(folder)
+        return [path for path in added if not path.resolve().is_relative_to(self._out)]

@@ -1,0 +1,28 @@
+"""The base of vicinal's errors, and one error for each non-zero exit code."""
+
+from __future__ import annotations
+
+
+class VicinalError(Exception):
+    """The base of vicinal's own errors, such as ``ScenarioError``, ``UserError`` and ``RunFailed``.
+
+    A wrong argument may also raise Python's plain ``TypeError`` or ``ValueError``.
+    """
+
+
+class UserError(VicinalError):
+    """The user's request is invalid. The message names the problem and the remedy. Exit code 2."""
+
+
+class RunFailed(VicinalError):
+    """A run started but did not finish. The message names the agent and the cause. Exit code 1.
+
+    The data recorded until the failure remains readable in the run directory.
+    """
+
+    # Whether an agent in another process raised ``Diverged``, which therefore is not among the causes.
+    _host_diverged: bool = False
+
+
+class Interrupted(VicinalError):
+    """The user ended the run. Exit code 130."""

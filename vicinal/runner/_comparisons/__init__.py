@@ -1,1 +1,0 @@
-"""Run one problem with several mechanisms, or in every mode, and compare the outcomes."""
