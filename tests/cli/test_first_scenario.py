@@ -109,7 +109,7 @@ def test_a_scenario_lists_the_graphs_that_python_does(topology, graph, validator
 def test_a_scenario_calls_agents_by_the_names_of_its_nodes():
     Path("bids.csv").write_text("agent,value\nZoë,10\nBen K.,8\n", "utf-8")
     auction = """topology.edges = [["Zoë", "Ben K."]]
-mechanism.name = "tests.runner.deviate.textbook:FirstPrice"
+mechanism.name = "tests.studies.deviate.textbook:FirstPrice"
 """
     for inputs in ('utilities.file = "bids.csv"', 'environment.values = { "Zoë" = 10.0, "Ben K." = 8.0 }'):
         Path("auction.toml").write_text(auction + inputs, "utf-8")

@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.runner.show.figures.inspection import read_legend
+from tests.show.figures.inspection import read_legend
 from vicinal import averages
 
 DIRECTED = nx.DiGraph([(0, 1), (1, 2), (2, 3), (3, 0), (0, 2)])

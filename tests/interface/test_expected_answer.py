@@ -9,7 +9,7 @@ import pytest
 
 import vicinal
 from tests.interface.converging import diffuse, halve, mean, record_awkward_values, return_input
-from tests.runner.show.figures.inspection import read_notes
+from tests.show.figures.inspection import read_notes
 from vicinal._cli.entry_point import main
 from vicinal._results.record.measurements.parquet import read_record
 from vicinal._show.page.frames import FrameBuffer

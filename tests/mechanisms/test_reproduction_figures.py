@@ -9,7 +9,7 @@ import pytest
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 from numpy.testing import assert_allclose
 
-from tests.runner.show.figures.inspection import find_notes, read_curves, read_legend, read_levels, read_ticks
+from tests.show.figures.inspection import find_notes, read_curves, read_legend, read_levels, read_ticks
 from vicinal._show.figures import canvas
 from vicinal.mechanisms.apex._experiments.reproduction.figure import plot_equilibrium_distances
 from vicinal.mechanisms.dynamic._experiments.reproduction.figures import plot_contribution_figures

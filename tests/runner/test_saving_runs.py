@@ -9,7 +9,7 @@ import pytest
 import vicinal
 from tests.runner.records import build_record
 from tests.runner.results import result_of, result_showing
-from tests.runner.sweep.training import record_many
+from tests.studies.sweep.training import record_many
 from vicinal._base.garbage import collect_garbage_as_usual, collect_garbage_rarely
 from vicinal._results.judge import conclusion
 from vicinal._results.record.measurements.arrow import write_pieces

@@ -5,12 +5,12 @@ import sys
 
 import pytest
 
-from tests.changed import ELSEWHERE, ROOT, find_tests, plan_sessions
+from tests.changed import ELSEWHERE, ROOT, TESTS_OF_COMMAND, find_tests, plan_sessions
 from tests.missing_packages import find_missing_package
 from vicinal.mechanisms.testing import undetected_alterations
 
 # These folders test the same source as their parent, and run with it.
-PART_OF_PARENT = {"docs/libraries", "mechanisms/goods/reference", "runner/judge/oracles"}
+PART_OF_PARENT = {"docs/libraries", "mechanisms/goods/reference", "results/judge/oracles"}
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +32,7 @@ def test_every_folder_of_tests_belongs_to_some_source(tests_by_source):
 
 
 def test_the_paths_without_a_mirror_image_exist():
-    paths = [*ELSEWHERE, *(f"tests/{tests}" for tests in ELSEWHERE.values())]
+    paths = [*ELSEWHERE, *(f"tests/{tests}" for tests in (*ELSEWHERE.values(), *TESTS_OF_COMMAND.values()))]
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
@@ -40,12 +40,12 @@ def test_the_paths_without_a_mirror_image_exist():
     ("source", "expected"),
     [
         ("node/_driver/agent.py", {"node/driver"}),
-        ("vicinal/_studies/sweep/planning/grid.py", {"runner/sweep"}),
-        ("vicinal/runner/_virtual/simulated_agents.py", {"runner/virtual", "runner/simulate"}),
-        ("vicinal/_cli/deploy_command.py", {"cli", "runner/deploy"}),
-        ("vicinal/_cli/plot_command.py", {"cli", "runner/show/figures"}),
+        ("vicinal/_studies/sweep/planning/grid.py", {"studies/sweep"}),
+        ("vicinal/runner/_virtual/simulated_agents.py", {"runner/virtual", "studies/simulate"}),
+        ("vicinal/_cli/deploy_command.py", {"cli", "deploy"}),
+        ("vicinal/_cli/plot_command.py", {"cli", "show/figures"}),
         ("node/_arrays/references.py", {"node", "runner/arrays"}),
-        ("vicinal/_deploy/dask/__init__.py", {"runner/deploy", "runner/dask"}),
+        ("vicinal/_deploy/dask/__init__.py", {"deploy/dask"}),
         ("vicinal/mechanisms/trading/mechanism.py", {"mechanisms/trading", "mechanisms/test_vectorised.py"}),
     ],
 )

@@ -74,7 +74,7 @@ def test_a_marked_folder_file_or_test_exists(entry):
     ("node_id", "markers"),
     [
         ("tests/released/test_released.py::test_a_program[232908d]", ["promise"]),
-        ("tests/runner/sweep/test_sweep_call.py::test_a_sweep", ["promise"]),
+        ("tests/studies/sweep/test_sweep_call.py::test_a_sweep", ["promise"]),
         (f"tests/{MARKED['promise'][-1]}[dark]", ["promise"]),
         (f"tests/{MARKED['promise'][-1]}_more", []),
         ("tests/released_later/test_program.py::test_a_program", []),

@@ -12,7 +12,7 @@ import pytest
 import vicinal
 from tests.docs.blocks import DOCS
 from tests.mechanisms.apex.problems import Faulty, Items, Voting
-from tests.runner.show.figures.inspection import read_ticks
+from tests.show.figures.inspection import read_ticks
 from vicinal._cli.entry_point import main
 from vicinal._show.outcome_text import format_outcome
 from vicinal.interface.direct import instantiate_mechanism

@@ -3,7 +3,7 @@
 import pytest
 
 import vicinal
-from tests.runner.judge.altered_runs import build_scenario
+from tests.results.judge.altered_runs import build_scenario
 from vicinal._cli.entry_point import main
 
 

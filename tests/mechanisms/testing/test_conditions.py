@@ -13,7 +13,7 @@ import pytest
 from tests.mechanisms.testing import mutants
 from tests.mechanisms.testing.test_mechanisms import check
 from tests.mechanisms.testing.test_utilities import CoupledQuadratic
-from tests.runner.judge.altered_runs import play_whole
+from tests.results.judge.altered_runs import play_whole
 from vicinal.interface.legend import Quantity
 from vicinal.mechanisms.testing import check_utility, samples, scenario_checks, validator_fuzzing
 from vicinal.mechanisms.testing.contract_checks import CONTRACT_CHECKS

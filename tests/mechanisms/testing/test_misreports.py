@@ -7,8 +7,8 @@ from unittest import mock
 
 import pytest
 
-from tests.runner.deviate.test_declared_domain import load
-from tests.runner.judge.altered_runs import build_scenario
+from tests.results.judge.altered_runs import build_scenario
+from tests.studies.deviate.test_declared_domain import load
 from vicinal.errors import Interrupted
 from vicinal.mechanisms import Allocation, DirectMechanism, Say
 from vicinal.mechanisms.testing._misreports import check_no_lie_pays

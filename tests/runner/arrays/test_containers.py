@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 import vicinal
+from tests.deploy.deployment import Deployment
 from tests.runner.arrays.problems import assert_answer, pair_problem, write_scenario
-from tests.runner.deploy.deployment import Deployment
 from vicinal._cli.entry_point import main
 from vicinal._deploy.compose import project
 from vicinal._deploy.compose.memory_limits import compute_memory_limits

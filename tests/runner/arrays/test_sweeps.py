@@ -7,9 +7,9 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.deploy.dask.conftest import cluster, url  # noqa: F401
 from tests.runner.arrays.agents import answer_for_a_pair
 from tests.runner.arrays.problems import PAIR, assert_answer, import_agents, pair_problem, write_scenario
-from tests.runner.dask.conftest import cluster, url  # noqa: F401
 from vicinal._cli.entry_point import main
 from vicinal._deploy.dask.array_uploads import ArrayUploads
 from vicinal._results.record.measurements.parquet import read_record

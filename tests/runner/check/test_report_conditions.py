@@ -6,8 +6,8 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from tests.runner.judge.altered_runs import play, play_whole
-from tests.runner.judge.oracles.comparing import AGENTS
+from tests.results.judge.altered_runs import play, play_whole
+from tests.results.judge.oracles.comparing import AGENTS
 from tests.runner.records import build_record
 from vicinal.runner._check.consistency import check_final_reports
 from vicinal.runner._check.run_checks import check_only_neighbours_sent, check_stop_round

@@ -8,9 +8,9 @@ import time
 import pytest
 
 import vicinal
-from tests.runner.dask.conftest import cluster, url  # noqa: F401  # fixtures
-from tests.runner.deploy.conftest import mosquitto  # noqa: F401  # a fixture
-from tests.runner.deploy.deployment import Deployment
+from tests.deploy.conftest import mosquitto  # noqa: F401  # a fixture
+from tests.deploy.dask.conftest import cluster, url  # noqa: F401  # fixtures
+from tests.deploy.deployment import Deployment
 from tests.runner.launch import late_crash
 from vicinal._cli.entry_point import main
 from vicinal._deploy import observe

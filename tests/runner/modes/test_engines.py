@@ -8,8 +8,8 @@ from vicinal._results.record.measurements.parquet import read_record
 from vicinal.runner._modes.engines import RunObservers, run_in_this_process
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
-ROUNDS = {"name": "protocol", "agent": "tests.runner.sweep.training:descend", "rules": {"factor": 0.5}}
-ASYNC = {"name": "async", "agent": "tests.runner.sweep.training:descend_async"}
+ROUNDS = {"name": "protocol", "agent": "tests.studies.sweep.training:descend", "rules": {"factor": 0.5}}
+ASYNC = {"name": "async", "agent": "tests.studies.sweep.training:descend_async"}
 
 
 def run(mechanism, mode, overrides=(), **observers):

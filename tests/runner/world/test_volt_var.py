@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import vicinal
-from tests.runner.dask.conftest import cluster as cluster
-from tests.runner.dask.conftest import url as url
+from tests.deploy.dask.conftest import cluster as cluster
+from tests.deploy.dask.conftest import url as url
 from vicinal._cli.entry_point import main
 
 EXAMPLE = Path(__file__).parents[3] / "docs" / "examples" / "volt-var"
