@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._results.judge.result_help import list_attribute_entries
 from vicinal.interface import plugins
-from vicinal.interface._payment_rules import select_payment_rule
+from vicinal.interface._lookup.payment_rules import select_payment_rule
 
 if TYPE_CHECKING:
     from vicinal.interface.mechanism import Mechanism

@@ -13,7 +13,7 @@ from vicinal.broker import topics
 from vicinal.node._driver.failure_detector import SILENCE_CHECK_INTERVAL
 from vicinal.node._driver.states import GONE, JOINING, LINGERING, PLAYING
 from vicinal.node._driver.status import DONE, DOWN, JOIN, LEFT, QUIT, UP
-from vicinal.node.protocol._stopping import may_return_alone
+from vicinal.node.protocol._rules.stopping import may_return_alone
 from vicinal.node.protocol.errors import ContractMismatch
 
 if TYPE_CHECKING:

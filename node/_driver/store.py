@@ -23,7 +23,7 @@ from vicinal.errors import VicinalError
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.node.protocol._cost_spans import CostSpans
+    from vicinal.node.protocol._measuring.cost_spans import CostSpans
 
 # The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
 VERSION = 3

@@ -12,7 +12,7 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.broker._arrays import pack_float64, pack_typed
 from vicinal.node._driver.store import ENTRY_LIMIT
-from vicinal.node.protocol._wire_types import find_changed_part
+from vicinal.node.protocol._rules.wire_types import find_changed_part
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId

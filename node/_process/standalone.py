@@ -43,8 +43,8 @@ from vicinal.node._process.host import Host
 from vicinal.node._process.outages import describe_outages
 from vicinal.node._process.replay_publisher import ReplayPublisher
 from vicinal.node._process.wait_notices import WaitNotices
-from vicinal.node.protocol._user_text import USER_TEXTS, list_user_texts
-from vicinal.node.protocol._user_traceback import advise_on_breakpoint, format_user_traceback
+from vicinal.node.protocol._exceptions.user_text import USER_TEXTS, list_user_texts
+from vicinal.node.protocol._exceptions.user_traceback import advise_on_breakpoint, format_user_traceback
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal.node._user_code.source_files import is_user_file
-from vicinal.node.protocol._async_rules import has_async_agents
-from vicinal.node.protocol._world import find_world
+from vicinal.node.protocol._rules.async_rules import has_async_agents
+from vicinal.node.protocol._rules.world import find_world
 
 _MODULES: dict[str, Any] = {"random": random, "np.random": np.random}
 _TORCH = "torch"

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar, Protocol
 
-from vicinal.node.protocol._utility_tables import MOST, without_range
+from vicinal.node.protocol._rules.utility_tables import MOST, without_range
 
 
 class Valuation(Protocol):

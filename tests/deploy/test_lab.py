@@ -34,7 +34,7 @@ from vicinal._results.record.measurements.parquet import read_record
 from vicinal._results.record.run_files.machines import summarise_machines
 from vicinal._results.record.run_files.timeline import find_record_clock
 from vicinal.broker.embedded import find_server
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 
 RELEASED = Path(__file__).parents[1] / "released/fc5f69a4/machines"
 PAIR = ("--set", 'topology.edges=[["a", "b"]]', "--set", "environment.values={ a = 1.0, b = 2.0 }")

@@ -27,10 +27,10 @@ from vicinal.node._driver.store import MemoryStore
 from vicinal.node._user_code.classes import prefer_successors
 from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
-from vicinal.node.protocol._evidence import describe_hidden_verdict, log_unchecked
-from vicinal.node.protocol._islands import split_into_islands, step_islands
-from vicinal.node.protocol._resumable import add_resume_parameter
-from vicinal.node.protocol._stopping import SETTLING_KIND
+from vicinal.node.protocol._groups.islands import split_into_islands, step_islands
+from vicinal.node.protocol._measuring.evidence import describe_hidden_verdict, log_unchecked
+from vicinal.node.protocol._rules.stopping import SETTLING_KIND
+from vicinal.node.protocol._stepping.resumable import add_resume_parameter
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._loading.node_names import find_agent_id, number_groups

@@ -18,7 +18,7 @@ import networkx as nx
 from tests.harness.network import NetworkMembers, ProtocolOf, refuse_async_agent
 from vicinal._base.spelling import choose_spelling
 from vicinal._caller.scripts.copying import copy_script_code
-from vicinal.interface._importable import assign_import_path, find_import_root
+from vicinal.interface._lookup.importable import assign_import_path, find_import_root
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.given_code import keep_given_code
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object

@@ -12,7 +12,7 @@ import pytest
 import vicinal
 from tests.mechanisms.coarse import list_coarse_answers
 from vicinal import averages
-from vicinal.interface._coarse_answers import (
+from vicinal.interface._judging.coarse_answers import (
     Tolerance,
     as_numbers,
     check_accuracy,

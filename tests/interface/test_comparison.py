@@ -4,7 +4,7 @@ import math
 
 import pytest
 
-from vicinal.interface._comparison import relative_difference, relative_error
+from vicinal.interface._judging.comparison import relative_difference, relative_error
 
 
 @pytest.mark.parametrize("unit", [1e-6, 1.0, 1e9])

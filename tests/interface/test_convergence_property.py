@@ -14,8 +14,8 @@ from vicinal._functions.estimate_errors import EstimateComparison
 from vicinal._results.record.measurements.parquet import read_record
 from vicinal._show.figures.convergence import trace_error_line
 from vicinal._show.figures.plotted_run import open_runs
-from vicinal.interface._component import Component
-from vicinal.interface._record import align_final_epochs, select_rows
+from vicinal.interface._run_data.component import Component
+from vicinal.interface._run_data.record import align_final_epochs, select_rows
 from vicinal.mechanisms import Say
 
 ROUNDS = 50

@@ -5,7 +5,7 @@ from dataclasses import replace
 import numpy as np
 
 from vicinal._functions.estimate_errors import EstimateComparison
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 
 
 def test_only_other_targets_or_another_scale_read_the_disk_again():

@@ -19,7 +19,7 @@ from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.test_own_sizes import small_beside_large
 from tests.mechanisms.dynamic.test_own_conditions import revealing_rewards
 from tests.mechanisms.vcg.test_own_sizes import public_good
-from vicinal.interface._coarse_answers import Tolerance, advise_tolerance, compute_quiet_error
+from vicinal.interface._judging.coarse_answers import Tolerance, advise_tolerance, compute_quiet_error
 from vicinal.mechanisms.convex._protocol import price_search
 from vicinal.runner._check.run_checks import verify_run_directory
 

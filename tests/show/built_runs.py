@@ -10,8 +10,8 @@ from tests.runner.records import build_record
 from vicinal._results.judge.result import Result
 from vicinal._show.figures.figure import draw_panel_on_axes
 from vicinal._show.figures.plotted_run import PlottedRun
-from vicinal.interface._component import Component
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.component import Component
+from vicinal.interface._run_data.record import Record
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism
 from vicinal.topologies._python_api.from_python import scenario_from_arguments

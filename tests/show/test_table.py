@@ -12,7 +12,7 @@ from tests.runner.results import result_of
 from vicinal._results.judge.result import Result
 from vicinal._show.cost_text import format_bytes, format_duration
 from vicinal._show.result_table import print_result
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -11,9 +11,9 @@ from tests.runner.results import column, quantity, result_of, result_showing
 from vicinal._functions.answer_check import ROUNDS_TO_TOLERANCE
 from vicinal._show.outcome_text import format_outcome
 from vicinal._show.result_table import print_result, result_sections
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 from vicinal.interface.checks import measured, shown, unchecked
-from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
+from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
 
 PASS = measured("fair", 0, 1, "")
 

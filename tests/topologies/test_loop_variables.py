@@ -6,7 +6,7 @@ from math import log
 import pytest
 
 import vicinal
-from vicinal.interface._importable import assign_import_path
+from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.interface.errors import Invalid
 from vicinal.topologies._user_code.loop_variables import check_loop_variables
 

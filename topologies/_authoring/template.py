@@ -15,7 +15,7 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 from vicinal.interface import plugins
-from vicinal.interface._hints import suggest_mechanism
+from vicinal.interface._lookup.hints import suggest_mechanism
 from vicinal.interface.errors import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_entry, format_value
 from vicinal.topologies._loading.validation_errors import GENERATORS, fields_by_key, taught_fields

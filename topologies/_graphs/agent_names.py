@@ -1,7 +1,8 @@
 """Call an agent by the name that its code sees, wherever people read of it.
 
 ``nodes`` maps ids to the user's nodes, and is empty for a run that has only ids. Only vicinal's own
-words are changed. What the user wrote is kept apart from them: see ``node.protocol._user_text``.
+words are changed. What the user wrote is kept apart from them: see
+``node.protocol._exceptions.user_text``.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.node.protocol._user_text import UserText, list_user_texts
+from vicinal.node.protocol._exceptions.user_text import UserText, list_user_texts
 from vicinal.topologies._files.naming import replace_control_characters
 
 if TYPE_CHECKING:

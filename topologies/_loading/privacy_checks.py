@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import format_count
-from vicinal.interface._masking import MaskingSupport, is_masked, masking_conflict
-from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
+from vicinal.interface._declarations.masking import MaskingSupport, is_masked, masking_conflict
+from vicinal.interface._declarations.overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.plugins import load_mechanism
 from vicinal.node._privacy.keyring import MAX_MASKED_AGENTS, MIN_PARTICIPANTS

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pydantic import model_serializer, model_validator
 
-from vicinal.interface._utility_parameters import infer_utility_family, is_scalar_utility
+from vicinal.interface._declarations.utility_parameters import infer_utility_family, is_scalar_utility
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import format_got, invalid, invalid_from_message
 from vicinal.interface.section import Section
-from vicinal.node.protocol._utility_tables import find_code_names, list_utility_functions
+from vicinal.node.protocol._rules.utility_tables import find_code_names, list_utility_functions
 from vicinal.topologies._sections.value_types import NO_FLOOR
 from vicinal.topologies._user_code.loop_variables import check_loop_variables
 

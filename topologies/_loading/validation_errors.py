@@ -13,9 +13,9 @@ from pydantic_core import PydanticCustomError
 from vicinal._base.notice import NOTICE_NAMES
 from vicinal.broker.transport import PERCENT_ENCODING_ADVICE, has_unencoded_login
 from vicinal.interface import plugins
-from vicinal.interface._hints import suggest_environment, suggest_mechanism, suggest_primitive
-from vicinal.interface._payment_rules import VCG_MECHANISMS
-from vicinal.interface._utility_parameters import SCALAR_FAMILIES
+from vicinal.interface._declarations.utility_parameters import SCALAR_FAMILIES
+from vicinal.interface._lookup.hints import suggest_environment, suggest_mechanism, suggest_primitive
+from vicinal.interface._lookup.payment_rules import VCG_MECHANISMS
 from vicinal.interface.errors import Problem, did_you_mean, format_for_error, format_got, format_key_path
 from vicinal.topologies._graphs.generators import AnyGenerator
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from vicinal.broker._faults.link_queues import LinkQueues
 from vicinal.broker._faults.virtual_links import FaultyLinks, LinkFaultRates
 from vicinal.broker.virtual import DEFAULT_DELAY
-from vicinal.node.protocol._world import WORLD
+from vicinal.node.protocol._rules.world import WORLD
 from vicinal.topologies._networks.bandwidth import is_status_topic
 from vicinal.topologies._sections.fault_effects import OutageEvent
 

@@ -8,7 +8,7 @@ from numbers import Integral
 from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal._functions.condition_checks import HISTORY_CHECK
-from vicinal.interface._importable import assign_import_path
+from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.interface.errors import invalid, invalid_from_message
 from vicinal.interface.mechanism import Mechanism
 from vicinal.node._async.agent_function import ONE_AGENT_FOR_ALL, is_async_agent

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
-from vicinal.interface._environment_kinds import PRIVATE_INPUTS
+from vicinal.interface._declarations.environment_kinds import PRIVATE_INPUTS
 from vicinal.interface.errors import Invalid, Problem
 
 AGENT_KEY = "mechanism.agent"

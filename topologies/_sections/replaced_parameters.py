@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from vicinal.interface._utility_parameters import is_scalar_utility
+from vicinal.interface._declarations.utility_parameters import is_scalar_utility
 from vicinal.node.utilities._valuations import VALUATION_FAMILIES
 from vicinal.topologies._sections.key_paths import is_overridden, look_up
 from vicinal.topologies._sections.utility_families import FAMILY_SECTIONS

@@ -13,7 +13,7 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.interface._importable import MODULE_NAME
+from vicinal.interface._lookup.importable import MODULE_NAME
 from vicinal.interface.section import Section
 from vicinal.topologies._sections.value_types import (
     ID_RULE,

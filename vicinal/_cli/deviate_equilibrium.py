@@ -22,7 +22,7 @@ from vicinal._studies.deviate.equilibria import (
     describe_unsettled_plays,
     search_equilibria,
 )
-from vicinal.interface._input_changes import format_value
+from vicinal.interface._false_inputs.input_changes import format_value
 from vicinal.interface.direct import DirectMechanism
 
 if TYPE_CHECKING:

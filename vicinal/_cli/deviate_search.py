@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal._base.spelling import format_count
 from vicinal._cli import standard_streams
 from vicinal.errors import UserError
-from vicinal.interface._input_changes import format_values
+from vicinal.interface._false_inputs.input_changes import format_values
 
 if TYPE_CHECKING:
     import argparse

@@ -21,8 +21,8 @@ from vicinal.node._async.conditions import require_conditions
 from vicinal.node._user_code.config_copies import copy_config
 from vicinal.node._user_code.data_limits import describe_excess, list_if_graph
 from vicinal.node._user_code.nodes import Nodes, key_to_json, tell_nodes
-from vicinal.node.protocol._async_rules import DEFAULT_DURATION
-from vicinal.node.protocol._wire_format import wire_format_from_arguments
+from vicinal.node.protocol._rules.async_rules import DEFAULT_DURATION
+from vicinal.node.protocol._rules.wire_format import wire_format_from_arguments
 from vicinal.topologies._graphs.connectivity import describe_missing_paths, is_strongly_connected
 from vicinal.topologies._graphs.graph_attributes import (
     add_reverse_edges,

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from vicinal._explore.searching.explorer import Finding, SeedOutcome
     from vicinal._explore.searching.search_options import SearchOptions
     from vicinal._explore.setup import Setup
-    from vicinal.node.protocol._evidence import Evidence
+    from vicinal.node.protocol._measuring.evidence import Evidence
 
 __tracebackhide__ = is_verdict
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
-from vicinal.interface._convergence_rate import fit_convergence_rate, fit_growth_rate
+from vicinal.interface._judging.convergence_rate import fit_convergence_rate, fit_growth_rate
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

@@ -25,14 +25,14 @@ from vicinal._functions.measurements import ESTIMATE
 from vicinal._functions.record_endings import count_own_rounds, describe_not_finite_endings
 from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal._functions.start_check import START_DIFFERENCE, describe_passing_start, measure_passing_start
-from vicinal.interface._coarse_answers import as_numbers
+from vicinal.interface._judging.coarse_answers import as_numbers
 from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
 from vicinal.node._arrays.references import load_arrays
 from vicinal.node._user_code.typed_json import restore_types
-from vicinal.node.protocol._long_estimate import ESTIMATE_ERROR
-from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+from vicinal.node.protocol._measuring.long_estimate import ESTIMATE_ERROR
+from vicinal.node.protocol._measuring.measurement_names import MAX_RECORDED_ENTRIES
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

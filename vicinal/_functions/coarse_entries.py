@@ -12,7 +12,7 @@ import numpy as np
 from vicinal._functions.answer_forms import pair_numbers
 from vicinal._functions.expected_answer import to_number_array
 from vicinal._functions.start_check import find_start
-from vicinal.interface._coarse_answers import (
+from vicinal.interface._judging.coarse_answers import (
     ROUNDING,
     Tolerance,
     allow_error_of_mean,

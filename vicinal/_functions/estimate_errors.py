@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from vicinal._functions.agent_errors import AgentErrors, fill_forward
-from vicinal.node.protocol._long_estimate import ESTIMATE, ESTIMATE_ERROR
-from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+from vicinal.node.protocol._measuring.long_estimate import ESTIMATE, ESTIMATE_ERROR
+from vicinal.node.protocol._measuring.measurement_names import MAX_RECORDED_ENTRIES
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
 
 ERROR_LABEL = "largest error"
 # The number of a result that maps each judged agent to its final error, in place of a long ``expected``.

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 from vicinal._functions.loop_agent import LoopAgent, is_plain
 from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, add_action
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol._world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
+from vicinal.node.protocol._rules.world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
 
 if TYPE_CHECKING:
     from vicinal._functions.loop_agent import Island
     from vicinal._functions.world import WorldAccess
     from vicinal.node.protocol import AgentConfig
-    from vicinal.node.protocol._links import AgentLinks
+    from vicinal.node.protocol._rules.links import AgentLinks
 
 READING = InspectedSay(kind=READ_KIND)
 _SILENT_WORLD = Say(kind=ANY_KIND)

@@ -11,22 +11,22 @@ from numpy import ndarray
 
 from vicinal._functions.body_packer import BodyPacker
 from vicinal._functions.imperfect_links import ImperfectLinks
-from vicinal.interface._message_copies import SCALAR_TYPES, copy_incoming
+from vicinal.interface._agents.message_copies import SCALAR_TYPES, copy_incoming
 from vicinal.interface.outcome import AgentResult
 from vicinal.node._async.plain_values import list_converted_types
 from vicinal.node._user_code.nodes import Nodes, pack_body, unpack_body
 from vicinal.node._user_code.sent_floats import ORDINARY_LIMIT
 from vicinal.node._user_code.typed_json import holds_infinity, require_reportable, split_result, unpack_input
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol._declarations import ONE_WAY_SENDERS
-from vicinal.node.protocol._stopping import MessagesAfterReturns
+from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
+from vicinal.node.protocol._stepping.declarations import ONE_WAY_SENDERS
 from vicinal.node.protocol.agent_config import ALL_SETTLED, NO_INPUT
 from vicinal.node.protocol.shapes import IDS_ARE_NODES
 
 if TYPE_CHECKING:
     from vicinal._functions.settling import SettlingRule
     from vicinal.node.protocol import AgentConfig, Protocol
-    from vicinal.node.protocol._links import AgentLinks
+    from vicinal.node.protocol._rules.links import AgentLinks
     from vicinal.node.protocol.protocol import Accepts
 
 # An agent that goes on for so long after all its neighbours have returned is taken to be waiting for them.

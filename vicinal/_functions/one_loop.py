@@ -18,15 +18,15 @@ from vicinal._functions.loop_agent import OUTSIDE_SETTLING, Island, LoopAgent
 from vicinal._functions.loop_world import READING, ActingAgent, LoopWorld
 from vicinal._functions.world import InspectedSay, run_in_world
 from vicinal.node.protocol._contract import format_round
-from vicinal.node.protocol._links import EdgeSwitches, find_links
-from vicinal.node.protocol._stopping import SETTLING_KIND, is_settling, list_returning_peers
-from vicinal.node.protocol._wire_format import wire_format_of
-from vicinal.node.protocol._world import ACT_KIND, ANY_KIND, READ_KIND, WORLD, find_world
+from vicinal.node.protocol._rules.links import EdgeSwitches, find_links
+from vicinal.node.protocol._rules.stopping import SETTLING_KIND, is_settling, list_returning_peers
+from vicinal.node.protocol._rules.wire_format import wire_format_of
+from vicinal.node.protocol._rules.world import ACT_KIND, ANY_KIND, READ_KIND, WORLD, find_world
 from vicinal.node.protocol.block import BlockMembers, BlockMessages, step_protocols_in_turn
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId, Protocol
-    from vicinal.node.protocol._lockstep_wire import LockstepWire
+    from vicinal.node.protocol._stepping.lockstep_wire import LockstepWire
     from vicinal.node.protocol.block import Block
 
 

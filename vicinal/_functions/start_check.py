@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._functions.expected_answer import to_number_array
-from vicinal.interface._coarse_answers import ROUNDING
+from vicinal.interface._judging.coarse_answers import ROUNDING
 from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
-from vicinal.node.protocol._long_estimate import FIRST_ESTIMATE
+from vicinal.node.protocol._measuring.long_estimate import FIRST_ESTIMATE
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

@@ -13,7 +13,7 @@ from vicinal._show.declared_tables import list_table_names
 from vicinal._show.outcome_text import estimate_rounding_error, get_outcome_table
 from vicinal.interface._default_evaluation import flatten_numbers
 from vicinal.interface.legend import Legend
-from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
+from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result

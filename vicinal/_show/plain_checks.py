@@ -8,9 +8,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface import checks
-from vicinal.interface._input_reading import has_averaged_inputs
+from vicinal.interface._declarations.input_reading import has_averaged_inputs
 from vicinal.interface.mechanism import PRIVATE_INPUTS
-from vicinal.node.protocol._default_tolerance import DEFAULT_TOLERANCE
+from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result

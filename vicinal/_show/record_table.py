@@ -14,8 +14,8 @@ from vicinal._results.record.measurements import parquet
 from vicinal._results.record.measurements.start_rows import START_FILE, read_start_rows
 from vicinal._results.record.run_files.directory import read_json_object, read_meta
 from vicinal._results.record.run_files.stored_view import VIEW_FILE
-from vicinal.interface._record import concatenate_records, sort_rows
-from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.interface._run_data.record import concatenate_records, sort_rows
+from vicinal.node.protocol._rules.async_rules import has_async_agents
 
 if TYPE_CHECKING:
     from pathlib import Path

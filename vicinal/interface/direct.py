@@ -9,10 +9,10 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, TypeVarTuple, cast
 
-from vicinal.interface._input_changes import collect_numbers
-from vicinal.interface._message_copies import copy_if_mutable, copy_received
-from vicinal.interface._stored_protocols import current_protocol_path, stored_protocol_name
-from vicinal.interface._tuple_settings import find_tuples, with_tuple_at
+from vicinal.interface._agents.message_copies import copy_if_mutable, copy_received
+from vicinal.interface._agents.stored_protocols import current_protocol_path, stored_protocol_name
+from vicinal.interface._declarations.tuple_settings import find_tuples, with_tuple_at
+from vicinal.interface._false_inputs.input_changes import collect_numbers
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
@@ -22,7 +22,7 @@ from vicinal.node._user_code.script_objects import find_script_path
 from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol._contract import locate_definition, require_say, start_protocol
-from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
 

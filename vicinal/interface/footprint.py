@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from vicinal.interface._data_types import PrivateInput
+    from vicinal.interface._run_data.data_types import PrivateInput
     from vicinal.node.protocol import AgentId
 
 

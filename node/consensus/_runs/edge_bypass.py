@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus._primitives.result import ConsensusAgentResult
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol._declarations import ResultWithBypassedEdges
+from vicinal.node.protocol._stepping.declarations import ResultWithBypassedEdges
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.node.protocol.shapes import COUNT, FLAG, ID, TEXT, many, optional, reals, row
 

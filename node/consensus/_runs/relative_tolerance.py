@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.node.consensus.average import validate_input
 from vicinal.node.consensus.extremes import maximum
-from vicinal.node.protocol._default_tolerance import DEFAULT_TOLERANCE
+from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Say

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from vicinal.interface._importable import list_own_import_roots
+from vicinal.interface._lookup.importable import list_own_import_roots
 from vicinal.node.protocol.imports import extend_import_path
 
 TEST = """

@@ -18,7 +18,7 @@ from vicinal._cli import entry_point
 from vicinal.mechanisms import Say
 from vicinal.node._process import report_format
 from vicinal.node._user_code.source_files import ModuleChanged
-from vicinal.node.protocol._user_traceback import MAX_TRACEBACK_CHARACTERS, format_user_traceback
+from vicinal.node.protocol._exceptions.user_traceback import MAX_TRACEBACK_CHARACTERS, format_user_traceback
 from vicinal.topologies import ScenarioError
 
 PAIR = [("a", "b")]

@@ -6,7 +6,7 @@ import pytest
 
 import vicinal
 from vicinal._results.judge.run_loading import load_recorded_run
-from vicinal.node.protocol._utility_tables import FIRST_RANGE
+from vicinal.node.protocol._rules.utility_tables import FIRST_RANGE
 
 HUB = {"topology": {"links": "hub"}}
 TAKERS = {"name": "proportional", "answers": "price-taking"}

@@ -6,7 +6,7 @@ import pytest
 
 from vicinal.mechanisms.testing import Finding, Report
 from vicinal.mechanisms.testing.report import WorstCase
-from vicinal.node.protocol._evidence import NOT_CHECKED
+from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 
 
 @pytest.mark.parametrize(

@@ -216,7 +216,7 @@ def test_the_costs_survive_restarts_and_a_crash_before_their_snapshot(tmp_path):
 
 
 def test_costs_that_were_compressed_survive_restarts(tmp_path, monkeypatch):
-    monkeypatch.setattr("vicinal.node.protocol._cost_spans._BLOCK_BYTES", 4 * 24)  # four spans
+    monkeypatch.setattr("vicinal.node.protocol._measuring.cost_spans._BLOCK_BYTES", 4 * 24)  # four spans
     play_on_disk(tmp_path, 25)
     assert play_on_disk(tmp_path, 20) == list_varying_costs(45)
     # The file has the plain spans until the snapshot of round 40, as earlier versions wrote them.

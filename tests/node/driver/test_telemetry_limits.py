@@ -9,7 +9,7 @@ from vicinal._results.record.measurements.batch import decode_batch
 from vicinal.broker import codec
 from vicinal.node._driver import telemetry
 from vicinal.node._driver.telemetry import TelemetryBuffer
-from vicinal.node.protocol._long_estimate import LongEstimate
+from vicinal.node.protocol._measuring.long_estimate import LongEstimate
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from vicinal._results.record.measurements.batch import decode_batch
 from vicinal._results.record.measurements.estimate_targets import EstimateTargets
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node.protocol import Say
-from vicinal.node.protocol._long_estimate import LongEstimate
+from vicinal.node.protocol._measuring.long_estimate import LongEstimate
 
 
 def measure(buffer, rounds):

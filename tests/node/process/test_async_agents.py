@@ -19,8 +19,8 @@ from vicinal.node._process.async_agents.greeting import REPEAT_SECONDS
 from vicinal.node._process.async_agents.outbox import Outbox
 from vicinal.node._process.async_agents.reports import report_estimate, sample_number
 from vicinal.node._process.async_agents.start_wave import JOINING_SECONDS
-from vicinal.node.protocol._async_rules import ASYNC_DRIVER, ASYNC_KIND, REPORTS_ESTIMATE
-from vicinal.node.protocol._long_estimate import LongEstimate
+from vicinal.node.protocol._measuring.long_estimate import LongEstimate
+from vicinal.node.protocol._rules.async_rules import ASYNC_DRIVER, ASYNC_KIND, REPORTS_ESTIMATE
 from vicinal.node.protocol.errors import AgentError
 
 ROOT = {"parent": None, "children": ["b"]}

@@ -17,7 +17,7 @@ from vicinal.node._driver.store import MemoryStore
 from vicinal.node._process.announcer import MAX_ANNOUNCEMENT_DELAY
 from vicinal.node._process.host import DEPARTURE_TIMEOUT, RECORDER_ACK_TIMEOUT, TELEMETRY_INTERVAL
 from vicinal.node.protocol import Say
-from vicinal.node.protocol._long_estimate import LongEstimate
+from vicinal.node.protocol._measuring.long_estimate import LongEstimate
 from vicinal.node.protocol.errors import AgentError
 
 LISTENING = {"type": "recorder", "state": "listening"}

@@ -10,7 +10,7 @@ from tests.node.process.memory_broker import RunningHost, configs_of
 from tests.node.process.virtual_time import UNIX_START, in_virtual_time
 from vicinal.node._async import limits
 from vicinal.node._process.async_agents.deliveries import KEPT_DELIVERIES, DiagramWindow
-from vicinal.node.protocol._async_rules import ASYNC_DRIVER
+from vicinal.node.protocol._rules.async_rules import ASYNC_DRIVER
 
 MAX_INBOX_MESSAGES = 1024
 BURST = 5 * MAX_INBOX_MESSAGES

@@ -13,7 +13,7 @@ from vicinal.node._process import report_format
 from vicinal.node._process.agent_reports import add_send_log
 from vicinal.node._process.hosted_drivers import SingleAgent
 from vicinal.node._process.report_format import decode_report, encode_final_report, encode_report
-from vicinal.node.protocol._send_log import unpack_costs
+from vicinal.node.protocol._measuring.send_log import unpack_costs
 
 USERS_RULES = {"mechanism": "protocol", "function": "module:function"}
 COUNTERS = [{"sent": "1"}, {"rejected": {"body": 1.0}}, {"heard_from": {"a": 1, b"c": 1}}]

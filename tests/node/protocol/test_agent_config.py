@@ -9,8 +9,8 @@ import pytest
 from tests.node.instances import named, routes
 from vicinal.broker import codec
 from vicinal.node.protocol import AgentConfig
-from vicinal.node.protocol._async_rules import to_user_config
-from vicinal.node.protocol._wire_format import wire_format_from_arguments, wire_format_of
+from vicinal.node.protocol._rules.async_rules import to_user_config
+from vicinal.node.protocol._rules.wire_format import wire_format_from_arguments, wire_format_of
 from vicinal.node.protocol.plain_data import to_plain_data
 
 REQUIRED = {"agent": "a", "run": "run", "hears": ("b",), "heard_by": ("c",), "utility": {}, "contract": {}}

@@ -8,7 +8,7 @@ import pytest
 from tests.node.stepping import feed, result_after, script
 from vicinal.node.protocol import AgentConfig, Heard, Say, together
 from vicinal.node.protocol._contract import require_say, start_protocol
-from vicinal.node.protocol._early_return import until_all_return
+from vicinal.node.protocol._stepping.early_return import until_all_return
 from vicinal.node.protocol.free_run import AsynchronousPlan, run_asynchronously
 from vicinal.node.protocol.in_rounds import in_rounds, newest
 from vicinal.node.protocol.shapes import REAL, TEXT

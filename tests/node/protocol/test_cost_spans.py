@@ -10,16 +10,17 @@ import numpy as np
 import pytest
 
 from tests.costs import list_logged_costs
-from vicinal.node.protocol import AgentConfig, _cost_spans
-from vicinal.node.protocol._cost_spans import CostSpans, split_packed_rows
-from vicinal.node.protocol._send_log import SendLog
+from vicinal.node.protocol import AgentConfig
+from vicinal.node.protocol._measuring import cost_spans
+from vicinal.node.protocol._measuring.cost_spans import CostSpans, split_packed_rows
+from vicinal.node.protocol._measuring.send_log import SendLog
 
 
 @pytest.fixture
 def small_pieces(monkeypatch):
     """Compress 4 spans of 24 bytes together, and expand 5 spans or rows at a time."""
-    monkeypatch.setattr(_cost_spans, "_BLOCK_BYTES", 4 * 24)
-    monkeypatch.setattr(_cost_spans, "_PIECE_ROWS", 5)
+    monkeypatch.setattr(cost_spans, "_BLOCK_BYTES", 4 * 24)
+    monkeypatch.setattr(cost_spans, "_PIECE_ROWS", 5)
 
 
 def create_log(rows=()):
@@ -75,7 +76,7 @@ def test_a_log_returns_to_a_snapshot_inside_a_compressed_block(small_pieces):
 
 
 def test_costs_are_packed_only_if_the_runner_would_unpack_them(monkeypatch):
-    monkeypatch.setattr(_cost_spans, "_MAX_UNPACKED_BYTES", 4 * 24 + 16)  # three spans, and the end
+    monkeypatch.setattr(cost_spans, "_MAX_UNPACKED_BYTES", 4 * 24 + 16)  # three spans, and the end
     log = create_log([k, 1, k] for k in range(3))
     assert sum(map(len, split_packed_rows(log.pack_costs(), 3))) == 3
     log.add_costs(3, 1, 3)

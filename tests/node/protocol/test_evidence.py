@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from vicinal.node.protocol._evidence import Evidence, describe_hidden_verdict
+from vicinal.node.protocol._measuring.evidence import Evidence, describe_hidden_verdict
 
 
 @pytest.mark.vicinal_unchecked

@@ -9,8 +9,8 @@ import pytest
 from tests.node.stepping import result_after, script, trace, trace_block
 from vicinal.broker import codec
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol._declarations import TwoWaySay
-from vicinal.node.protocol._validation import as_decoded_by_receiver
+from vicinal.node.protocol._stepping.declarations import TwoWaySay
+from vicinal.node.protocol._stepping.validation import as_decoded_by_receiver
 from vicinal.node.protocol.block import all_stop_together, has_only_rules, step_protocols_in_turn
 from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned
 from vicinal.node.protocol.lockstep import run

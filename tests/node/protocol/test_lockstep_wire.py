@@ -9,8 +9,8 @@ from tests.costs import list_logged_costs
 from tests.node.stepping import script, trace_block
 from vicinal.broker import codec
 from vicinal.node.protocol import AgentConfig, Say
-from vicinal.node.protocol._lockstep_wire import LockstepWire
-from vicinal.node.protocol._send_log import SendLog, find_first_stray_message, unpack_costs
+from vicinal.node.protocol._measuring.send_log import SendLog, find_first_stray_message, unpack_costs
+from vicinal.node.protocol._stepping.lockstep_wire import LockstepWire
 from vicinal.node.protocol.block import step_protocols_in_turn
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import REAL

@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 
 from vicinal.broker import codec
-from vicinal.node.protocol._long_estimate import LongEstimate, split_long_estimate
-from vicinal.node.protocol._measurement_names import (
+from vicinal.node.protocol._measuring.long_estimate import LongEstimate, split_long_estimate
+from vicinal.node.protocol._measuring.measurement_names import (
     MAX_COLUMNS,
     is_measurement_name,
     select_finite_measurements,

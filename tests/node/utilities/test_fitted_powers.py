@@ -2,7 +2,7 @@
 
 import pytest
 
-from vicinal.node.protocol._utility_tables import FOLLOWS_POWER
+from vicinal.node.protocol._rules.utility_tables import FOLLOWS_POWER
 from vicinal.node.utilities._fitted_slope import fit_pieces
 from vicinal.node.utilities._function import FunctionValuation
 

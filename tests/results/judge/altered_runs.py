@@ -15,7 +15,7 @@ from vicinal._results.judge.components import MembershipLog, components_from_rep
 from vicinal._results.judge.recorded_run import RecordedRun
 from vicinal._results.judge.result import evaluate_reports
 from vicinal._results.judge.run_statistics import RunReports
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 from vicinal.interface.game import FinishedRun, Game
 from vicinal.mechanisms.testing import round_number_case
 from vicinal.runner._check.run_checks import final_report_checks

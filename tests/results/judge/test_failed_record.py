@@ -12,7 +12,7 @@ from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal._results.record.measurements.parquet import ChunkWriter, RecordError
 from vicinal._results.record.recording import lockstep_recorder
 from vicinal._results.record.run_files.stored_notices import read_stored_notice
-from vicinal.interface._record import select_rows
+from vicinal.interface._run_data.record import select_rows
 from vicinal.runner._check.run_checks import check_stop_round, verify_run_directory
 
 COUNTS = ("rounds_to_tolerance", "bytes_to_tolerance", "seconds_to_tolerance")

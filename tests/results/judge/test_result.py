@@ -21,8 +21,8 @@ from vicinal._results.judge.verdict_summary import (
 )
 from vicinal.errors import RunFailed, UserError
 from vicinal.interface._claim_checks import CLAIM_CHECKS
-from vicinal.interface._component import Component
 from vicinal.interface._default_evaluation import NO_OPTIMUM
+from vicinal.interface._run_data.component import Component
 from vicinal.interface.checks import measured, unchecked
 from vicinal.interface.outcome import Column, OutcomeSpec
 

@@ -10,7 +10,7 @@ from tests.runner.records import build_record
 from vicinal._results.judge.tolerance_costs import add_costs_to_tolerance
 from vicinal._results.record.measurements.costs import write_costs_by_agent
 from vicinal._results.record.run_files.timeline import write_virtual_start
-from vicinal.interface._record import select_rows
+from vicinal.interface._run_data.record import select_rows
 
 END = 99.0
 ERRORS = {"X": 2.0, "=": 1.0, "o": 0.5, ".": np.nan}  # the tolerance is 1

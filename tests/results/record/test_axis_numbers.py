@@ -10,7 +10,7 @@ from tests.runner.records import build_record
 from vicinal._results.record.measurements import costs
 from vicinal._results.record.run_files.timeline import RecordClock, find_record_clock, write_virtual_start
 from vicinal.errors import UserError
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 
 
 def test_a_round_ends_when_its_last_agent_has_ended_it_and_all_earlier_ones():

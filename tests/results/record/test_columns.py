@@ -12,7 +12,7 @@ from tests.runner.records import build_record, record_of_rows, rows_of
 from vicinal._results.record.measurements.arrow import write_pieces
 from vicinal._results.record.measurements.parquet import read_record_files
 from vicinal._results.record.measurements.sorted_scan import SortedScan, count_rows
-from vicinal.interface._record import Record, concatenate_records, sort_rows
+from vicinal.interface._run_data.record import Record, concatenate_records, sort_rows
 
 
 def draw_rows(seed, count, epochs=(0, 1, 2), rounds=range(4)):

@@ -14,8 +14,9 @@ from vicinal._results.record.measurements import costs
 from vicinal._results.record.recording.send_logs import save_logged_costs, take_reported_logs
 from vicinal._results.record.recording.temporary_record import TemporaryRecord
 from vicinal.node._process.agent_reports import add_send_log
-from vicinal.node.protocol import AgentConfig, _cost_spans
-from vicinal.node.protocol._send_log import SendLog
+from vicinal.node.protocol import AgentConfig
+from vicinal.node.protocol._measuring import cost_spans
+from vicinal.node.protocol._measuring.send_log import SendLog
 
 PIECE_ROWS = 2000
 CONFIG = replace(AgentConfig("a", "run", (), (), {}, {}), _is_user_protocol=True)
@@ -23,7 +24,7 @@ CONFIG = replace(AgentConfig("a", "run", (), (), {}, {}), _is_user_protocol=True
 
 @pytest.fixture
 def small_pieces(monkeypatch):
-    monkeypatch.setattr(_cost_spans, "_PIECE_ROWS", PIECE_ROWS)
+    monkeypatch.setattr(cost_spans, "_PIECE_ROWS", PIECE_ROWS)
     monkeypatch.setattr(costs, "_PIECE_ROWS", PIECE_ROWS)
     monkeypatch.setattr(costs, "_LAST_TOTAL_ROUND", PIECE_ROWS)
 
@@ -104,7 +105,7 @@ def test_totals_are_exact_before_and_after_their_last_row(tmp_path, monkeypatch,
 
 
 def test_costs_that_are_too_long_for_a_report_are_not_called_malformed(has_costs, tmp_path, monkeypatch):
-    monkeypatch.setattr(_cost_spans, "_MAX_UNPACKED_BYTES", 64)
+    monkeypatch.setattr(cost_spans, "_MAX_UNPACKED_BYTES", 64)
     log = SendLog(CONFIG)
     for round_ in range(3):
         log.add_costs(round_, 1, round_)

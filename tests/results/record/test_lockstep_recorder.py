@@ -13,10 +13,10 @@ from vicinal._results.record.measurements.batch import decode_batch, record_from
 from vicinal._results.record.measurements.estimate_targets import TARGETS_FILE, read_estimate_targets
 from vicinal._results.record.measurements.parquet import read_record
 from vicinal._results.record.recording import lockstep_recorder
-from vicinal.interface._record import sort_rows
+from vicinal.interface._run_data.record import sort_rows
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node.protocol import AgentConfig, Say
-from vicinal.node.protocol._long_estimate import LongEstimate
+from vicinal.node.protocol._measuring.long_estimate import LongEstimate
 from vicinal.node.protocol.block import BlockMessages
 
 AGENTS = "cab"

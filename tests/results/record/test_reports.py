@@ -13,7 +13,7 @@ from vicinal._results.record.run_files.history_file import read_history, read_hi
 from vicinal.broker import codec
 from vicinal.errors import UserError
 from vicinal.node.protocol import AgentConfig
-from vicinal.node.protocol._send_log import SendLog
+from vicinal.node.protocol._measuring.send_log import SendLog
 
 
 def report(agent, **other):

@@ -8,7 +8,7 @@ import vicinal
 from vicinal._base.notice import case_of, reword, with_name
 from vicinal._results.judge.verdict_summary import VerdictSummary
 from vicinal._results.record.run_files.stored_notices import read_stored_notice
-from vicinal.node.protocol._evidence import describe_gap
+from vicinal.node.protocol._measuring.evidence import describe_gap
 
 
 def be_silent(config):

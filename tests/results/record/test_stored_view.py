@@ -25,7 +25,7 @@ from vicinal._results.record.run_files.stored_view import (
 )
 from vicinal.errors import UserError
 from vicinal.interface import plugins
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments

@@ -12,7 +12,7 @@ from vicinal.runner import pytest_plugin
 NOTICES = """
 import logging, pytest
 from vicinal._base.notice import Notice
-from vicinal.node.protocol._evidence import log_unchecked
+from vicinal.node.protocol._measuring.evidence import log_unchecked
 
 say = logging.getLogger("vicinal").warning
 log_unchecked("on import")

@@ -18,7 +18,7 @@ from vicinal._show.result_table import result_sections
 from vicinal.mechanisms import Say
 from vicinal.node._driver.store import DiskStore, StoredState
 from vicinal.node.protocol import AgentConfig
-from vicinal.node.protocol._send_log import SendLog, unpack_costs
+from vicinal.node.protocol._measuring.send_log import SendLog, unpack_costs
 
 PATH = [("a", "b"), ("b", "c")]
 # A healthy link takes 0.5 to 20 ms, and the agents start within 50 ms.

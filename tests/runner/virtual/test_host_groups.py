@@ -12,7 +12,7 @@ from vicinal.broker.virtual import Stalled
 from vicinal.interface.registry import block_of
 from vicinal.node._driver.agent import AgentDriver
 from vicinal.node._process.hosted_drivers import HostGroup
-from vicinal.node.protocol._send_log import unpack_costs
+from vicinal.node.protocol._measuring.send_log import unpack_costs
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, warn_of_fallback
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep

@@ -18,7 +18,7 @@ from vicinal.errors import RunFailed
 from vicinal.mechanisms import Say
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import together
-from vicinal.node.protocol._world import name_world
+from vicinal.node.protocol._rules.world import name_world
 from vicinal.topologies import ScenarioError, load_scenario
 
 GROUPS = {"hosts": 2, "overrides": {"broker.connections": "group"}}

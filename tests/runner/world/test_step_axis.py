@@ -13,7 +13,7 @@ from vicinal._show.figures.plotted_run import open_runs
 from vicinal._show.figures.series import read_drawn_series
 from vicinal.errors import UserError
 from vicinal.mechanisms import Say
-from vicinal.node.protocol._world import STEP_LENGTHS
+from vicinal.node.protocol._rules.world import STEP_LENGTHS
 
 PAIR = [("a", "b")]
 

@@ -12,7 +12,7 @@ from vicinal._results.record.measurements.parquet import ChunkWriter, read_recor
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
 
 START = 60
 

@@ -32,7 +32,7 @@ from tests.show.figures.inspection import (
 from vicinal._results.record.measurements.costs import write_costs_by_agent
 from vicinal._show.figures.convergence import error_axis_label, find_curve_tolerance, trace_error_line
 from vicinal._show.figures.plotted_run import open_runs
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 from vicinal.mechanisms.proportional.mechanism import ProportionalMarket
 
 PANELS = {

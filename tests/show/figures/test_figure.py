@@ -32,7 +32,7 @@ from vicinal._show.figures.plotted_run import PlottedRun, open_runs
 from vicinal._show.graph_layout import lay_out_graph
 from vicinal._show.round_counts import describe_play_rounds
 from vicinal.errors import UserError
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:

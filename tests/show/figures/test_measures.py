@@ -16,7 +16,7 @@ from vicinal._show.figures.error_measures import (
     observed_convergence_rate,
     relative_budget_imbalance,
 )
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 
 if TYPE_CHECKING:
     from pathlib import Path

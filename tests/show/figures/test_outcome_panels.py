@@ -10,7 +10,7 @@ from numpy.testing import assert_allclose
 from tests.show.built_runs import build_run, declare_outcome, draw
 from tests.show.figures.inspection import read_legend, read_levels, read_notes, read_ticks
 from vicinal._show.figures.outcome_panels import list_outcome_panels
-from vicinal.interface._chart import PeriodChart
+from vicinal.interface._run_data.chart import PeriodChart
 
 SHARES = ("allocation", "amounts", (), [3.0, -2.0, 7.0])
 PRICES = ("price", "amounts", (), [1.0, 2.0, 3.0])

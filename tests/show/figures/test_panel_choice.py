@@ -33,7 +33,7 @@ from vicinal._show.figures import figure
 from vicinal._show.figures.canvas import FigureStyle
 from vicinal._show.figures.figure import build_figure, default_panel_names, require_drawable_panel
 from vicinal.errors import UserError
-from vicinal.interface._chart import PeriodChart
+from vicinal.interface._run_data.chart import PeriodChart
 
 CHARTS = [
     PeriodChart("plan", "All", "kW", {}, {"net": [1, 2]}),

@@ -15,7 +15,7 @@ from vicinal._show.figures.convergence import _error_curves, _messages_per_round
 from vicinal._show.figures.error_measures import relative_budget_imbalance
 from vicinal._show.figures.plotted_run import ForwardFilledRecord, PlottedRun, open_runs
 from vicinal._show.figures.series import series_by_key
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from tests.show.figures.inspection import read_curves
 from vicinal._results.record.measurements import downsampling
 from vicinal._show.figures import thinning
 from vicinal._show.figures.series import apply_combination, read_drawn_series
-from vicinal.interface._record import select_rows
+from vicinal.interface._run_data.record import select_rows
 
 ROUNDS = np.arange(3000)
 CYCLE = ROUNDS % 7 - 3.0

@@ -12,8 +12,8 @@ from tests.show.page.followed_runs import STARTED, Recorder, open_follower, read
 from vicinal._results.record.run_files.message_diagram import DIAGRAM_FILE, FORMAT
 from vicinal._show.page import result_summary, scene
 from vicinal._show.page.result_summary import link_loads_and_prices, summarise_result
-from vicinal.interface._chart import PeriodChart
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.chart import PeriodChart
+from vicinal.interface._run_data.component import Component
 from vicinal.interface.checks import Check, measured, shown
 from vicinal.interface.legend import Legend
 

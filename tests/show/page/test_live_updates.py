@@ -22,7 +22,7 @@ from vicinal._show.page import event_stream, run_follower
 from vicinal._show.page.event_stream import UpdateBroadcaster, encode_frames
 from vicinal._show.page.run_follower import MAX_CONNECTION_LOSSES, READ_EVERY, STABLE_CONNECTION_SECONDS
 from vicinal.broker import topics
-from vicinal.interface._record import Record
+from vicinal.interface._run_data.record import Record
 from vicinal.node._driver.status import JOIN, AgentStatus
 
 

@@ -24,7 +24,7 @@ from vicinal._show.figures.error_measures import max_error_per_round
 from vicinal._show.page import scene
 from vicinal._show.page.run_follower import RunFollower
 from vicinal.errors import UserError
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -10,7 +10,7 @@ from tests.studies.deviate import textbook, unguarded
 from vicinal._cli.entry_point import main
 from vicinal._studies.deviate.climb import Climb
 from vicinal._studies.deviate.input_trials import InputTrials
-from vicinal.interface._input_changes import scale_whole_number_lists
+from vicinal.interface._false_inputs.input_changes import scale_whole_number_lists
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -16,8 +16,8 @@ from vicinal._cli.entry_point import main
 from vicinal._cli.exit_handling import raise_on_sigterm
 from vicinal._studies.deviate import input_trials
 from vicinal.errors import Interrupted
-from vicinal.interface._input_domain import breaks_ranking, has_foreign_sign, has_several_fields
-from vicinal.interface._input_reshaping import reshape_input
+from vicinal.interface._false_inputs.input_domain import breaks_ranking, has_foreign_sign, has_several_fields
+from vicinal.interface._false_inputs.input_reshaping import reshape_input
 from vicinal.mechanisms.testing import check_claims, check_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -11,7 +11,7 @@ import vicinal
 from tests.studies.deviate.first_price import FirstPrice
 from vicinal._cli.entry_point import main
 from vicinal._studies.deviate.input_search import search_false_inputs
-from vicinal.interface._input_changes import list_changes, vary_numbers
+from vicinal.interface._false_inputs.input_changes import list_changes, vary_numbers
 from vicinal.mechanisms.convex._evaluation.false_inputs import value_of_vehicle_allowance
 from vicinal.topologies import load_scenario
 

@@ -17,10 +17,10 @@ from vicinal._caller.request.sharing_advice import advise_sharing
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.errors import UserError
 from vicinal.interface import plugins
-from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
+from vicinal.interface._declarations.overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.footprint import Footprint
-from vicinal.node.protocol._measurement_names import MAX_COLUMNS
+from vicinal.node.protocol._measuring.measurement_names import MAX_COLUMNS
 from vicinal.topologies._loading import sizes as _sizes
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.errors import UserError
-from vicinal.interface._masking import BECAUSE_MASKED, is_masked
+from vicinal.interface._declarations.masking import BECAUSE_MASKED, is_masked
 
 if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario

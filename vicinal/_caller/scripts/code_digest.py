@@ -34,7 +34,7 @@ import networkx as nx
 import numpy as np
 
 from vicinal._caller.scripts.code_names import IMPORTS_BY_TEXT, list_globals_and_imports
-from vicinal.interface._importable import import_path_of
+from vicinal.interface._lookup.importable import import_path_of
 from vicinal.node._shared_state.variables import read_cell
 from vicinal.node._user_code.classes import NAME_ATTRIBUTE
 from vicinal.node._user_code.source_files import is_user_file, is_users_module, is_vicinal_file

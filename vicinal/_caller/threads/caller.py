@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
 from vicinal._caller.threads.stacks import list_unfinished_imports
-from vicinal.node.protocol._user_traceback import find_debugger_quit
+from vicinal.node.protocol._exceptions.user_traceback import find_debugger_quit
 from vicinal.node.protocol.imports import BLOCKED_IMPORTS
 
 T = TypeVar("T")

@@ -25,7 +25,7 @@ from vicinal._caller.scripts.main_guard import hide_unguarded_script
 from vicinal._caller.threads.hidden_interrupts import defer_interrupts
 from vicinal._caller.threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
 from vicinal.errors import Interrupted, RunFailed
-from vicinal.interface._importable import list_own_import_roots
+from vicinal.interface._lookup.importable import list_own_import_roots
 from vicinal.node._process import ending, unclosed_archives, unclosed_files
 from vicinal.node.protocol.imports import extend_import_path
 

@@ -13,8 +13,8 @@ from types import TracebackType
 from typing import ParamSpec, TypeVar
 
 from vicinal.node._user_code.source_files import find_cell_label, is_user_file
-from vicinal.node.protocol._user_text import USER_TEXTS, keep_user_texts
-from vicinal.node.protocol._user_traceback import (
+from vicinal.node.protocol._exceptions.user_text import USER_TEXTS, keep_user_texts
+from vicinal.node.protocol._exceptions.user_traceback import (
     format_user_traceback,
     shorten_traceback,
     shows_full_traceback,

@@ -11,7 +11,7 @@ from vicinal._caller.scripts.copying import copy_script_code, copy_value, list_n
 from vicinal._caller.user_code.torch_settings import watch_torch_settings
 from vicinal.node._shared_state.entry_points import list_agent_code
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._utility_tables import list_utility_functions
+from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 
 if TYPE_CHECKING:
     from vicinal.node._shared_state.comparison import VariableDigests

@@ -48,7 +48,7 @@ def main(arguments: argparse.Namespace) -> int:
     from vicinal._standing.service.comparison_text import describe_bills, describe_findings
     from vicinal._standing.service.statement import LedgerStatement
     from vicinal._standing.service.statement_file import covered_periods, describe_periods, read_statements
-    from vicinal.node.protocol._evidence import log_unchecked
+    from vicinal.node.protocol._measuring.evidence import log_unchecked
 
     files = read_statements(arguments.files)
     merged = LedgerStatement(files, needs_everyone=True)

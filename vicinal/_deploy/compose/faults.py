@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import choose_spelling
 from vicinal.errors import UserError
-from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
+from vicinal.node.protocol._rules.async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.runner._launch.faults import fault_injector
 from vicinal.runner._launch.faults.container_faults import FaultEndpoints
 from vicinal.runner._launch.faults.killable_broker import RESTARTING_BROKER_COMMAND

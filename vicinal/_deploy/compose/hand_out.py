@@ -29,9 +29,9 @@ from vicinal._deploy.compose.written_files import README, replace_files
 from vicinal._results.record.run_files.stored_arrays import explain_array_errors
 from vicinal._show.page.address import DEFAULT_PAGE_PORT, PAGE_PORT_VARIABLE
 from vicinal.errors import UserError
-from vicinal.interface._importable import assign_import_path
+from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.node._user_code.given_code import keeps_given_code
-from vicinal.node.protocol._utility_tables import list_utility_functions
+from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 from vicinal.runner import api
 from vicinal.topologies._python_api.agent_argument import list_conditions
 from vicinal.topologies._python_api.function_arguments import expects_graph

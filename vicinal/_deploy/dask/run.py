@@ -30,7 +30,7 @@ from vicinal._results.record.run_files.stored_arrays import list_agents_arrays
 from vicinal.broker import access
 from vicinal.broker.transport import BrokerError
 from vicinal.errors import UserError
-from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
+from vicinal.node.protocol._rules.async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
 from vicinal.runner import api
 from vicinal.runner._launch.broker_users import connection_credentials, create_broker_grants

@@ -29,7 +29,7 @@ from vicinal.broker.transport import Address, BadCertificate, BrokerError, Broke
 from vicinal.errors import RunFailed, UserError
 from vicinal.interface.errors import format_name_list
 from vicinal.node._process.wait_notices import NOTICE_AFTER_SECONDS
-from vicinal.node.protocol._world import name_world
+from vicinal.node.protocol._rules.world import name_world
 
 if TYPE_CHECKING:
     from pathlib import Path

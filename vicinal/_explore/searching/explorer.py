@@ -20,7 +20,7 @@ from vicinal._explore.searching.step_kinds import StepClassifier
 from vicinal._explore.searching.strikes import StruckRun
 from vicinal._explore.simulating.lasting_state import watch_lasting_state
 from vicinal.node._async.linearizability import list_history_checks
-from vicinal.node.protocol._evidence import Evidence
+from vicinal.node.protocol._measuring.evidence import Evidence
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:

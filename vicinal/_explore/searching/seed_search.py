@@ -18,7 +18,7 @@ from vicinal._explore.setup import notice_once
 from vicinal._explore.simulating.lasting_state import watch_lasting_state
 from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.node._async.linearizability import Undecided
-from vicinal.node.protocol._evidence import Evidence
+from vicinal.node.protocol._measuring.evidence import Evidence
 
 if TYPE_CHECKING:
     from vicinal._explore.reporting.events import TraceEvent

@@ -12,7 +12,7 @@ from vicinal.node._driver.traffic import MessageCounters
 
 if TYPE_CHECKING:
     from vicinal._explore.incarnation import Incarnation
-    from vicinal.node.protocol._evidence import Evidence
+    from vicinal.node.protocol._measuring.evidence import Evidence
     from vicinal.node.protocol.agent_config import AgentConfig
 
 

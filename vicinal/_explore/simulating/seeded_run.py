@@ -56,8 +56,8 @@ from vicinal.node._async.snapshot_by_node import SnapshotByNode
 from vicinal.node._user_code.classes import prefer_successors
 from vicinal.node._user_code.given_code import GIVEN_CODE, REFILLED_MODULES, GivenCode
 from vicinal.node._user_code.typed_json import restore_types
-from vicinal.node.protocol._evidence import FAULTS_CHECK, NO_FAULT_STRUCK, UNSTRUCK_FAULTS, Evidence
-from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol._measuring.evidence import FAULTS_CHECK, NO_FAULT_STRUCK, UNSTRUCK_FAULTS, Evidence
+from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.topologies._sections.fault_effects import OutageEvent
 from vicinal.topologies.faults import schedule
 

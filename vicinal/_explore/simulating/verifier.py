@@ -46,10 +46,10 @@ from vicinal.node._async.plain_values import blame_conversion
 from vicinal.node._async.waiting import describe_waits
 from vicinal.node._user_code.sent_floats import describe_divergence
 from vicinal.node._user_code.typed_json import restore_types
-from vicinal.node.protocol._async_rules import DURATION_CHECK, describe_cut_short
-from vicinal.node.protocol._error_advice import advise_on_error
-from vicinal.node.protocol._evidence import Evidence
-from vicinal.node.protocol._user_text import keep_user_texts
+from vicinal.node.protocol._exceptions.error_advice import advise_on_error
+from vicinal.node.protocol._exceptions.user_text import keep_user_texts
+from vicinal.node.protocol._measuring.evidence import Evidence
+from vicinal.node.protocol._rules.async_rules import DURATION_CHECK, describe_cut_short
 from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in
 
 if TYPE_CHECKING:

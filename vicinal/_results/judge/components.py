@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.errors import RunFailed
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 
 if TYPE_CHECKING:
     Reports = Mapping[str, Mapping[str, Any]]

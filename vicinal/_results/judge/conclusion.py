@@ -27,21 +27,21 @@ from vicinal._results.record.recording.failed_record import has_failed_record
 from vicinal.errors import RunFailed
 from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._evidence import (
+from vicinal.node.protocol._measuring.evidence import (
     FAULTS_CHECK,
     NO_FAULT_STRUCK,
     RUN_FLAWS_KEY,
     UNSTRUCK_FAULTS,
     describe_gap,
 )
-from vicinal.node.protocol._long_estimate import HOW_TO_RECORD
+from vicinal.node.protocol._measuring.long_estimate import HOW_TO_RECORD
 from vicinal.topologies._loading.own_code_notices import describe_passed_round_limit
 
 if TYPE_CHECKING:
     from vicinal._caller.request.notices import NoticeCollector
     from vicinal._results.judge.result import Result
     from vicinal._results.judge.run_statistics import RunReports
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 _TEXT_DESCRIPTIONS = ("a value of type str", "a value of type str_")  # Python's texts, and NumPy's

@@ -17,14 +17,14 @@ import numpy as np
 from vicinal._functions.measurements import ESTIMATE
 from vicinal._functions.result_keys import JUDGED_ESTIMATES
 from vicinal._results.judge.units import read_declared_units
-from vicinal.interface._agent_dict import AgentDict
-from vicinal.interface._overrides import is_outdated
+from vicinal.interface._declarations.overrides import is_outdated
+from vicinal.interface._run_data.agent_dict import AgentDict
 from vicinal.interface.outcome import Column, ColumnLayout, NamedColumn, OutcomeTable
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
-    from vicinal.interface._component import Component
+    from vicinal.interface._run_data.component import Component
     from vicinal.interface.legend import Quantity
     from vicinal.interface.outcome import OutcomeSpec
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario

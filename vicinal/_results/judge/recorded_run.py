@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal._results.judge.result import Result
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 # These versions gave the agents on a Dask worker as many threads as the worker had.

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
 from vicinal._results.judge.split_runs import restrict_scenario_to_agents
-from vicinal.interface._overrides import is_outdated
+from vicinal.interface._declarations.overrides import is_outdated
 from vicinal.interface.checks import Check, measured
 from vicinal.interface.mechanism import Mechanism
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._utility_tables import list_utility_functions
+from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 
 if TYPE_CHECKING:
     from vicinal._results.judge.components import Reports

@@ -55,13 +55,13 @@ from vicinal._results.record.run_files.stored_notices import restore_cases
 from vicinal.errors import UserError
 from vicinal.interface import plugins
 from vicinal.interface._claim_checks import list_mechanism_checks, measure_claims
-from vicinal.interface._coarse_answers import ACCURACY_CHECK, COARSE_ANSWERS_KEY, check_accuracy
-from vicinal.interface._component import Component
-from vicinal.interface._missing_results import list_unheard
-from vicinal.interface._overrides import is_outdated
-from vicinal.interface._payment_rules import select_payment_rule
-from vicinal.interface._record import align_final_epochs
-from vicinal.interface._unmet_assumptions import UNMET_ASSUMPTIONS
+from vicinal.interface._declarations.overrides import is_outdated
+from vicinal.interface._judging.coarse_answers import ACCURACY_CHECK, COARSE_ANSWERS_KEY, check_accuracy
+from vicinal.interface._judging.missing_results import list_unheard
+from vicinal.interface._judging.unmet_assumptions import UNMET_ASSUMPTIONS
+from vicinal.interface._lookup.payment_rules import select_payment_rule
+from vicinal.interface._run_data.component import Component
+from vicinal.interface._run_data.record import align_final_epochs
 from vicinal.interface.checks import measured
 from vicinal.interface.game import FinishedRun
 from vicinal.interface.mechanism import Mechanism
@@ -69,16 +69,16 @@ from vicinal.node._arrays.references import bind_to_folder
 from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.script_objects import find_script_path
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
-from vicinal.node.protocol._evidence import RUN_FLAWS_KEY
-from vicinal.node.protocol._utility_tables import find_scalar_utility
+from vicinal.node.protocol._measuring.evidence import RUN_FLAWS_KEY
+from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
+from vicinal.node.protocol._rules.utility_tables import find_scalar_utility
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.topologies._graphs.agent_names import name_agents_in_check
 
 if TYPE_CHECKING:
     from vicinal._caller.request.keywords import FrameLibrary, PlotKeywords, RowKind
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Results
     from vicinal.interface.legend import Quantity

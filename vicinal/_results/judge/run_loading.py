@@ -32,7 +32,7 @@ from vicinal.interface.errors import format_name_list
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 

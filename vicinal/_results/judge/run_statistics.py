@@ -15,13 +15,13 @@ from vicinal._results.judge.components import (
     valid_reports,
 )
 from vicinal.errors import RunFailed
-from vicinal.interface._component import Component  # noqa: TC001 - programs read the annotations of Result
+from vicinal.interface._run_data.component import Component  # noqa: TC001 - programs read the annotations of Result
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
     from vicinal._results.judge.components import Reports
     from vicinal._results.record.measurements.costs import Costs
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 

@@ -14,15 +14,15 @@ import networkx as nx
 
 from vicinal._base.notice import Notice
 from vicinal.interface import plugins
-from vicinal.interface._comparison import relative_error
-from vicinal.interface._missing_results import withhold_verdict
+from vicinal.interface._judging.comparison import relative_error
+from vicinal.interface._judging.missing_results import withhold_verdict
 from vicinal.interface.checks import Check, measured
 from vicinal.interface.errors import format_name_list
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.topologies._loading.membership_checks import departing_agents
 
 if TYPE_CHECKING:
-    from vicinal.interface._component import Component
+    from vicinal.interface._run_data.component import Component
     from vicinal.interface.game import Results
     from vicinal.interface.mechanism import Mechanism
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario

@@ -17,7 +17,7 @@ from vicinal._results.judge.result import Result, evaluate_with_mechanism
 from vicinal._results.judge.result_defaults import fill_result_defaults
 from vicinal.interface import checks, plugins
 from vicinal.interface._claim_checks import list_mechanism_checks
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 from vicinal.interface.game import FinishedRun, Game
 from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 from vicinal.node.protocol.plain_data import to_plain_data

@@ -13,8 +13,8 @@ import numpy as np
 
 from vicinal._results.judge.components import components_from_reports
 from vicinal.errors import RunFailed
-from vicinal.interface._members_share import scale_rules_to_component
-from vicinal.interface._missing_results import is_about_unheard
+from vicinal.interface._agents.members_share import scale_rules_to_component
+from vicinal.interface._judging.missing_results import is_about_unheard
 from vicinal.node._user_code.nodes import ATTRIBUTES
 from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from vicinal._functions.expected_answer import ExpectedAnswer
     from vicinal._results.judge.recorded_run import RecordedRun
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.interface.checks import Check
     from vicinal.interface.mechanism import Mechanism
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
     from vicinal._results.record.measurements.costs import Costs
     from vicinal._results.record.run_files.timeline import RecordClock
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 

@@ -9,9 +9,9 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from vicinal.interface._comparison import relative_error
+from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface.checks import Check, measured, unchecked
-from vicinal.node.protocol._utility_tables import MOST, find_scalar_utility, negate_utility
+from vicinal.node.protocol._rules.utility_tables import MOST, find_scalar_utility, negate_utility
 
 # The key in a result's numbers. Only a run with utilities of one amount has it.
 UTILITY_SLOPES = "utility_slopes"

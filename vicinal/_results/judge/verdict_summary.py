@@ -17,9 +17,9 @@ from vicinal._results.judge.stored_verdict import read_stored_verdict
 from vicinal._results.record.run_files.stored_notices import restore_cases
 from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._default_evaluation import NO_OPTIMUM
-from vicinal.interface._missing_results import is_about_unheard
+from vicinal.interface._judging.missing_results import is_about_unheard
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._evidence import GAPS_KEY, NOT_CHECKED, describe_gap
+from vicinal.node.protocol._measuring.evidence import GAPS_KEY, NOT_CHECKED, describe_gap
 from vicinal.topologies._graphs.agent_names import name_agents_in
 
 if TYPE_CHECKING:

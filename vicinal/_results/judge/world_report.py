@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._world import STEP_LENGTHS, WORLD
+from vicinal.node.protocol._rules.world import STEP_LENGTHS, WORLD
 
 if TYPE_CHECKING:
     from vicinal._caller.request.keywords import Watch

@@ -13,7 +13,7 @@ from vicinal.errors import UserError
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 _FIRST_VERSION_WITH_COSTS = (0, 6)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from vicinal._show.figures.plotted_run import RunEnding
-    from vicinal.interface._record import Vector
+    from vicinal.interface._run_data.record import Vector
 
 # The vertical axis ends this factor above the curves' first values if a run that did not pass grows further.
 # Otherwise one run that diverges would flatten all others.

@@ -47,7 +47,7 @@ from vicinal._show.figures.thinning import find_gaps, has_more_on_disk, read_who
 from vicinal._show.returned_agents import find_uncounted, include_return_values
 from vicinal.errors import UserError
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._long_estimate import ESTIMATE, ESTIMATE_ERROR
+from vicinal.node.protocol._measuring.long_estimate import ESTIMATE, ESTIMATE_ERROR
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
     from vicinal._results.record.measurements.costs import Costs
     from vicinal._show.figures.plotted_run import PlottedRun
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.interface.legend import Quantity
 
 # A pale stripe behind the curves, which are thin lines with dashes and markers.

@@ -10,10 +10,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from vicinal._show.figures.thinning import Thinning
-from vicinal.interface._convergence_rate import fit_convergence_rate
+from vicinal.interface._judging.convergence_rate import fit_convergence_rate
 
 if TYPE_CHECKING:
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
 
 Vector = NDArray[np.float64]
 

@@ -18,15 +18,15 @@ from vicinal._show.figures.convergence import find_result_point
 from vicinal._show.figures.round_axis import choose_ticks, label_start
 from vicinal.errors import UserError
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.node.protocol._world import STEP_LENGTHS, WORLD, WORLD_PREFIX
+from vicinal.node.protocol._rules.world import STEP_LENGTHS, WORLD, WORLD_PREFIX
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from vicinal._results.record.run_files.timeline import ClockKind
     from vicinal._show.figures.plotted_run import PlottedRun
-    from vicinal.interface._record import Integers, Vector
-    from vicinal.node.protocol._world import StepLengths
+    from vicinal.interface._run_data.record import Integers, Vector
+    from vicinal.node.protocol._rules.world import StepLengths
     from vicinal.topologies import LoadedScenario
 
 X_AXES = ("rounds", "messages", "bytes", "seconds", "steps")

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from vicinal._show.figures.plotted_run import PlottedRun
-    from vicinal.interface._chart import PeriodChart
+    from vicinal.interface._run_data.chart import PeriodChart
 
 
 def list_period_charts(run: PlottedRun) -> list[PeriodChart]:

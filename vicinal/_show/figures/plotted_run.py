@@ -37,8 +37,8 @@ from vicinal._results.record.run_files.stored_code import load_for_display
 from vicinal._results.record.run_files.timeline import find_record_clock
 from vicinal._show.round_counts import count_rounds_after_setup
 from vicinal.errors import UserError
-from vicinal.interface._component import Component
-from vicinal.interface._record import align_final_epochs
+from vicinal.interface._run_data.component import Component
+from vicinal.interface._run_data.record import align_final_epochs
 from vicinal.interface.legend import Quantity, to_title
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
     from vicinal._results.record.run_files.timeline import RecordClock
     from vicinal._show.figures.error_measures import ErrorSeries
-    from vicinal.interface._record import Integers
+    from vicinal.interface._run_data.record import Integers
     from vicinal.topologies import LoadedScenario
 
 _START_VALUE_ROUNDS = 2  # Agents record the values that they start from up to this long before setup ends.

@@ -17,12 +17,12 @@ from vicinal._show.figures.thinning import Thinning, find_gaps, has_more_on_disk
 from vicinal.errors import UserError
 from vicinal.interface.errors import format_name_list
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
+from vicinal.node.protocol._rules.world import WORLD, WORLD_PREFIX
 from vicinal.topologies._graphs.agent_names import name_agent
 
 if TYPE_CHECKING:
     from vicinal._show.figures.plotted_run import PlottedRun
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.interface.legend import Quantity
 
 Vector = NDArray[np.float64]

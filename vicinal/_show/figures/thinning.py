@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal._show.figures.plotted_run import ForwardFilledRecord
-from vicinal.interface._record import Record, concatenate_records, select_rows
+from vicinal.interface._run_data.record import Record, concatenate_records, select_rows
 
 if TYPE_CHECKING:
     from vicinal._show.figures.plotted_run import PlottedRun
-    from vicinal.interface._record import Integers, Vector
+    from vicinal.interface._run_data.record import Integers, Vector
 
 MAX_DRAWN_VALUES = 1_000_000  # of one panel; drawing that many takes about a second
 # Thinned curves have this many intervals: more than a panel has pixels, or fewer if there are many lines.

@@ -23,7 +23,7 @@ from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
     from vicinal._functions.agent_errors import AgentErrors
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
 
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]

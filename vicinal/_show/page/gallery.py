@@ -17,7 +17,7 @@ from vicinal._show.page import scene
 from vicinal._show.page.event_stream import UpdateBroadcaster
 from vicinal._show.page.run_follower import RunFollower
 from vicinal.errors import UserError
-from vicinal.node.protocol._async_rules import ASYNC_MECHANISM
+from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
 
 if TYPE_CHECKING:
     from pathlib import Path

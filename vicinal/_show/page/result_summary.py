@@ -17,13 +17,13 @@ from vicinal._show.figures.thinning import find_gaps
 from vicinal._show.outcome_summary import summarise_amounts
 from vicinal._show.outcome_text import format_declared_table, format_outcome, list_payment_summary
 from vicinal._show.result_table import has_world, list_world_rows, result_sections
-from vicinal.node.protocol._evidence import NOT_CHECKED
-from vicinal.node.protocol._world import WORLD_PREFIX
+from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
+from vicinal.node.protocol._rules.world import WORLD_PREFIX
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
     from vicinal._show.page.frames import FrameBuffer
-    from vicinal.interface._record import Record
+    from vicinal.interface._run_data.record import Record
     from vicinal.interface.game import Game
     from vicinal.interface.legend import Legend, Quantity
 

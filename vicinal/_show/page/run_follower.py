@@ -47,12 +47,12 @@ from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.errors import UserError
-from vicinal.interface._record import align_final_epochs, select_rows
+from vicinal.interface._run_data.record import align_final_epochs, select_rows
 from vicinal.node._driver import status
 from vicinal.node._driver.telemetry import TRACE_ORIGIN
 from vicinal.node._process.connection import ReconnectingConnection
 from vicinal.node._user_code.source_files import is_bundled
-from vicinal.node.protocol._world import WORLD_PREFIX
+from vicinal.node.protocol._rules.world import WORLD_PREFIX
 from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in, name_agents_in_event
 
 if TYPE_CHECKING:

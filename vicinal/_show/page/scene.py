@@ -21,7 +21,7 @@ from vicinal._show.page import result_summary
 from vicinal._show.page.frames import ConvergenceTarget
 from vicinal._show.page.watch import describe_drawing
 from vicinal.errors import UserError
-from vicinal.interface._importable import name_for_display
+from vicinal.interface._lookup.importable import name_for_display
 from vicinal.topologies._graphs.agent_names import name_agent
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 

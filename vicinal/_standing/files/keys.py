@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.interface._masking import is_masked, masking_conflict
+from vicinal.interface._declarations.masking import is_masked, masking_conflict
 from vicinal.interface.errors import did_you_mean, format_key_path, format_name_list, invalid
 from vicinal.node._privacy.requirement import describe_missing_cryptography
 

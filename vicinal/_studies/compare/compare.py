@@ -27,7 +27,7 @@ from vicinal._studies.compare.compare_direct import find_direct_class, is_scenar
 from vicinal._studies.sweep.running.measurement import list_payments, measure_scenario
 from vicinal.errors import RunFailed, UserError
 from vicinal.interface import plugins
-from vicinal.interface._hints import suggest_mechanism
+from vicinal.interface._lookup.hints import suggest_mechanism
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.node._user_code.given_code import keeps_given_code
 from vicinal.topologies import LoadedScenario, ScenarioError

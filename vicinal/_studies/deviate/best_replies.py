@@ -20,7 +20,7 @@ from vicinal._studies.deviate.climb import Climb
 from vicinal._studies.deviate.coverage import describe_joint_changes, find_rough_spot
 from vicinal._studies.deviate.declared_domain import with_values
 from vicinal._studies.deviate.domain_search import DomainSearch
-from vicinal.interface._input_changes import collect_numbers
+from vicinal.interface._false_inputs.input_changes import collect_numbers
 
 if TYPE_CHECKING:
     import random

@@ -23,7 +23,7 @@ from collections.abc import Generator, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from vicinal._studies.deviate.cpu_limit import CutOff
-from vicinal.interface._input_changes import collect_numbers, format_values, list_changes
+from vicinal.interface._false_inputs.input_changes import collect_numbers, format_values, list_changes
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result

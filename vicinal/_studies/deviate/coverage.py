@@ -13,8 +13,8 @@ from vicinal._base.spelling import format_count
 from vicinal._studies.deviate.declared_domain import with_values
 from vicinal._studies.deviate.domain_search import MAX_PAIRED_AMOUNTS, PROBE_FRACTION, list_pairs
 from vicinal._studies.deviate.input_schema import MAX_COMBINATIONS
-from vicinal.interface._input_changes import collect_numbers, format_values
-from vicinal.interface._input_reshaping import MAX_FULLY_PERMUTED
+from vicinal.interface._false_inputs.input_changes import collect_numbers, format_values
+from vicinal.interface._false_inputs.input_reshaping import MAX_FULLY_PERMUTED
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from vicinal._studies.deviate.input_schema import MAX_COMBINATIONS, InputSchema
-from vicinal.interface._input_domain import are_numbered_rankings, has_foreign_sign
-from vicinal.interface._input_reshaping import reshape_input
+from vicinal.interface._false_inputs.input_domain import are_numbered_rankings, has_foreign_sign
+from vicinal.interface._false_inputs.input_reshaping import reshape_input
 
 Place = tuple[str | int, ...]
 

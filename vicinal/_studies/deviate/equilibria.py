@@ -20,12 +20,12 @@ from vicinal._studies.deviate.input_search import find_liars
 from vicinal._studies.deviate.input_trials import InputTrials
 from vicinal._studies.deviate.profile_table import MAX_PROFILES, ProfileTable, is_finite_game
 from vicinal.errors import RunFailed, UserError
-from vicinal.interface._comparison import relative_difference
-from vicinal.interface._input_changes import collect_numbers
+from vicinal.interface._false_inputs.input_changes import collect_numbers
+from vicinal.interface._judging.comparison import relative_difference
 from vicinal.interface.claims import get_claims
 from vicinal.interface.direct import DirectMechanism
 from vicinal.node._user_code.given_code import keeps_given_code
-from vicinal.node.protocol._evidence import log_unchecked
+from vicinal.node.protocol._measuring.evidence import log_unchecked
 
 if TYPE_CHECKING:
     import os

@@ -16,9 +16,9 @@ from vicinal._studies.deviate.domain_search import DomainSearch
 from vicinal._studies.deviate.game_arguments import read_game_arguments
 from vicinal._studies.deviate.input_trials import InputTrials
 from vicinal.errors import RunFailed, UserError
-from vicinal.interface._input_changes import collect_numbers, format_values, vary_numbers
+from vicinal.interface._false_inputs.input_changes import collect_numbers, format_values, vary_numbers
 from vicinal.node._user_code.given_code import keeps_given_code
-from vicinal.node.protocol._evidence import Evidence, describe_gap, log_unchecked
+from vicinal.node.protocol._measuring.evidence import Evidence, describe_gap, log_unchecked
 
 if TYPE_CHECKING:
     from vicinal._caller.request.keywords import GameKeywords

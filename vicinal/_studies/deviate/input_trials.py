@@ -21,7 +21,7 @@ from vicinal._studies.deviate.input_schema import InputSchema
 from vicinal._studies.deviate.interrupts import is_interrupt
 from vicinal.errors import RunFailed, UserError
 from vicinal.interface._default_evaluation import flatten_numbers
-from vicinal.interface._input_changes import (
+from vicinal.interface._false_inputs.input_changes import (
     approach_rivals,
     collect_numbers,
     list_changes,
@@ -29,9 +29,9 @@ from vicinal.interface._input_changes import (
     scale_whole_number_lists,
     spread_over_range,
 )
-from vicinal.interface._input_domain import breaks_ranking, has_foreign_sign
-from vicinal.interface._input_reshaping import reshape_input
-from vicinal.interface._unmet_assumptions import UNMET_ASSUMPTIONS
+from vicinal.interface._false_inputs.input_domain import breaks_ranking, has_foreign_sign
+from vicinal.interface._false_inputs.input_reshaping import reshape_input
+from vicinal.interface._judging.unmet_assumptions import UNMET_ASSUMPTIONS
 from vicinal.interface.direct import DirectMechanism, MisreportDeviations, instantiate_mechanism
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal._show.figures.canvas import DASHES, FAINT, GREY, PALETTE, FigureStyle, figure_saved_on_exit
-from vicinal.interface._input_changes import format_value
+from vicinal.interface._false_inputs.input_changes import format_value
 
 if TYPE_CHECKING:
     from pathlib import Path

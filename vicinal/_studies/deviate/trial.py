@@ -19,7 +19,7 @@ from vicinal._caller.threads.blocking import run_blocking
 from vicinal._results.judge.result_defaults import fill_report_defaults, require_outcome_fields
 from vicinal.broker import codec
 from vicinal.errors import RunFailed
-from vicinal.node.protocol._user_traceback import is_caused_by_divergence
+from vicinal.node.protocol._exceptions.user_traceback import is_caused_by_divergence
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
 from vicinal.runner._modes.engines import RunObservers, run_in_this_process

@@ -31,8 +31,8 @@ from vicinal._studies.simulate.stores import RELIABLE_STORE_KINDS, STORE_KINDS
 from vicinal.interface import plugins
 from vicinal.interface.game import Workload
 from vicinal.node._driver.retransmission_timer import JITTER, TIMEOUT_CEILING
-from vicinal.node.protocol._stopping import may_return_alone
-from vicinal.node.protocol._world import find_world, remove_world
+from vicinal.node.protocol._rules.stopping import may_return_alone
+from vicinal.node.protocol._rules.world import find_world, remove_world
 from vicinal.runner._virtual.simulated_cpu import SimulatedCpu
 from vicinal.topologies._networks.link_faults import build_delivery_model
 from vicinal.topologies.faults import (

@@ -23,9 +23,9 @@ from vicinal.interface import plugins
 from vicinal.interface.game import Game
 from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
-from vicinal.node.protocol._lockstep_wire import LockstepWire
-from vicinal.node.protocol._stopping import list_returning_peers
-from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol._rules.stopping import list_returning_peers
+from vicinal.node.protocol._rules.wire_format import wire_format_of
+from vicinal.node.protocol._stepping.lockstep_wire import LockstepWire
 from vicinal.node.protocol.block import BlockMessages, step_protocols_in_turn
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld

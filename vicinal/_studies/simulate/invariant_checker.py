@@ -16,7 +16,7 @@ from vicinal._studies.simulate.instances import hash_message
 from vicinal._studies.simulate.scenario_verdict import find_failed_conditions
 from vicinal._studies.simulate.stores import RELIABLE_STORE_KINDS
 from vicinal.node._driver.states import GONE, JOINING, LINGERING
-from vicinal.node.protocol._islands import split_into_islands
+from vicinal.node.protocol._groups.islands import split_into_islands
 
 if TYPE_CHECKING:
     from vicinal._studies.simulate.cases import SimulationCase

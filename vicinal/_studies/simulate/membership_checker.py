@@ -18,7 +18,7 @@ from vicinal._studies.simulate.stores import RELIABLE_STORE_KINDS
 from vicinal.errors import RunFailed
 from vicinal.node._driver.states import JOINING
 from vicinal.node._process.agent_reports import build_final_report
-from vicinal.node.protocol._stopping import may_return_alone
+from vicinal.node.protocol._rules.stopping import may_return_alone
 
 if TYPE_CHECKING:
     from vicinal._studies.simulate.cases import SimulationCase

@@ -23,8 +23,8 @@ from vicinal._studies.simulate.membership_checker import MembershipInvariantChec
 from vicinal._studies.simulate.stores import RELIABLE_STORE_KINDS, SimulatedStoreFactory
 from vicinal.broker.virtual import Stalled
 from vicinal.node._driver.agent import AgentDriver
-from vicinal.node.protocol._evidence import NO_FAULT_STRUCK, Evidence
-from vicinal.node.protocol._world import find_world
+from vicinal.node.protocol._measuring.evidence import NO_FAULT_STRUCK, Evidence
+from vicinal.node.protocol._rules.world import find_world
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._networks.link_faults import apply_slowdowns, build_delivery_model, spare_world
 

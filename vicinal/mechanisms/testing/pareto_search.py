@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._comparison import relative_error
+from vicinal.interface._judging.comparison import relative_error
 from vicinal.mechanisms.testing.report import Finding, WorstCase
 
 if TYPE_CHECKING:

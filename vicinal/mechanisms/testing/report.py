@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from vicinal.errors import VicinalError
-from vicinal.node.protocol._evidence import NOT_CHECKED
+from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 
 # Maps a check's name in ``Finding.law`` to a more descriptive label for printing.
 _PRINTED_LABELS = {

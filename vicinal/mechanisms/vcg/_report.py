@@ -7,15 +7,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._coarse_answers import (
+from vicinal.interface._judging.coarse_answers import (
     CENTRAL_ACCURACY,
     OWN_SIZE_TOLERANCE,
     Tolerance,
     advise_tolerance,
     describe_coarse_answer,
 )
-from vicinal.interface._comparison import relative_error
-from vicinal.interface._payment_rules import VCG_MECHANISMS
+from vicinal.interface._judging.comparison import relative_error
+from vicinal.interface._lookup.payment_rules import VCG_MECHANISMS
 from vicinal.interface.checks import TAXES, measured, unchecked
 from vicinal.interface.errors import format_for_error, format_got, format_name_list, invalid
 

@@ -17,7 +17,7 @@ from vicinal._results.record.run_files.message_diagram import locate_cause, read
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.waiting import describe_reported_waits
 from vicinal.node._user_code.nodes import Nodes
-from vicinal.node.protocol._evidence import RUN_FLAWS_KEY
+from vicinal.node.protocol._measuring.evidence import RUN_FLAWS_KEY
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies.faults import FaultsSection

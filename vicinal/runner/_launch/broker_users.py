@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker import access
-from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.node.protocol._rules.async_rules import has_async_agents
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError, BrokerUnreachable
 from vicinal.node._process.outages import describe_outages
-from vicinal.node.protocol._world import name_world
+from vicinal.node.protocol._rules.world import name_world
 from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, describe_timeout
 from vicinal.topologies.faults import BrokerRestartEvent, PauseEvent, schedule
 

@@ -30,7 +30,7 @@ from vicinal.node._driver import status
 from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
 from vicinal.node._process import report_format
-from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.node.protocol._rules.async_rules import has_async_agents
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (
     RestartStormDetector,

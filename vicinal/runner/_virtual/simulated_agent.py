@@ -12,7 +12,7 @@ from vicinal.broker.transport import Will
 from vicinal.broker.virtual import Stalled
 from vicinal.node._driver.states import GONE
 from vicinal.node._process.dispatcher import Dispatcher
-from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol._rules.wire_format import wire_format_of
 
 if TYPE_CHECKING:
     from vicinal.broker.virtual import VirtualClient

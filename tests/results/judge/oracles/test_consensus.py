@@ -23,7 +23,7 @@ from tests.results.judge.oracles.comparing import (
     find_check,
 )
 from tests.runner.records import build_record
-from vicinal.interface._component import Component
+from vicinal.interface._run_data.component import Component
 from vicinal.mechanisms.consensus._evaluation import judge
 
 # By component, agent and coordinate.

@@ -21,8 +21,8 @@ from vicinal._results.record.journal.trace_file import (
     parse_line,
 )
 from vicinal.errors import UserError
-from vicinal.node.protocol._links import AgentLinks, find_links
-from vicinal.node.protocol._world import ACTING_KINDS
+from vicinal.node.protocol._rules.links import AgentLinks, find_links
+from vicinal.node.protocol._rules.world import ACTING_KINDS
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -13,7 +13,7 @@ import numpy as np
 
 from vicinal._base.system.atomic_files import replace_atomically
 from vicinal.errors import VicinalError
-from vicinal.interface._record import Integers, Record, concatenate_records
+from vicinal.interface._run_data.record import Integers, Record, concatenate_records
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker.codec import COUNT_LIMIT, MAX_MESSAGE_MIB, SIZE_LIMIT, Malformed, is_all_finite, unpack
-from vicinal.interface._record import Record, positions_by_name
-from vicinal.node.protocol._long_estimate import ESTIMATE, INITIAL_ESTIMATE
-from vicinal.node.protocol._measurement_names import MAX_COLUMNS, is_measurement_name
+from vicinal.interface._run_data.record import Record, positions_by_name
+from vicinal.node.protocol._measuring.long_estimate import ESTIMATE, INITIAL_ESTIMATE
+from vicinal.node.protocol._measuring.measurement_names import MAX_COLUMNS, is_measurement_name
 from vicinal.node.protocol.shapes import integer
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal._base.system.portability import sync_directory
 from vicinal._results.record.measurements import arrow
-from vicinal.interface._record import Record, concatenate_records
+from vicinal.interface._run_data.record import Record, concatenate_records
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     import pyarrow.parquet as pq
     from numpy.typing import ArrayLike
 
-    from vicinal.interface._record import Integers
+    from vicinal.interface._run_data.record import Integers
 
     # Yields pieces of the columns of the rounds, the messages and the bytes, anew at each call.
     ReadPieces = Callable[[], Iterable[Iterable[Integers]]]

@@ -20,8 +20,8 @@ from itertools import pairwise
 import numpy as np
 
 from vicinal._base.notice import Notice
-from vicinal.interface._record import Integers, Record, concatenate_records, select_rows, sort_rows
-from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
+from vicinal.interface._run_data.record import Integers, Record, concatenate_records, select_rows, sort_rows
+from vicinal.node.protocol._rules.world import WORLD, WORLD_PREFIX
 
 # An epoch is kept whole for at least this many recorded rounds.
 FULL_ROUNDS = 256

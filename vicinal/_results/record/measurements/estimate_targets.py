@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._results.record.measurements.arrow import RecordError
-from vicinal.node.protocol._long_estimate import ERROR_SUFFIX, ESTIMATE
+from vicinal.node.protocol._measuring.long_estimate import ERROR_SUFFIX, ESTIMATE
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

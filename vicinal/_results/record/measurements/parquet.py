@@ -31,7 +31,7 @@ from vicinal._results.record.measurements.arrow import (
 from vicinal._results.record.measurements.batch import record_from_batches
 from vicinal._results.record.measurements.chunks import ChunkJoiner, list_chunks, remove_replaced_chunks
 from vicinal._results.record.measurements.sorted_scan import SortedScan, count_rows, read_all_rows
-from vicinal.interface._record import Integers, Record, Vector, sort_rows
+from vicinal.interface._run_data.record import Integers, Record, Vector, sort_rows
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal._results.record.measurements.arrow import open_parquet_file, read_row_group
-from vicinal.interface._record import Record, concatenate_records, select_rows, sort_rows
+from vicinal.interface._run_data.record import Record, concatenate_records, select_rows, sort_rows
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -16,7 +16,7 @@ from vicinal._caller.request.notices import log_notice
 from vicinal._results.record.measurements.arrow import open_parquet_file, read_row_group, write_pieces
 from vicinal._results.record.measurements.chunks import list_chunks
 from vicinal._results.record.measurements.parquet import read_record_files
-from vicinal.interface._record import Record, concatenate_records, select_rows, sort_rows
+from vicinal.interface._run_data.record import Record, concatenate_records, select_rows, sort_rows
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -20,10 +20,10 @@ from vicinal._results.record.measurements.estimate_targets import read_estimate_
 from vicinal._results.record.measurements.parquet import ChunkWriter, RecordError, SortedChunks
 from vicinal._results.record.measurements.start_rows import save_start_rows
 from vicinal._results.record.recording.failed_record import describe_failed_record
-from vicinal.interface._record import Record, concatenate_records, positions_by_name, sort_rows
+from vicinal.interface._run_data.record import Record, concatenate_records, positions_by_name, sort_rows
 from vicinal.node._driver.tracer import RoundTracer, pool_shares
-from vicinal.node.protocol._long_estimate import split_long_estimate
-from vicinal.node.protocol._measurement_names import (
+from vicinal.node.protocol._measuring.long_estimate import split_long_estimate
+from vicinal.node.protocol._measuring.measurement_names import (
     are_finite_floats,
     select_finite_measurements,
     select_recordable,

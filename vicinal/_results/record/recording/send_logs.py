@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.spelling import spell_option
 from vicinal._results.record.measurements.costs import add_up_costs, write_costs_by_agent
 from vicinal._results.record.measurements.parquet import RecordError
-from vicinal.node.protocol._cost_spans import split_packed_rows
-from vicinal.node.protocol._send_log import find_first_stray_message, unpack_costs
+from vicinal.node.protocol._measuring.cost_spans import split_packed_rows
+from vicinal.node.protocol._measuring.send_log import find_first_stray_message, unpack_costs
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal._results.judge.components import Reports
     from vicinal._results.record.recording.temporary_record import TemporaryRecord
-    from vicinal.interface._record import Integers
-    from vicinal.node.protocol._send_log import SendLog
+    from vicinal.interface._run_data.record import Integers
+    from vicinal.node.protocol._measuring.send_log import SendLog
 
 _REPORT_KEYS = ("costs", "stray_message", "snapshot_notices")
 # Many agents have the same costs. Up to this many rounds, their rows are small enough to be cached.

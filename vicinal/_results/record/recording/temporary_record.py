@@ -14,8 +14,8 @@ from vicinal._results.record.measurements.parquet import merge_chunks, read_down
 if TYPE_CHECKING:
     from vicinal._results.record.measurements.costs import Costs
     from vicinal._results.record.measurements.estimate_targets import EstimateTargets
-    from vicinal.interface._record import Record
-    from vicinal.node.protocol._world import StepLengths
+    from vicinal.interface._run_data.record import Record
+    from vicinal.node.protocol._rules.world import StepLengths
 
 
 @dataclass

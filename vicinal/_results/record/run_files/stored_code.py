@@ -19,7 +19,7 @@ from vicinal._results.record.run_files.directory import (
 from vicinal.errors import UserError
 from vicinal.interface.errors import Invalid, ScenarioError
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
-from vicinal.node.protocol._utility_tables import list_utility_functions
+from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies import scenario
 from vicinal.topologies._user_code import loading

@@ -11,12 +11,12 @@ import numpy as np
 from vicinal._results.record.run_files.directory import read_json_object, write_json
 from vicinal._results.record.run_files.machines import list_unsteady_clocks, read_meta_entry
 from vicinal.errors import UserError
-from vicinal.interface._record import select_rows
+from vicinal.interface._run_data.record import select_rows
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.interface._record import Integers, Record, Vector
+    from vicinal.interface._run_data.record import Integers, Record, Vector
 
 CLOCK_FILE = "virtual-clock.json"
 FORMAT = 1

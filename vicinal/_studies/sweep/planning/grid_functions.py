@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._studies.sweep.options import FUNCTION_KEYS
 from vicinal.interface import plugins
-from vicinal.interface._importable import assign_import_path, find_import_root
+from vicinal.interface._lookup.importable import assign_import_path, find_import_root
 from vicinal.node._async.agent_function import function_name
 from vicinal.topologies._user_code.user_objects import is_local_function
 

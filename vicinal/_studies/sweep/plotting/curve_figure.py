@@ -36,7 +36,7 @@ from vicinal._studies.sweep.running.recorded_columns import (
     list_recorded_names,
 )
 from vicinal.errors import UserError
-from vicinal.node.protocol._world import WORLD_PREFIX
+from vicinal.node.protocol._rules.world import WORLD_PREFIX
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

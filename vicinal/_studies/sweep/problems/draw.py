@@ -19,7 +19,7 @@ from vicinal._studies.sweep.planning.grid_functions import NamedGrid
 from vicinal._studies.sweep.planning.source import InlineScenario, LoadedDraw
 from vicinal._studies.sweep.problems.graph_notices import format_row_entry
 from vicinal._studies.sweep.running.worker_code import WorkerCode
-from vicinal.interface._importable import assign_import_path
+from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._files.snapshot import InputChanged, use_snapshot

@@ -43,7 +43,7 @@ from vicinal._studies.sweep.running.measurement import measure_scenario
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal.errors import Interrupted, RunFailed, UserError
 from vicinal.node._user_code.own_graph import READS
-from vicinal.node.protocol._evidence import NOT_CHECKED
+from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies._files.snapshot import InputChanged, InputSnapshot, use_snapshot
 

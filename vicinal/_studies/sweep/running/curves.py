@@ -56,7 +56,7 @@ from vicinal._studies.sweep.running.recorded_columns import (
     list_recorded_names,
 )
 from vicinal.errors import UserError
-from vicinal.node.protocol._world import WORLD, WORLD_PREFIX
+from vicinal.node.protocol._rules.world import WORLD, WORLD_PREFIX
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
@@ -64,7 +64,7 @@ if TYPE_CHECKING:
     from vicinal._results.record.recording.temporary_record import TemporaryRecord
     from vicinal._show.figures.plotted_run import RunEnding
     from vicinal._studies.sweep.running.cell import MetricsRow
-    from vicinal.interface._record import Integers, Record, Vector
+    from vicinal.interface._run_data.record import Integers, Record, Vector
     from vicinal.topologies import LoadedScenario
 
 # The most points of a stored curve. That is about one for each pixel, and at most 100 kB for a run.

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE, solve_round
 from vicinal.mechanisms.apex._protocol.regularised_solver import solve_regularised_assignments

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._missing_results import needs_all_results
+from vicinal.interface._judging.missing_results import needs_all_results
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, inapplicable, measured
 from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms.apex._evaluation.judge import (

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import (
+from vicinal.interface._judging.coarse_answers import (
     OWN_SIZE_TOLERANCE,
     ROUNDING,
     Tolerance,
@@ -16,7 +16,7 @@ from vicinal.interface._coarse_answers import (
     count_other_entries,
     word_coarse_answer,
 )
-from vicinal.node.protocol._default_tolerance import DEFAULT_TOLERANCE
+from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.consensus._protocol.schema import ConsensusRules

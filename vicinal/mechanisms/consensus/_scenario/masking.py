@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.interface._masking import (
+from vicinal.interface._declarations.masking import (
     MaskingSupport,
     masking_conflict,
     require_maskable_length,

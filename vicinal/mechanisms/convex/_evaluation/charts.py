@@ -9,7 +9,7 @@ import numpy as np
 
 from vicinal._base.spelling import format_count
 from vicinal._results.judge.result import get_units
-from vicinal.interface._chart import PeriodChart
+from vicinal.interface._run_data.chart import PeriodChart
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, name_devices
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram

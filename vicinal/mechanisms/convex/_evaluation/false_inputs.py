@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._input_changes import list_changes, vary_numbers
+from vicinal.interface._false_inputs.input_changes import list_changes, vary_numbers
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import (
+from vicinal.interface._judging.coarse_answers import (
     OWN_SIZE_TOLERANCE,
     Tolerance,
     advise_tolerance,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._chords import bound_slope
 from vicinal.mechanisms.fair._evaluation.share_conditions import Supply, describe_unfair_shares
 from vicinal.mechanisms.fair._protocol.heterogeneous.shares import MIN_EVALUATED_SHARE

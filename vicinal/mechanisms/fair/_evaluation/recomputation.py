@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal._results.record.run_files.directory import read_meta
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.fair._evaluation.judge import guarantee_checks
 from vicinal.mechanisms.fair._evaluation.tax_conditions import describe_wrong_taxes

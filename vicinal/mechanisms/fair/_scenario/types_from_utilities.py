@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._utility_parameters import infer_utility_family
+from vicinal.interface._declarations.utility_parameters import infer_utility_family
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import invalid
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE, Tolerance, describe_coarse_answer
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE, Tolerance, describe_coarse_answer
 from vicinal.mechanisms.goods._protocol.scales import FINEST_ACCURACY
 
 if TYPE_CHECKING:

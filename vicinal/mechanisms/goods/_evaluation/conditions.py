@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._chords import bound_slope
 from vicinal.mechanisms.game.outcome import allocation_error_scale
 from vicinal.mechanisms.goods._protocol.scales import ProblemScales, fill_promised_scale

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._coarse_answers import ROUNDING
+from vicinal.interface._judging.coarse_answers import ROUNDING
 from vicinal.interface.errors import invalid
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._evaluation.quadratic_optimum import QuadraticProblem

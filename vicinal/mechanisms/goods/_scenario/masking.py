@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal._base.spelling import format_count
-from vicinal.interface._masking import (
+from vicinal.interface._declarations.masking import (
     MaskingSupport,
     masking_conflict,
     require_maskable_length,

@@ -8,9 +8,9 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
-from vicinal.interface._comparison import relative_error
-from vicinal.interface._missing_results import needs_all_results
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.comparison import relative_error
+from vicinal.interface._judging.missing_results import needs_all_results
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, Check, measured, shown
 from vicinal.mechanisms._unmet_conditions import report_first_unmet
 from vicinal.mechanisms.maxmin._evaluation.claims import allocate_from_claims, collect_claims

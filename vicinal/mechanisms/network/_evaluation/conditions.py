@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._chords import bound_slope_above, bound_slope_below
 from vicinal.mechanisms.network._evaluation.outcome_measures import list_constraints
 from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract

@@ -13,10 +13,7 @@ from typing import TYPE_CHECKING, cast
 
 from vicinal.interface.errors import Problem
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
-from vicinal.mechanisms.network._evaluation.optimum import (
-    WelfareProgramNotSolved,
-    solve_optimum,
-)
+from vicinal.mechanisms.network._evaluation.optimum import WelfareProgramNotSolved, solve_optimum
 from vicinal.mechanisms.network._evaluation.outcome_measures import allocation_error_scale
 from vicinal.mechanisms.network._evaluation.provable_accuracy import (
     floors_prevent_proof,
@@ -24,7 +21,7 @@ from vicinal.mechanisms.network._evaluation.provable_accuracy import (
 )
 from vicinal.mechanisms.network._evaluation.weight_limits import find_excessive_weights
 from vicinal.mechanisms.network._protocol.schema import network_rules
-from vicinal.node.protocol._default_tolerance import DEFAULT_TOLERANCE
+from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.interface._comparison import relative_difference
+from vicinal.interface._judging.comparison import relative_difference
 from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
 from vicinal.mechanisms.network._evaluation.outcome_measures import list_constraints

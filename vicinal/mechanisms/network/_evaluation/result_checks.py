@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import format_count
-from vicinal.interface._missing_results import list_unheard, needs_all_results
+from vicinal.interface._judging.missing_results import list_unheard, needs_all_results
 from vicinal.interface.checks import (
     DEVIATION,
     EFFICIENCY,

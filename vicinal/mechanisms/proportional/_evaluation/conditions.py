@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.interface._coarse_answers import OWN_SIZE_TOLERANCE
+from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._chords import bound_slope_above, bound_slope_below
 from vicinal.mechanisms.proportional._protocol.bidding import MAX_SCALE_PER_TRADE
 from vicinal.mechanisms.proportional._protocol.curves import LEAST_AMOUNT_FRACTION, build_curve

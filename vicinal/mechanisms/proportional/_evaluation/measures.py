@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
-from vicinal.interface._comparison import relative_error
+from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface.checks import FEASIBILITY, TAXES, Check, measured
 from vicinal.mechanisms._components import merge_dicts, omit_none
 from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules

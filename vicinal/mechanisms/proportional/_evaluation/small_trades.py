@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.interface._coarse_answers import Tolerance, advise_tolerance, describe_coarse_answer
+from vicinal.interface._judging.coarse_answers import Tolerance, advise_tolerance, describe_coarse_answer
 from vicinal.mechanisms.proportional._evaluation.conditions import SINGLE_EDGE
 from vicinal.mechanisms.proportional._evaluation.planner import smallest_capacity
 from vicinal.mechanisms.proportional._protocol.bidding import MAX_SCALE_PER_TRADE, MIN_TOLERANCE

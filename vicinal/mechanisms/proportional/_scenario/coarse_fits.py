@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
 from vicinal.mechanisms.proportional._protocol.bidding import build_player
 from vicinal.mechanisms.proportional._scenario.curve_ranges import is_fitted, refine_fit, to_concave_utility
-from vicinal.node.protocol._utility_tables import MOST
+from vicinal.node.protocol._rules.utility_tables import MOST
 from vicinal.node.utilities._fitted_slope import SLOPE_ACCURACY
 from vicinal.node.utilities._function import FunctionValuation
 from vicinal.node.utilities._function_checks import measure_slope

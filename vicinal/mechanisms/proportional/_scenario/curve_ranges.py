@@ -7,7 +7,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from vicinal.mechanisms.proportional._protocol.curves import OWN_COST, SLOPE_ROUNDING, build_curve
-from vicinal.node.protocol._utility_tables import CONSTANT, FIRST_RANGE, FOLLOWS_POWER, MOST, negate_utility
+from vicinal.node.protocol._rules.utility_tables import (
+    CONSTANT,
+    FIRST_RANGE,
+    FOLLOWS_POWER,
+    MOST,
+    negate_utility,
+)
 
 
 def is_fitted(parameters: Mapping[str, Any]) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from vicinal.interface._comparison import relative_difference, relative_error
+from vicinal.interface._judging.comparison import relative_difference, relative_error
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.trading._evaluation.central_post import CentralTradingPost
 from vicinal.mechanisms.trading._evaluation.judge import BUDGET_ROUNDING

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._payment_rules import VCG_RULES
+from vicinal.interface._lookup.payment_rules import VCG_RULES
 from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 
 if TYPE_CHECKING:

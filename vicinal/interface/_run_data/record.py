@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 if TYPE_CHECKING:
-    from vicinal.interface._component import Component
+    from vicinal.interface._run_data.component import Component
 
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]

@@ -16,7 +16,7 @@ from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
-    from vicinal.interface._component import Component
+    from vicinal.interface._run_data.component import Component
     from vicinal.interface.checks import Check
 
     ListChecks = Callable[[Result], Iterator[Check]]

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from vicinal.interface.checks import Check, measured
-from vicinal.node.protocol._default_tolerance import DEFAULT_TOLERANCE
+from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray

@@ -16,15 +16,15 @@ from vicinal._base.notice import Notice
 from vicinal.broker import codec
 from vicinal.broker._body_size import measure_body
 from vicinal.node._user_code.nodes import Nodes, measure_tags
-from vicinal.node.protocol._cost_spans import CostSpans, split_packed_rows
-from vicinal.node.protocol._links import find_links
-from vicinal.node.protocol._wire_format import wire_format_of
-from vicinal.node.protocol._world import find_world
+from vicinal.node.protocol._measuring.cost_spans import CostSpans, split_packed_rows
+from vicinal.node.protocol._rules.links import find_links
+from vicinal.node.protocol._rules.wire_format import wire_format_of
+from vicinal.node.protocol._rules.world import find_world
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.node.protocol._links import AgentLinks
+    from vicinal.node.protocol._rules.links import AgentLinks
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.node.protocol.protocol import Say
 

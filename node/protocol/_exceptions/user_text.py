@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TypeVar
 
-from vicinal.node.protocol._user_traceback import is_deliberate
+from vicinal.node.protocol._exceptions.user_traceback import is_deliberate
 
 MAX_QUOTED_CHARS = 1000  # of an async agent's exception
 USER_TEXTS = "user_texts"  # their key in a process's report of a failure

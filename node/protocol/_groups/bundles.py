@@ -11,11 +11,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
-from vicinal.node.protocol._validation import Rejection, describe_rejection
+from vicinal.node.protocol._stepping.validation import Rejection, describe_rejection
 from vicinal.node.protocol.protocol import Say
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol._local_group import LocalAgentGroup
+    from vicinal.node.protocol._groups.local_group import LocalAgentGroup
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.protocol import Accepts
 

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from vicinal.interface._input_changes import collect_numbers
+from vicinal.interface._false_inputs.input_changes import collect_numbers
 
 # A ranking of up to this many items is also tried in every order. Four items have 24 orders, and five 120.
 MAX_FULLY_PERMUTED = 4

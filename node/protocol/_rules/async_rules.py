@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.node._user_code.config_copies import copy_config
 from vicinal.node._user_code.typed_json import unpack_input
-from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol._rules.wire_format import wire_format_of
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig

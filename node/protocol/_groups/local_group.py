@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._contract import format_round
-from vicinal.node.protocol._error_advice import describe_user_error
-from vicinal.node.protocol._stopping import format_kind_advice, may_return_alone
-from vicinal.node.protocol._world import ANY_KIND, find_world, remove_world
+from vicinal.node.protocol._exceptions.error_advice import describe_user_error
+from vicinal.node.protocol._rules.stopping import format_kind_advice, may_return_alone
+from vicinal.node.protocol._rules.world import ANY_KIND, find_world, remove_world
 from vicinal.node.protocol.errors import (
     AgentError,
     ComponentTooSmall,
@@ -17,7 +17,7 @@ from vicinal.node.protocol.errors import (
 )
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol._lockstep_wire import LockstepWire
+    from vicinal.node.protocol._stepping.lockstep_wire import LockstepWire
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, BlockMessages
     from vicinal.node.protocol.host_group import HostGroupResult, RoundObserver

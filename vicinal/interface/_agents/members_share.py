@@ -14,7 +14,7 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._message_copies import copy_say
+from vicinal.interface._agents.message_copies import copy_say
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol._contract import start_protocol
 

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._comparison import relative_difference
+from vicinal.interface._judging.comparison import relative_difference
 from vicinal.node._arrays.references import load_arrays
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.interface._data_types import Results
+    from vicinal.interface._run_data.data_types import Results
 
 
 def measure_array_agreement(results: Results) -> dict[str, object]:

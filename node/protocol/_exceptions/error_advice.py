@@ -17,7 +17,7 @@ from vicinal.node._user_code.source_files import (
     is_bundled,
     is_user_file,
 )
-from vicinal.node.protocol._links import list_active_keys
+from vicinal.node.protocol._rules.links import list_active_keys
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.protocol import Heard, Say
 

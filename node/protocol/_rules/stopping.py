@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._wire_format import runs_user_function
-from vicinal.node.protocol._world import find_world, format_acting_advice
+from vicinal.node.protocol._rules.wire_format import runs_user_function
+from vicinal.node.protocol._rules.world import find_world, format_acting_advice
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId

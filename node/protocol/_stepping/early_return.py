@@ -9,7 +9,7 @@ from numbers import Integral
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._contract import require_say
-from vicinal.node.protocol._stopping import MessagesAfterReturns
+from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
 from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.protocol import Say
 

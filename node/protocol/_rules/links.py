@@ -19,7 +19,7 @@ import numpy as np
 
 from vicinal.node._user_code.nodes import Nodes
 from vicinal.node._user_code.own_graph import read_edges
-from vicinal.node.protocol._world import ACTING_KINDS, find_world
+from vicinal.node.protocol._rules.world import ACTING_KINDS, find_world
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId

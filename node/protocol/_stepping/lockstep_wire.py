@@ -13,12 +13,12 @@ from vicinal.broker._arrays import FLOAT64
 from vicinal.broker._body_size import LARGE_ARRAY_BYTES, measure_body
 from vicinal.node._user_code.nodes import measure_tags
 from vicinal.node.protocol._contract import format_round
-from vicinal.node.protocol._send_log import SendLog, find_first_stray_message
-from vicinal.node.protocol._stopping import is_settling
-from vicinal.node.protocol._validation import as_decoded_by_receiver, format_body
-from vicinal.node.protocol._wire_format import runs_user_function, wire_format_of
-from vicinal.node.protocol._wire_types import ATOMIC_TYPES, find_changed_part, is_flat
-from vicinal.node.protocol._world import find_world, remove_world
+from vicinal.node.protocol._measuring.send_log import SendLog, find_first_stray_message
+from vicinal.node.protocol._rules.stopping import is_settling
+from vicinal.node.protocol._rules.wire_format import runs_user_function, wire_format_of
+from vicinal.node.protocol._rules.wire_types import ATOMIC_TYPES, find_changed_part, is_flat
+from vicinal.node.protocol._rules.world import find_world, remove_world
+from vicinal.node.protocol._stepping.validation import as_decoded_by_receiver, format_body
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId

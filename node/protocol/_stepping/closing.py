@@ -6,7 +6,7 @@ import sys
 import traceback
 from collections.abc import Iterable
 
-from vicinal.node.protocol._user_traceback import format_user_traceback
+from vicinal.node.protocol._exceptions.user_traceback import format_user_traceback
 
 
 def close_all(generators: Iterable[object]) -> None:

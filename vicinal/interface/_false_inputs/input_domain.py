@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from vicinal.interface._input_changes import collect_numbers
+from vicinal.interface._false_inputs.input_changes import collect_numbers
 
 
 def has_foreign_sign(entry: object, true_entries: Sequence[object]) -> bool:

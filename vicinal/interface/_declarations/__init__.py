@@ -1,0 +1,1 @@
+"""What mechanisms and environments declare, and how general code reads it."""

@@ -1,0 +1,1 @@
+"""The checks and measures of error that the judges of all mechanisms share."""

@@ -1,0 +1,1 @@
+"""The data of a finished run, as judges and figures receive it."""
