@@ -123,6 +123,20 @@ def test_a_stored_assignment_is_checked_and_plotted_by_its_own_rule(monkeypatch,
         assert bounds[-1] == pytest.approx(list(result.bounds.values()), abs=1e-6)
 
 
+def match_without_a_pair(side, score):
+    scores = {0: [9, score], 1: [9, 7], 2: [1, 2], 3: [score, 4]}
+    pairs = {"side": side, "scores": scores, "alone": dict.fromkeys(scores, 0), "forbidden": {"0": ["3"]}}
+    mechanism = {"name": "apex-matching", "rounds": 20}
+    return vicinal.run([(0, 1), (1, 2), (2, 3)], mechanism, environment=pairs, lockstep=True, out=False)
+
+
+@pytest.mark.parametrize("side", [[0, 1], [2, 3]])
+def test_the_score_of_a_forbidden_partner_changes_nothing_beside_one_for_being_alone(side):
+    result, plain = match_without_a_pair(side, -1000), match_without_a_pair(side, 0)
+    assert result.passed
+    assert (result.allocation, result.utilities) == (plain.allocation, plain.utilities)
+
+
 @pytest.mark.parametrize(("low", "high", "count"), [(0, 0.4, 1), (0, 40, 0), (0.3, 0.1 + 0.2, 0)])
 def test_scores_that_become_ties_get_a_notice(low, high, count):
     result = decide(ALLOCATION, {"scores": {**SCORES, 0: [1e6, low, high]}})

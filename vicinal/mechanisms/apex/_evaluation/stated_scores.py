@@ -76,12 +76,15 @@ def _list_scalings(own: ApexInput) -> Iterator[tuple[Vector, float]]:
     An agent that cannot get some outcomes has a second scaling, since their scores counted up to 0.20.
     """
     scores = np.array(list_stated_scores(own)) / 2.0  # the difference of two halves cannot overflow
-    ranges = [np.delete(scores, own["ignored"]), scores] if own.get("ignored") else [scores]
-    for counted in ranges:
+    readings = [scores]
+    if ignored := own.get("ignored"):
+        readings.insert(0, scores.copy())
+        readings[0][ignored] = np.delete(scores, ignored).min()
+    for counted in readings:
         lowest, highest = counted.min(), counted.max()
         span = (highest - lowest) or np.inf  # equal scores all have the utility 0
         rounding = 4.0 * sys.float_info.epsilon * max(highest, -lowest) / span
-        yield (scores.clip(lowest, highest) - lowest) / span, max(OWN_SIZE_TOLERANCE, rounding)
+        yield (counted - lowest) / span, max(OWN_SIZE_TOLERANCE, rounding)
 
 
 def _describe_wrong_utility(

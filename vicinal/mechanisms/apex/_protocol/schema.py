@@ -58,7 +58,7 @@ class ApexInput(TypedDict):
     alone: NotRequired[float]  # the score for staying unmatched
     forbidden: NotRequired[dict[str, list[int]]]  # agent -> indices of items or partners
     excluded: NotRequired[list[int]]  # the indices of the alternatives that cannot win
-    ignored: NotRequired[list[int]]  # the alternatives or items that this agent cannot get
+    ignored: NotRequired[list[int]]  # the outcomes that this agent cannot get, and whose scores do not count
     complete: NotRequired[bool]  # whether a matching must have as many pairs as possible
     stated_ranks: NotRequired[list[int]]  # for display; 0 means not ranked
 
@@ -97,7 +97,8 @@ def list_counted_scores(private_input: ApexInput) -> list[float]:
     """
     scores, ignored = list(private_input["scores"]), set(private_input.get("ignored", ()))
     if ignored:
-        lowest = min(score for k, score in enumerate(scores) if k not in ignored)
+        alone = [private_input["alone"]] if "alone" in private_input else []
+        lowest = min(score for k, score in enumerate(scores + alone) if k not in ignored)
         for k in ignored:
             scores[k] = lowest
     return scores

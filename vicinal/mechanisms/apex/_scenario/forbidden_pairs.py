@@ -83,6 +83,16 @@ def apply_forbidden_partners(
     return {"forbidden": pairs} if pairs else {}
 
 
+def list_forbidden_partners(
+    agent: str, sides: Sequence[Sequence[str]], pairs: Mapping[str, Sequence[int]]
+) -> list[int]:
+    """Return the indices of an agent's forbidden partners, given those of the first side's agents."""
+    if agent in sides[0]:
+        return list(pairs.get(agent, ()))
+    own = sides[1].index(agent)
+    return [k for k, partner in enumerate(sides[0]) if own in pairs.get(partner, ())]
+
+
 def to_forbidden_setting(private_input: ApexInput) -> dict[str, dict[str, list[str]]]:
     """Convert the forbidden pairs in an agent's input back to the format of the scenario setting
     ``environment.forbidden``.
