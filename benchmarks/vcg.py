@@ -18,6 +18,14 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 KINDS = ("private goods", "private goods", "public goods", "links", "devices")
 
 
+def state_in_units(scenario, amount, money):
+    """Return the scenario in these units. Without a floor, agents may sell a private good."""
+    scaled = problems.in_units(scenario, amount, money)
+    if "capacities" in scaled["environment"]:
+        scaled["environment"].setdefault("floor", "none")
+    return scaled
+
+
 def measure_accuracy(seeds):
     """Compare the payoffs with cvxpy's, which solves each problem in its original units. Errors are relative
     to the mean magnitude of the problem's payoffs, or absolute in those units if all payoffs are 0.
@@ -27,7 +35,7 @@ def measure_accuracy(seeds):
         scenario, amount, money = problems.sample(seed)
         kind, expected = KINDS[seed % 5], reference.solve_payoffs(scenario)
         with tempfile.TemporaryDirectory() as folder:
-            scaled = problems.in_units(scenario, amount, money) | {"record": {"every": 0}}
+            scaled = state_in_units(scenario, amount, money) | {"record": {"every": 0}}
             result = vicinal.run(scaled, lockstep=True, plot=False, out=f"{folder}/run")
         if expected is None:
             counts[kind, "infeasible, and reported so" if result.status == "infeasible" else "WRONG"] += 1
@@ -55,7 +63,7 @@ def search_for_gains(seeds, runs):
         scenario, amount, money = problems.sample(seed)
         if not np.isfinite(reference.solve_welfare(scenario)):
             continue
-        loaded = scenario_from_arguments(problems.in_units(scenario, amount, money))
+        loaded = scenario_from_arguments(state_in_units(scenario, amount, money))
         agent = str(np.random.default_rng(seed).choice(loaded.agents))
         (found,) = search_false_inputs(loaded, [agent], runs)
         findings[KINDS[seed % 5]].append(found)
