@@ -9,6 +9,8 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal.broker import topics
+from vicinal.broker._faults.packets import ClientIdentity
 from vicinal.runner._launch.faults.link_faults import LinkFaultModel
 from vicinal.topologies.faults import FaultsSection
 
@@ -82,9 +84,8 @@ def test_a_link_may_have_the_other_form_of_delay(common, own, means):
 
 def test_the_proxy_of_processes_draws_such_delays():
     model = LinkFaultModel(FaultsSection.model_validate({"delay": {"exponential": MEAN}}), lambda: 0.0)
-    model.upwards = True
     rng = random.Random(0)
-    delays = [model.fate(rng, None, True, "")[0] for _ in range(2500)]
+    delays = [model.fate(rng, ClientIdentity("b"), False, topics.say("run", "a"))[0] for _ in range(2500)]
     # The standard deviation equals the mean. That of a range from 0 would be 0.58 of it.
     assert (statistics.fmean(delays), statistics.stdev(delays)) == pytest.approx((MEAN, MEAN), rel=0.1)
 

@@ -52,13 +52,11 @@ def test_overlapping_batch_gives_only_the_new_rows():
     assert new is not None
     assert (new.rounds.tolist(), new.first, new.values.tolist()) == ([3, 4], 3, [[3.0], [4.0]])
     assert ledger.accept(batch(0, 5)) is None
-    assert (ledger.repeated, ledger.gaps) == (1, 0)
 
 
 def test_a_gap_stays_open_until_it_is_filled_or_given_up():
     ledger = AcknowledgedRows(["a"])
     assert ledger.accept(batch(4, 2)) is None
-    assert ledger.gaps == 1
     new = ledger.accept(batch(4, 2, floor=4))
     assert new is not None
     assert new.rounds.tolist() == [4, 5]

@@ -128,8 +128,7 @@ def test_steps_are_counted_and_the_first_result_is_timed():
 
 
 def test_each_delivery_change_and_fault_enters_the_trace_and_its_hash():
-    lines = []
-    checker = show(SyncInvariantChecker(make_case(), lines.append), [])
+    checker = show(SyncInvariantChecker(make_case()), [])
     hashes = {checker.trace_hash()}
     for notify, *arguments in (
         (checker.delivered, "b", "sim/a/say", b"hello"),
@@ -139,7 +138,7 @@ def test_each_delivery_change_and_fault_enters_the_trace_and_its_hash():
     ):
         notify(1.0, *arguments)
         hashes.add(checker.trace_hash())
-    assert (len(lines), len(hashes)) == (3, 4)
+    assert len(hashes) == 4
 
 
 # Asynchronous mode ---------------------------------------------------------------------------------------

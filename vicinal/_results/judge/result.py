@@ -4,7 +4,7 @@ whether it passed its checks.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
@@ -573,7 +573,6 @@ def evaluate_reports(
     *,
     foreseen: Mapping[str, Any] | None = None,
     thorough: bool = False,
-    warn: Callable[[str], None] | None = None,
     record_in: Path | None = None,
 ) -> Result:
     """Evaluate the agents' reports with full knowledge of the scenario.
@@ -586,7 +585,6 @@ def evaluate_reports(
         record: the per-round measurements.
         foreseen: the values that the pre-run check, ``precheck.require_solvable``, returned.
         thorough: whether to include checks that take seconds, for ``vicinal check``.
-        warn: receives those notices too.
         record_in: the folder of the record, if the run has no directory.
     Raises:
         RunFailed: if the reports contradict each other.
@@ -647,9 +645,6 @@ def evaluate_reports(
         result.numbers[UNMET_ASSUMPTIONS] = flaws
     if check_accuracy(result.numbers) and all(check.name != ACCURACY_CHECK for check in result._broken):
         del result.numbers[COARSE_ANSWERS_KEY]  # they blame the tolerance, which is not the cause
-    if warn is not None:
-        for notice in notices:
-            warn(notice)
     return result
 
 

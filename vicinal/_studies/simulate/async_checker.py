@@ -5,7 +5,6 @@ compared with the messages of a fault-free run.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -33,8 +32,8 @@ class AsyncInvariantChecker(InvariantChecker):
         {"duplicate", "overtaken", "stale-epoch", "stale-incarnation", "unannounced-life"}
     )
 
-    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
-        super().__init__(case, trace)
+    def __init__(self, case: SimulationCase) -> None:
+        super().__init__(case)
         if case.store in ("torn", "full"):
             # With storage that loses state, agents may legitimately drop messages as unparsable. An agent
             # cannot parse a reply if it has forgotten the message that it sent.

@@ -9,7 +9,6 @@ from __future__ import annotations
 import abc
 import hashlib
 import struct
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from vicinal._studies.simulate.instances import hash_message
@@ -43,7 +42,6 @@ class InvariantChecker(abc.ABC):
 
     Args:
         case: the case being simulated.
-        trace: an optional function to call with every line of the trace.
     Attributes:
         violations: descriptions of the violated invariants.
         steps: the number of deliveries and ticks so far.
@@ -54,7 +52,7 @@ class InvariantChecker(abc.ABC):
     # drop for any other reason is a bug.
     expected_drops: frozenset[str]
 
-    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
+    def __init__(self, case: SimulationCase) -> None:
         self.violations: list[str] = []
         self.steps = 0
         self.finished_at: float | None = None
@@ -63,7 +61,6 @@ class InvariantChecker(abc.ABC):
         self._may_have_lost_state = False
         self._islands = list(split_into_islands(case.instance.parts))
         self._hash = hashlib.sha256()
-        self._trace = trace
         self._world: SimulatedWorld | None = None
         self._progress: dict[AgentId, AgentProgress] = {}
 
@@ -80,8 +77,6 @@ class InvariantChecker(abc.ABC):
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
         """Add a delivered message to the trace. The topic identifies the sender."""
         self._hash.update(b"%b%b>%b%b" % (_TIME.pack(now), topic.encode(), dst.encode(), payload))
-        if self._trace is not None:
-            self._trace(f"{now:.6f} {topic} > {dst} {payload.hex()}")
 
     def stepped(self, now: float, agent: AgentDriver) -> None:
         """Count an agent's step. If its state changed, trace the change and check the invariants."""
@@ -93,8 +88,6 @@ class InvariantChecker(abc.ABC):
         self._progress[agent.id] = progress
         line = f"{now!r} {agent.id} {progress[0]} life {progress[1]} epoch {progress[2]} round {progress[3]}"
         self._hash.update(line.encode())
-        if self._trace is not None:
-            self._trace(line)
         where = f"{now:.3f} s, agent {agent.id}, epoch {progress[2]}, round {progress[3]}"
         self._check_step(agent, before, where)
         if agent.state in (LINGERING, GONE) and agent.protocol_instance.finished:
@@ -105,8 +98,6 @@ class InvariantChecker(abc.ABC):
     def happened(self, now: float, what: str) -> None:
         """Add a fault event to the trace."""
         self._hash.update(f"{now!r} {what}".encode())
-        if self._trace is not None:
-            self._trace(f"{now:.6f} {what}")
         kind, _, rest = what.partition(" ")
         if kind == "amnesia" or (kind == "crash" and self._store not in RELIABLE_STORE_KINDS):
             self._may_have_lost_state = True
@@ -162,8 +153,8 @@ class SyncInvariantChecker(InvariantChecker):
 
     expected_drops = frozenset({"duplicate", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"})
 
-    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
-        super().__init__(case, trace)
+    def __init__(self, case: SimulationCase) -> None:
+        super().__init__(case)
         self._reference: ReferenceRun = case.instance.reference_run()
         self._exact = case.store not in ("torn", "full")
         self._peers = {i: sorted({*p.hears, *p.heard_by}) for i, p in case.instance.parts.items()}

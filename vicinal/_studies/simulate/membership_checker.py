@@ -6,7 +6,7 @@ agents of a connected component.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -41,8 +41,8 @@ class MembershipInvariantChecker(InvariantChecker):
         {"duplicate", "overtaken", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"}
     )
 
-    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
-        super().__init__(case, trace)
+    def __init__(self, case: SimulationCase) -> None:
+        super().__init__(case)
         if case.store in ("torn", "full"):
             self.expected_drops = self.expected_drops | {"body"}
         self._is_asynchronous = case.instance.is_asynchronous

@@ -76,21 +76,17 @@ class SeedResult:
 
 
 def simulate_case(
-    case: SimulationCase,
-    *,
-    make_agent: Callable[..., AgentDriver] = AgentDriver,
-    trace: Callable[[str], None] | None = None,
+    case: SimulationCase, *, make_agent: Callable[..., AgentDriver] = AgentDriver
 ) -> SeedResult:
     """Run and check one case. Exceptions raised during the run are reported as violations.
 
     Args:
         case: a case from ``cases.generate_case``.
         make_agent: the driver class or factory.
-        trace: called with every line of the trace.
     """
     reference = case.instance.reference_run()
     started = time.process_time()
-    checker = _create_checker(case, trace)
+    checker = _create_checker(case)
     for violation in reference.broken:
         checker.violations.append(f"fails even in lockstep: {violation}")
     run = _CaseRun(case, checker)
@@ -178,12 +174,12 @@ class _CaseRun:
             checker.check_final_state(world)
 
 
-def _create_checker(case: SimulationCase, trace: Callable[[str], None] | None) -> InvariantChecker:
+def _create_checker(case: SimulationCase) -> InvariantChecker:
     if case.members:
-        return MembershipInvariantChecker(case, trace)
+        return MembershipInvariantChecker(case)
     if case.instance.is_asynchronous:
-        return AsyncInvariantChecker(case, trace)
-    return SyncInvariantChecker(case, trace)
+        return AsyncInvariantChecker(case)
+    return SyncInvariantChecker(case)
 
 
 def _create_world(

@@ -38,14 +38,12 @@ class AcknowledgedRows:
         missing: agents whose final batch has not arrived.
         ended: agent -> the last epoch whose final batch has arrived.
         lost: agent -> number of rows that it discarded before they were received.
-        repeated, gaps: numbers of batches rejected as duplicates, and for following a gap.
     """
 
     def __init__(self, agents: Iterable[str], marks: Iterable[TelemetryAcknowledgement] = ()) -> None:
         self.missing = set(agents)
         self.ended: dict[str, int] = {}
         self.lost: Counter[str] = Counter()
-        self.repeated = self.gaps = 0
         self._rows: dict[str, dict[tuple[int, int], int]] = {agent: {} for agent in self.missing}
         self._touched: set[tuple[str, tuple[int, int]]] = set()
         for agent, epoch, origin, rows in marks:
@@ -66,11 +64,7 @@ class AcknowledgedRows:
         received, row = rows_by_stream.get(batch.stream_id, 0), self.next_row(batch)
         # Acknowledge duplicates too: a retransmission suggests that the last acknowledgement was lost.
         self._touched.add((batch.agent, batch.stream_id))
-        if batch.first > row:
-            self.gaps += 1
-            return None
-        if batch.next_sequence_number <= row:
-            self.repeated += 1
+        if not batch.first <= row < batch.next_sequence_number:
             return None
         self.lost[batch.agent] += row - received
         rows_by_stream[batch.stream_id] = batch.next_sequence_number

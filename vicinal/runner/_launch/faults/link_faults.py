@@ -46,13 +46,11 @@ class LinkFaultModel:
         clock: returns the seconds since the agents were started, negative before that.
 
     Attributes:
-        upwards: whether faults also apply to messages on their way to the broker.
         outages: the cuts and partitions that have begun.
         lost_on_cuts: number of messages dropped by cuts.
     """
 
     def __init__(self, faults: FaultsSection, clock: Callable[[], float]) -> None:
-        self.upwards = False
         self.outages: list[LinkOutage] = []
         self.lost_on_cuts = 0
         self.spared: Sequence[str] = ()  # the world, whose links have no faults
@@ -63,12 +61,8 @@ class LinkFaultModel:
 
     def fate(self, rng: random.Random, client: ClientIdentity, up: bool, topic: str) -> Sequence[float]:
         """Return one delay for each copy of a message to deliver. An empty result drops the message."""
-        if up and not self.upwards:
-            return NO_DELAY
-        now = self._clock()
-        rates_have_ended = self._until is not None and now >= self._until
         if up:
-            return NO_DELAY if rates_have_ended else self._all.sample_delays(rng)
+            return NO_DELAY
         try:
             source = topics.Topic.parse(topic)
         except topics.BadTopic:
@@ -79,12 +73,13 @@ class LinkFaultModel:
         receiver = _agent_of_client(client)
         if sender in self.spared or receiver in self.spared:
             return NO_DELAY
+        now = self._clock()
         if self.outages:
             self.outages = [outage for outage in self.outages if outage.end > now]
             if sender != receiver and any(outage.blocks_link(sender, receiver) for outage in self.outages):
                 self.lost_on_cuts += 1
                 return ()
-        if rates_have_ended:
+        if self._until is not None and now >= self._until:
             return NO_DELAY
         return self._links.get((sender, receiver), self._all).sample_delays(rng)
 

@@ -74,10 +74,10 @@ def build_agent_environment() -> dict[str, str]:
     return environment | ONE_THREAD_ENVIRONMENT
 
 
-async def wait_for_exit(process: subprocess.Popen[bytes], poll_seconds: float = _POLL_SECONDS) -> int:
+async def wait_for_exit(process: subprocess.Popen[bytes]) -> int:
     """Wait for a process that the event loop has not started, and return its exit code."""
     while (code := process.poll()) is None:  # noqa: ASYNC110  # no event to await
-        await asyncio.sleep(poll_seconds)
+        await asyncio.sleep(_POLL_SECONDS)
     return code
 
 
